@@ -175,7 +175,7 @@ impl Task {
         tracing::warn!(
             name: "agent.task.step_failed", target: TARGET, parent: None,
             task = ?self.id(), ?step, attempt = history.attempts(), trace_id = self.trace_id(),
-            error = ?WorkFailure::of_error(&error).to_string(),
+            error = ?WorkFailure::with_causes(&*error).to_string(),
             "a step failed; {next}"
         );
         Ok(match wait {

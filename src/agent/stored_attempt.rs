@@ -129,7 +129,7 @@ impl Task {
                 tracing::warn!(
                     name: "agent.task.save_failed", target: TARGET, parent: None,
                     task = ?self.id(), ?step, trace_id = self.trace_id(),
-                    error = ?WorkFailure::of_error(&error).to_string(),
+                    error = ?WorkFailure::with_causes(&*error).to_string(),
                     "a step succeeded, but its task could not be saved; check the store"
                 );
                 Ok(Attempt::Done(value))

@@ -8,7 +8,7 @@ use crate::observer::PeerState;
 use crate::observer::journal::JournalError;
 use crate::storage::StorageError;
 use crate::transport::TransportError;
-use crate::types::{GroupId, NameError, NodeId};
+use crate::types::{GroupId, NameError, NodeId, error_text};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
 macro_rules! debug_as_display {
@@ -142,7 +142,7 @@ impl StartError {
 /// # work().unwrap();
 /// ```
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
+#[error(transparent)]
 pub struct GiveUp(BoxError);
 
 impl GiveUp {
@@ -163,7 +163,7 @@ impl GiveUp {
 #[non_exhaustive]
 pub enum LeadError {
     /// The work failed while this node led. It has resigned.
-    #[error("the work failed: {0}")]
+    #[error("the work failed: {}", error_text::with_causes(.0.as_ref()))]
     Work(BoxError),
     /// The elector has stopped. This node leads nothing.
     #[error("the elector has stopped")]

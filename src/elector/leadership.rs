@@ -333,8 +333,16 @@ impl Leadership {
     /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and
     /// the next willing member takes over. The error's text appears in the log, the journal, spans
     /// and the member's status.
+    ///
+    /// This takes a message, and formats it with `{:#}`, which includes the causes of an
+    /// `anyhow::Error`. For any other error, use [`fail_with`](Leadership::fail_with).
     pub fn fail(self, error: impl std::fmt::Display) {
-        self.end(WorkEnd::Failed(WorkFailure::of_error(error)));
+        self.end(WorkEnd::Failed(WorkFailure::of_error(format_args!("{error:#}"))));
+    }
+
+    /// Like [`fail`](Leadership::fail), and also records the error's chain of sources.
+    pub fn fail_with(self, error: impl Into<super::BoxError>) {
+        self.end(WorkEnd::Failed(WorkFailure::with_causes(&*error.into())));
     }
 
     /// Reports how the work ended, and drops this handle. For `hustings run`; not part of the API.

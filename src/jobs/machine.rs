@@ -21,7 +21,8 @@ use crate::elector::{RETRY_MAX, RETRY_MIN};
 use crate::job_table::{
     BACKOFF_MAX, ClockFault, Entry, FIRST_BACKOFF_MAX, Outcome, Table, WallTime,
 };
-use crate::types::{Time, TraceContext};
+use crate::message::STATUS_LEN_MAX;
+use crate::types::{Time, TraceContext, error_text};
 
 /// A continuous job has recovered after twice the length of its failed attempt, within these bounds.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
@@ -354,7 +355,7 @@ impl Machine {
             Outcome::Stopped => {}
             _ => {
                 entry.failures = entry.failures.saturating_add(1);
-                entry.error = end.error;
+                entry.error = end.error.as_deref().map(short_error);
                 if end.is_final || entry.attempt >= slot.spec.attempts {
                     entry.gave_up = entry.due;
                 }
@@ -371,7 +372,8 @@ impl Machine {
         let catches_up = entry.held.is_some() && entry.next <= Some(owed_until) && !has_overrun;
         entry.held = catches_up.then_some(now.wall);
 
-        let report = Report::of(&slot.spec.name, entry);
+        // The log gets the whole error.
+        let report = Report { error: end.error, ..Report::of(&slot.spec.name, entry) };
         let gave_up = report.gave_up;
         self.reports.push(Report { missed: started.missed, duration: Some(duration), ..report });
 
@@ -484,6 +486,11 @@ impl Report {
             duration: None,
         }
     }
+}
+
+/// Shortens an error for the job table, the journal and spans.
+pub(super) fn short_error(text: &str) -> String {
+    error_text::shortened(text, STATUS_LEN_MAX)
 }
 
 fn entry_of<'a>(table: &'a mut Table, slot: &Slot) -> &'a mut Entry {

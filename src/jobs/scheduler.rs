@@ -10,7 +10,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::attempt::{Attempt, Ending, Running, Stage};
 use super::log;
-use super::machine::{End, Machine, Now, Report, Start};
+use super::machine::{End, Machine, Now, Report, Start, short_error};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
@@ -305,7 +305,7 @@ fn record(
 ) -> Option<WorkFailure> {
     let (end, failure) = running.judge(ending);
     let gave_up = machine.end(running.start.job, end.clone(), read_clocks(lead));
-    running.span.end(&end, gave_up);
+    running.span.end(&End { error: end.error.as_deref().map(short_error), ..end }, gave_up);
 
     failure.map(|failure| name_attempt(plan, running, failure))
 }
@@ -326,7 +326,7 @@ fn report(lead: &Leadership, report: &Report) {
         due: report.due.map(Into::into),
         attempt: report.attempt,
         outcome: report.outcome.code(),
-        error: report.error.clone(),
+        error: report.error.as_deref().map(short_error),
         gave_up: report.gave_up,
         missed: report.missed,
         ran: report.duration,

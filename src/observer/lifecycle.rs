@@ -1,12 +1,16 @@
 //! The states and failures of *work*, the application code that runs only on the leader, and the
 //! reasons for a handover, a planned change of leader.
 
+use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
 use crate::codes::codes;
 use crate::message::STATUS_LEN_MAX;
-use crate::types::truncated;
+use crate::types::error_text;
+
+/// The longest error text in a log line. An error may quote a response of any size.
+const LOGGED_LEN_MAX: usize = 64 * 1024;
 
 /// The state of a member's work (the application code that runs only on the leader) in one group.
 ///
@@ -65,8 +69,8 @@ impl WorkState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkFailure {
-    /// The work returned this error, panicked, or could not be started. At most
-    /// [`STATUS_LEN_MAX`] bytes of the text are kept.
+    /// The work returned this error, panicked, or could not be started. The text includes the
+    /// error's sources. Except in the log, it is shortened to [`STATUS_LEN_MAX`] bytes.
     Error(Arc<str>),
     /// The command exited with this status.
     Exit(i32),
@@ -86,8 +90,21 @@ codes! {
 }
 
 impl WorkFailure {
+    /// Records an error and its chain of sources, in full for the log.
+    pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> WorkFailure {
+        WorkFailure::of_error(error_text::with_causes(error))
+    }
+
+    /// Records a message, in full for the log. For an `Error`, use `with_causes`.
     pub(crate) fn of_error(error: impl fmt::Display) -> WorkFailure {
-        WorkFailure::Error(truncated(&error.to_string(), STATUS_LEN_MAX).into())
+        WorkFailure::Error(error_text::without_middle(&error.to_string(), LOGGED_LEN_MAX).into())
+    }
+
+    /// Shortens the text for the status, the journal and spans.
+    pub(crate) fn shorten(&mut self) {
+        if let WorkFailure::Error(text) = self {
+            *text = error_text::shortened(text, STATUS_LEN_MAX).into();
+        }
     }
 
     pub(crate) fn exit_status(&self) -> Option<i32> {
@@ -259,7 +276,8 @@ mod tests {
 
     #[test]
     fn a_long_error_is_cut_between_characters() {
-        let failure = WorkFailure::of_error(format!("x{}", "é".repeat(500)));
-        assert_eq!(failure.to_string(), format!("x{}", "é".repeat(127)));
+        let mut failure = WorkFailure::of_error(format!("x{}y", "é".repeat(500)));
+        failure.shorten();
+        assert_eq!(failure.to_string(), format!("x{}…{}y", "é".repeat(62), "é".repeat(63)));
     }
 }

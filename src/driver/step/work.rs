@@ -28,7 +28,7 @@ use crate::types::{Millis, NodeId, Term, Time};
 impl GroupMut<'_> {
     /// Stores the outcome of one run, and reports it if it is a failure. Other runs may still hold
     /// the guard, so `end_work` decides later what the outcome means for the leadership.
-    pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
+    pub(super) fn end_run(&mut self, mut run: EndedRun) -> Result<(), HasLeft> {
         // Work may ask for a transfer and return at once. Decide that transfer while this member
         // still leads.
         self.decide_transfer_now()?;
@@ -36,15 +36,18 @@ impl GroupMut<'_> {
 
         // The backoff grows with the failures of the whole group, not only of this member.
         let others_failed = self.count_others_failed();
-        let failure = match &run.end {
-            WorkEnd::Failed(failure) => Some(failure.clone()),
+        let failure = match &mut run.end {
+            WorkEnd::Failed(failure) => {
+                self.log_failure(run.term, Millis(run.ran), failure.clone());
+                failure.shorten();
+                Some(failure.clone())
+            }
             _ => None,
         };
         let EndedRun { term: work_term, ran, progress, .. } = run;
         self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
 
         let Some(failure) = failure else { return Ok(()) };
-        self.log_failure(work_term, Millis(ran), failure.clone());
         self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), progress });
         self.drive_willingness()
     }
