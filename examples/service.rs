@@ -1,36 +1,19 @@
-//! Three replicas of a service, of which one at a time works. Each exports its elections by OTLP and
-//! writes them to a journal. The README shows this program.
+//! One replica of a service that works only while it leads. The README starts three of them. This
+//! starts one alone:
 //!
 //! ```text
-//! cargo run --features otlp --example service 0    # and 1, and 2, in terminals of their own
+//! HUSTINGS_SINGLE=true cargo run --features service --example service
 //! ```
 #![allow(clippy::print_stdout, reason = "printing stands in for the work")]
 
 use std::time::Duration;
 
-use hustings::{BoxError, Elector, Leadership};
-use tokio::signal;
+use hustings::{BoxError, Leadership, Service, Settings};
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
-    let _exporter = hustings::telemetry::init("planner")?; // reads the OTEL_* variables
-    let replica = std::env::args().nth(1).ok_or("pass the replica's number: 0, 1 or 2")?;
-    let elector = Elector::builder()
-        .cluster("planner")
-        .node(format!("planner-{replica}"))
-        .listen(format!("127.0.0.1:730{replica}"))
-        .peers((0..3).map(|n| (format!("planner-{n}"), format!("127.0.0.1:730{n}"))))
-        .data_dir(format!("data/planner-{replica}"))
-        .journal(format!("data/planner-{replica}.journal"))
-        .tolerate_pauses(Duration::from_secs(2))
-        .start()
-        .await?;
-
-    #[cfg(unix)]
-    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
-    #[cfg(windows)]
-    let mut shutdown = signal::windows::ctrl_c()?;
-    Ok(elector.while_leader_until(shutdown.recv(), work).await?)
+    let service = Service::start(Settings::from_env()?).await?;
+    service.run(work).await
 }
 
 /// Runs on the leader only, and is cancelled when leadership ends.

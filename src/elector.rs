@@ -305,6 +305,19 @@ impl Elector {
     }
 }
 
+#[cfg(feature = "service")]
+impl Elector {
+    pub(crate) fn mark_as_service(&self) {
+        self.shared.handle.gauges.running_work().mark_as_service();
+        self.report_application(ApplicationEvent::ServiceStarted);
+    }
+
+    /// Whether `shutdown` was called.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.shared.is_leaving()
+    }
+}
+
 /// Returns the trace context of the caller's current span.
 fn caller_context() -> TraceContext {
     #[cfg(feature = "telemetry")]

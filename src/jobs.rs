@@ -18,6 +18,7 @@ mod tasks;
 mod tests;
 
 use std::fmt;
+use std::future::ready;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -36,7 +37,14 @@ pub mod internal {
 }
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
-type Work = Arc<dyn Fn(Leadership, Run) -> WorkFuture + Send + Sync>;
+
+/// The code of a job.
+#[derive(Clone)]
+struct Work {
+    call: Arc<dyn Fn(Leadership, Run) -> WorkFuture + Send + Sync>,
+    /// The call does all the work, and returns a future that is ready.
+    is_blocking: bool,
+}
 
 /// A named job. [`Jobs::new`] validates it.
 #[derive(Clone)]
@@ -77,7 +85,8 @@ impl Job {
         F: Fn(Leadership, Run) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
-        let work: Work = Arc::new(move |lead, run| Box::pin(work(lead, run)));
+        let work =
+            Work { call: Arc::new(move |lead, run| Box::pin(work(lead, run))), is_blocking: false };
         let schedule = Some(schedule.into());
         Job { name: name.into(), schedule, timeout: None, attempts: None, work }
     }
@@ -91,8 +100,34 @@ impl Job {
         F: Fn(Leadership) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
-        let work: Work = Arc::new(move |lead, _| Box::pin(work(lead)));
+        let work = Work { call: Arc::new(move |lead, _| Box::pin(work(lead))), is_blocking: false };
         Job { name: name.into(), schedule: None, timeout: None, attempts: None, work }
+    }
+
+    /// Like [`Job::scheduled`], for code that blocks, such as a synchronous database client. Each
+    /// attempt gets a thread, and **its retry waits for that thread**, unlike for one that an async
+    /// job has started with `spawn_blocking`.
+    ///
+    /// A thread cannot be cancelled, so check [`Leadership::is_valid`] between steps. One that runs
+    /// on for 10 s after that turns false is [stuck](crate::guide::work#stuck-work), and the retry
+    /// then starts on another member.
+    pub fn blocking<F>(name: impl Into<String>, schedule: impl Into<String>, work: F) -> Job
+    where
+        F: Fn(Leadership, Run) -> Result<(), BoxError> + Send + Sync + 'static,
+    {
+        let mut job = Job::scheduled(name, schedule, move |lead, run| ready(work(lead, run)));
+        job.work.is_blocking = true;
+        job
+    }
+
+    /// Like [`Job::continuous`], for a loop that blocks. It runs as under [`Job::blocking`].
+    pub fn blocking_continuous<F>(name: impl Into<String>, work: F) -> Job
+    where
+        F: Fn(Leadership) -> Result<(), BoxError> + Send + Sync + 'static,
+    {
+        let mut job = Job::continuous(name, move |lead| ready(work(lead)));
+        job.work.is_blocking = true;
+        job
     }
 
     /// Sets the longest attempt of a scheduled job, or the longest time between two calls of
@@ -132,6 +167,7 @@ impl Jobs {
 
     /// Runs the jobs under one leadership. Pass `|lead| jobs.run(lead)` as the work of
     /// [`Elector::while_leader_until`](crate::Elector::while_leader_until) or of a test cluster.
+    /// `Service::run_jobs` does that for you.
     ///
     /// Each attempt is a task of the current tokio runtime. This returns `Ok` when it was asked to
     /// stop and all attempts have ended. Dropping the future cancels them.

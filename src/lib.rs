@@ -5,28 +5,19 @@
 //! leader while it holds a lease. The trace shows who asked for votes, who voted how and why, and
 //! how long each phase took.
 //!
-//! ```no_run
+//! This is one replica of such a service, with the feature `service`:
+//!
+#![cfg_attr(feature = "service", doc = "```no_run")]
+#![cfg_attr(not(feature = "service"), doc = "```ignore")]
 //! use std::time::Duration;
 //!
-//! use hustings::{BoxError, Elector, Leadership};
+//! use hustings::{BoxError, Leadership, Service, Settings};
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), BoxError> {
-//!     let elector = Elector::builder()
-//!         .cluster("planner")
-//!         .node("planner-0")
-//!         .listen("127.0.0.1:7300")
-//!         .peers([
-//!             ("planner-0", "127.0.0.1:7300"),
-//!             ("planner-1", "127.0.0.1:7301"),
-//!             ("planner-2", "127.0.0.1:7302"),
-//!         ])
-//!         .data_dir("/var/lib/planner")
-//!         .tolerate_pauses(Duration::from_secs(2))
-//!         .start()
-//!         .await?;
-//!     let stop = tokio::signal::ctrl_c();
-//!     Ok(elector.while_leader_until(stop, work).await?)
+//!     // Reads HUSTINGS_CLUSTER, HUSTINGS_ID, HUSTINGS_PEERS and HUSTINGS_DATA.
+//!     let service = Service::start(Settings::from_env()?).await?;
+//!     service.run(work).await
 //! }
 //!
 //! async fn work(lead: Leadership) -> Result<(), BoxError> {
@@ -40,7 +31,9 @@
 //!
 //! # Main types
 //!
-//! - [`Elector`] is one member of the cluster. It votes, campaigns, and runs your work while it leads.
+//! - [`Service`](struct.Service.html) starts a member with safe defaults, runs your function or your
+//!   jobs while it leads, and hands over at shutdown.
+//! - [`Elector`] is that member. It votes and campaigns, and tells HTTP handlers who leads.
 //! - [`Leadership`] is the permission to work for one term. It can end at any moment.
 //!   [`is_valid`](elector::Leadership::is_valid) checks the lease locally, without a message.
 //! - [`Fence`] is the fencing token, which increases with each leader. A database that refuses lower
@@ -61,6 +54,7 @@
 //! |---|---|---|
 //! | `grpc` | yes | the network transport: binary frames between members, gRPC as the fallback, HTTP probes |
 //! | `telemetry` | yes | spans and metrics through the OpenTelemetry API |
+//! | `service` | no | `Service`, with `jobs`, `otlp` and `/metrics`: all that a service needs |
 //! | `otlp` | no | the OTLP exporter and `telemetry::init` |
 //! | `otlp-tls` | no | TLS to the collector (needs a C compiler) |
 //! | `otel-sdk` | no | `ElectionSampler`, for a tracer provider that you build yourself |
@@ -145,7 +139,7 @@ pub mod driver;
 pub mod telemetry;
 // Layer 5: elector.
 pub mod elector;
-// Layer 6: extensions. Layer 7, the CLI, is `bin/hustings`.
+// Layer 6: extensions.
 #[cfg(feature = "agent")]
 pub mod agent;
 #[cfg(feature = "jobs")]
@@ -155,6 +149,9 @@ pub mod settings;
 pub mod sim;
 #[cfg(feature = "testing")]
 pub mod testing;
+// Layer 7: entry points. The other is the CLI, `bin/hustings`.
+#[cfg(feature = "service")]
+mod service;
 // The offline checker, which imports none of the other modules.
 #[cfg(feature = "trace")]
 pub mod trace;
@@ -178,6 +175,8 @@ pub use elector::{
     LossCause, MembershipError, ProclaimError, Readiness, ResignError, StartError, StartWhen,
     StatusError, TransferError, View,
 };
+#[cfg(feature = "service")]
+pub use service::Service;
 pub use settings::Settings;
 pub use types::{NodeId, Term};
 
@@ -186,6 +185,6 @@ pub use types::{NodeId, Term};
 pub mod properties {}
 
 /// The README's code compiles.
-#[cfg(all(doctest, feature = "otlp"))]
+#[cfg(all(doctest, feature = "service"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

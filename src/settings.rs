@@ -204,9 +204,9 @@ impl Settings {
         self
     }
 
-    /// For `hustings run`: keeps a journal in `data` unless `journal` names a file.
-    #[cfg(feature = "cli")]
-    #[doc(hidden)]
+    /// Keeps a journal in `data` unless `journal` names a file, as [`Service`](crate::Service) does.
+    /// Call this before [`Settings::builder`], which otherwise refuses `journal_bytes_max` alone.
+    #[cfg(feature = "service")]
     #[must_use]
     pub fn with_default_journal(self) -> Settings {
         Settings { has_default_journal: true, ..self }

@@ -70,7 +70,7 @@ pub(crate) mod propagation;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
-#[cfg(feature = "cli")]
+#[cfg(feature = "service")]
 mod scrape;
 mod setup_check;
 mod spans;
@@ -92,7 +92,7 @@ pub use metrics::Metrics;
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]
 pub use sampler::ElectionSampler;
-#[cfg(feature = "cli")]
+#[cfg(feature = "service")]
 pub(crate) use scrape::MetricsPage;
 #[cfg(feature = "agent")]
 pub(crate) use setup_check::has_batch_processor;

@@ -18,6 +18,7 @@ mod processes {
     mod run;
     mod run_faults;
     mod scraped;
+    mod service;
     mod stalls;
     #[cfg(feature = "_sqlite")]
     mod task;

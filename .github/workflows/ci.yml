@@ -47,8 +47,8 @@ jobs:
         run: |
           cargo new planner
           cd planner
-          cargo add hustings --path ../hustings --features otlp
-          cargo add tokio --features macros,rt-multi-thread,signal
+          cargo add hustings --path ../hustings --features service
+          cargo add tokio --features macros,rt-multi-thread
           cp ../hustings/examples/service.rs src/main.rs
           cargo build
       - name: Tests

@@ -71,6 +71,24 @@ def test_a_holder_that_releases_lives(lab, when):
     assert process.poll() is None and "killed the" not in lab.logs()
 
 
+@pytest.mark.parametrize("end", ["release", "exit"])
+def test_without_the_setting_a_hung_holder_is_reported_until_its_work_ends(lab, end):
+    member, holder, process = start(lab, "--work-timeout=1s")
+
+    def conditions():
+        return str(member.get("/status")[1]["conditions"])
+
+    wait_until(lambda: "work_stuck" in conditions(), "the condition")
+    assert f"process {process.pid}" in conditions() and "restart" in conditions()
+    assert member.get("/live")[0] == 200
+
+    if end == "release":
+        holder.ask("release")
+    else:
+        process.kill()
+    wait_until(lambda: "work_stuck" not in conditions(), "its end")
+
+
 def test_without_the_setting_the_log_recommends_it(lab):
     member, _, process = start(lab)
 

@@ -75,6 +75,16 @@ groups:
           summary: "No application asks for leadership on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}"
           runbook: docs/alerts.md#raftworkabsent
 
+      # A liveness probe or --kill-holder normally ends the process sooner.
+      - alert: RaftWorkStuck
+        expr: max by (raft_cluster_id, raft_group_id, raft_node_id) (raft_work_stuck unless raft:gone) > 0
+        for: 2m
+        labels:
+          severity: page
+        annotations:
+          summary: "A run is stuck on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}: restart its process"
+          runbook: docs/alerts.md#raftworkstuck
+
       # The members whose view of the jobs counts: the leader, or all if there is none. A member that is cut off has an old job table.
       - record: raft:knows_jobs
         expr: raft:leads or on (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)

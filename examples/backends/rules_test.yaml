@@ -350,6 +350,20 @@ tests:
         eval_time: 7m
         exp_samples: []
 
+  # A run stays stuck on `left`. The platform restarts `probed` within a minute.
+  - interval: 10s
+    input_series:
+      - series: 'raft_work_stuck{raft_cluster_id="hang", raft_group_id="main", raft_node_id="left"}'
+        values: '0x5 1x29'
+      - series: 'raft_work_stuck{raft_cluster_id="hang", raft_group_id="main", raft_node_id="probed"}'
+        values: '0x14 1x5 0x14'
+    promql_expr_test:
+      - expr: count by (raft_node_id) (ALERTS{alertname="RaftWorkStuck", alertstate="firing"})
+        eval_time: 3m10s
+        exp_samples:
+          - labels: '{raft_node_id="left"}'
+            value: 1
+
   # The jobs of `broken` have every problem for three minutes. `leaderless` cannot start a run. In `cut` only a member that is cut off sees problems.
   - interval: 10s
     input_series:

@@ -56,6 +56,30 @@ impl Clock {
         thread::Builder::new().name(name.into()).spawn(run).map(drop)
     }
 
+    /// Runs `body`, which blocks, on a thread outside any runtime. The process can exit meanwhile.
+    /// A test cluster's paused clock stands still until it returns, and its panic fails the test.
+    #[cfg(feature = "jobs")]
+    pub(crate) fn spawn_blocking(
+        &self,
+        name: &'static str,
+        body: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<()> {
+        if self.is_real() {
+            return spawn_named(name, |runtime| {
+                let _entered = runtime.enter();
+                block_on(body);
+            });
+        }
+
+        let thread = tokio::task::spawn_blocking(|| block_on(body));
+        self.spawn(async {
+            if let Err(Ok(panic)) = thread.await.map_err(tokio::task::JoinError::try_into_panic) {
+                std::panic::resume_unwind(panic);
+            }
+        });
+        Ok(())
+    }
+
     pub(crate) async fn sleep(&self, wait: Duration) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -119,6 +143,29 @@ impl Clock {
 pub(crate) fn spawn_lookup(call: impl FnOnce() + Send + 'static) {
     // If no thread can be started, there is no way left to report it.
     drop(thread::Builder::new().name("hustings-lookup".into()).spawn(call));
+}
+
+/// Polls `body` on a thread of its own, with the timers and I/O of the current runtime. If it
+/// blocks, it holds up neither that runtime's tasks nor its shutdown.
+#[cfg(feature = "jobs")]
+pub(crate) fn spawn_isolated(
+    name: &'static str,
+    body: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    spawn_named(name, |runtime| runtime.block_on(body))
+}
+
+/// Starts a thread for the application's code, with the usual stack of a main thread.
+#[cfg(feature = "jobs")]
+fn spawn_named(
+    name: &'static str,
+    body: impl FnOnce(tokio::runtime::Handle) + Send + 'static,
+) -> io::Result<()> {
+    const STACK_BYTES: usize = 8 * 1024 * 1024;
+
+    let runtime = tokio::runtime::Handle::current();
+    let thread = thread::Builder::new().name(name.into()).stack_size(STACK_BYTES);
+    thread.spawn(|| body(runtime)).map(drop)
 }
 
 thread_local! {

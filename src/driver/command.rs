@@ -87,6 +87,12 @@ pub enum ApplicationEvent {
     CommandExited(WorkFailure),
     /// The standby command has exited with 0, and will not be started again.
     CommandFinished,
+    /// The member belongs to a `Service`, and expects that to ask for leadership.
+    ServiceStarted,
+    /// The client with this name has not released long after its work was cancelled.
+    ClientStuck(String),
+    /// That client has released, or is gone.
+    ClientUnstuck(String),
 }
 
 /// News of work that runs in another process. Public only for `hustings run`, and not part of the

@@ -36,6 +36,7 @@ use super::policy::commits::Commits;
 use super::policy::lifecycle::Lifecycle;
 use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
+use super::policy::restart::Survey;
 use super::policy::willingness::WillingnessTracker;
 use crate::clock::Clock;
 use crate::config::Timing;
@@ -110,6 +111,8 @@ pub(super) struct Group {
     pub(super) commits: Commits,
     /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
+    /// The other members' states, while work of an earlier leadership is stuck here.
+    pub(super) survey: Option<Box<Survey>>,
     /// The reason for each handover, which the core's events do not carry.
     pub(super) handovers: Handovers,
     pub(super) pace: Option<Pace>,
@@ -177,6 +180,7 @@ impl Group {
             node,
             members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
+            survey: None,
             handovers: Handovers::default(),
             heartbeats,
             peers: Peers::new(setup.addresses.clone()),
@@ -276,6 +280,7 @@ impl Group {
             .min(self.diagnosis.next_at(&self.node, &self.peers))
             .min(self.admission_wait_until.unwrap_or(Time::NEVER))
             .min(self.willingness.due())
+            .min(self.survey.as_deref().map_or(Time::NEVER, Survey::ask_at))
             .min(self.diagnosis.reports.alive_at())
             .min(self.work_due(now))
     }
@@ -459,6 +464,13 @@ impl Group {
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
+    }
+
+    /// Ends a shutdown by `deadline`, if one has begun.
+    pub(super) fn hasten_shutdown(&mut self, deadline: Time) {
+        if self.is_leaving {
+            self.shutdown_deadline = self.shutdown_deadline.min(deadline);
+        }
     }
 
     /// Whether a shutdown must wait for a member's new disk to be admitted. Otherwise that disk

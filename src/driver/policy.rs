@@ -11,6 +11,7 @@ pub(super) mod lifecycle;
 pub(super) mod maintenance;
 pub(super) mod pace;
 pub(super) mod reconnect;
+pub(super) mod restart;
 pub(super) mod short_terms;
 pub(crate) mod spread;
 pub(super) mod standby;

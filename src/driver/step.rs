@@ -7,6 +7,7 @@ mod maintenance;
 mod membership;
 mod record;
 mod steady;
+mod stuck;
 mod transfer;
 mod work;
 
@@ -252,6 +253,7 @@ impl GroupMut<'_> {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
+            self.answer_stuck_member(&mut reply);
 
             // The leader then prefers other successors, but can still choose this member.
             if self.group.diagnosis.has_slow_disk(&self.group.node)

@@ -13,7 +13,7 @@ use super::status::millis;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::observer::journal;
 use crate::status::Order;
-#[cfg(feature = "cli")]
+#[cfg(feature = "service")]
 use crate::telemetry::MetricsPage;
 use crate::transport::{AdminService, Boxed};
 use crate::types::{GroupId, NodeId, Term, Time};
@@ -25,7 +25,7 @@ const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);
 pub(super) struct AdminHandler {
     groups: Vec<ServedGroup>,
     journal: Option<journal::Source>,
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     metrics_page: Option<MetricsPage>,
 }
 
@@ -53,12 +53,12 @@ impl AdminHandler {
         AdminHandler {
             groups: electors.iter().map(served).collect(),
             journal,
-            #[cfg(feature = "cli")]
+            #[cfg(feature = "service")]
             metrics_page: None,
         }
     }
 
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     pub(super) fn with_metrics(self, metrics_page: Option<MetricsPage>) -> AdminHandler {
         AdminHandler { metrics_page, ..self }
     }
@@ -164,7 +164,7 @@ impl AdminService for AdminHandler {
         self.journal.clone()
     }
 
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
         self.metrics_page.as_ref().map(MetricsPage::request)
     }

@@ -5,6 +5,8 @@ pub(super) mod admin_port;
 mod maintenance;
 mod members;
 mod observers;
+#[cfg(feature = "service")]
+mod service;
 mod start;
 mod storage;
 mod timing;
@@ -81,12 +83,12 @@ pub struct ElectorBuilder {
     writes_log: bool,
     has_default_telemetry: bool,
     journal: Option<PathBuf>,
-    journal_bytes_max: u64,
-    /// The disk space of the default journal of `hustings run`.
+    journal_bytes_max: Option<u64>,
+    /// The disk space of the default journal, in the data directory.
     journal_space: Option<Arc<journal::Space>>,
     /// The journal that admin clients can read through the member's port.
     served_journal: Option<journal::Source>,
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     metrics_page: Option<crate::telemetry::MetricsPage>,
     explain_capacity: usize,
     propagator: Option<Box<dyn Propagator>>,
@@ -158,10 +160,10 @@ impl ElectorBuilder {
             writes_log: true,
             has_default_telemetry: true,
             journal: None,
-            journal_bytes_max: journal::BYTES_MAX,
+            journal_bytes_max: None,
             journal_space: None,
             served_journal: None,
-            #[cfg(feature = "cli")]
+            #[cfg(feature = "service")]
             metrics_page: None,
             explain_capacity: explain::CAPACITY,
             propagator: None,

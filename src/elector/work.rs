@@ -44,7 +44,8 @@ impl Elector {
     /// work's own task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
     ///
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
-    /// `false`, the fence protects what the work writes, and the overrun is logged.
+    /// `false`, the fence protects what the work writes, and the member reports it as
+    /// [stuck](crate::guide::work#stuck-work).
     ///
     /// If the work returns `Ok` while this node leads, the node resigns, and this call returns once
     /// the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). An error while it
@@ -63,7 +64,17 @@ impl Elector {
     /// # Errors
     /// [`LeadError::Work`] with the error that the work returned while this node led, or with
     /// [`GiveUp`]: the node has resigned. [`LeadError::Stopped`] if the elector has shut down.
-    pub async fn while_leader<F, Fut>(&self, mut work: F) -> Result<(), LeadError>
+    pub async fn while_leader<F, Fut>(&self, work: F) -> Result<(), LeadError>
+    where
+        F: FnMut(Leadership) -> Fut,
+        Fut: Future<Output = Result<(), BoxError>>,
+    {
+        self.lead(work, &WorkEnd::Finished).await
+    }
+
+    /// `finished` is the outcome of work that returns `Ok` while it leads. With
+    /// `FinishedUntilNextTerm`, this keeps the leadership, and waits for the next.
+    async fn lead<F, Fut>(&self, mut work: F, finished: &WorkEnd) -> Result<(), LeadError>
     where
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
@@ -79,7 +90,9 @@ impl Elector {
             let outcome = drive(session, work(Leadership::non_owning(session.clone(), when))).await;
 
             let term = session.lease.term;
-            let ControlFlow::Break(result) = finish_run(self, session, outcome) else { continue };
+            let ControlFlow::Break(result) = finish_run(self, session, outcome, finished) else {
+                continue;
+            };
 
             // While another call works under this leadership, the node does not step down.
             let is_last = owner.is_last();
@@ -134,7 +147,7 @@ impl Elector {
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
     {
-        let mut leading = pin!(catch_panic(run_with_retries(self, work)));
+        let mut leading = pin!(catch_panic(run_with_retries(self, work, &WorkEnd::Finished)));
         let ended_before_signal = tokio::select! {
             biased;
             ended = &mut leading => Some(ended),
@@ -166,6 +179,7 @@ fn finish_run(
     elector: &Elector,
     session: &Session,
     outcome: Outcome,
+    finished: &WorkEnd,
 ) -> ControlFlow<Result<(), LeadError>> {
     let lease = &session.lease;
     let still_leads = session.holds(lease.now());
@@ -174,8 +188,11 @@ fn finish_run(
 
     let error = match outcome {
         Outcome::Returned(Ok(())) if still_leads && !is_handing_over => {
-            session.set_work_end(WorkEnd::Finished);
-            return ControlFlow::Break(Ok(()));
+            session.set_work_end(finished.clone());
+            return match finished {
+                WorkEnd::FinishedUntilNextTerm => ControlFlow::Continue(()),
+                _ => ControlFlow::Break(Ok(())),
+            };
         }
         Outcome::Returned(Ok(())) => return ControlFlow::Continue(()),
         Outcome::Dropped(cause) => {
@@ -186,7 +203,7 @@ fn finish_run(
     };
 
     if still_leads || gives_up(&error) {
-        session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+        session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
         return ControlFlow::Break(Err(LeadError::Work(error)));
     }
 
@@ -196,7 +213,7 @@ fn finish_run(
     }
 
     if has_resigned {
-        session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+        session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
     } else {
         crate::logging::log_and_wait(move || {
             tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
@@ -269,6 +286,13 @@ pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thre
     .await
 }
 
+#[cfg(feature = "jobs")]
+pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+    format!("it panicked: {text}")
+}
+
 /// Warns that finished work stops this member. All replicas run the same code, so work that returns
 /// `Ok` by mistake stops them one after another.
 fn warn_of_leaving(elector: &Elector) {
@@ -293,13 +317,17 @@ fn warn_of_leaving(elector: &Elector) {
 }
 
 /// Restarts failed work until it finishes or gives up, or the elector stops.
-async fn run_with_retries<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
+pub(crate) async fn run_with_retries<F, Fut>(
+    elector: &Elector,
+    mut work: F,
+    finished: &WorkEnd,
+) -> Result<(), LeadError>
 where
     F: FnMut(Leadership) -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
     loop {
-        match elector.while_leader(&mut work).await {
+        match elector.lead(&mut work, finished).await {
             Err(LeadError::Work(error)) if gives_up(&error) => {
                 // A `GiveUp` that is only the source of another error stays wrapped.
                 let error = match error.downcast::<GiveUp>() {

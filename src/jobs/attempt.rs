@@ -6,6 +6,7 @@ use std::time::Duration;
 use humantime::format_duration;
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::log;
 use super::machine::{End, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
@@ -15,8 +16,6 @@ use crate::elector::{Leadership, WorkFailure};
 use crate::job_table::{Outcome, WallTime};
 use crate::types::{Time, TraceContext};
 
-/// A cancelled attempt that takes longer to end cannot be stopped.
-const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 /// A run without a limit may hang too, so it delays the handover for a stuck attempt only this long.
 const SPARE_LIMIT: Duration = Duration::from_secs(300);
 
@@ -140,7 +139,7 @@ impl Running {
         // The watchdog thread moves leadership if the job blocks the scheduler's thread too.
         let backstop = match limit {
             Some(Limit::Duration(limit) | Limit::Silence(limit)) => {
-                Some((limit.saturating_add(cancel_limit(&lead.session)), OnStall::HandOver))
+                Some((limit.saturating_add(lead.session.cancel_limit()), OnStall::HandOver))
             }
             None => work_timeout,
         };
@@ -151,7 +150,9 @@ impl Running {
         };
 
         let on_handover = if start.due.is_some() { OnHandover::Finish } else { OnHandover::Stop };
-        let owner = OwnedSession::of_attempt(&lead.session, on_handover, backstop, silence_limit)?;
+        let name = log::describe(&plan.jobs[start.job].name, start.due, start.attempt);
+        let owner =
+            OwnedSession::of_attempt(&lead.session, name, on_handover, backstop, silence_limit)?;
         let session = owner.session().clone();
         let attempt = Attempt {
             job: start.job,
@@ -200,7 +201,7 @@ impl Running {
         match (self.stage, self.limit) {
             (Stage::Running { since }, Some(Limit::Duration(limit))) => since + limit,
             (Stage::Running { .. }, Some(Limit::Silence(limit))) => self.session.alive_at() + limit,
-            (Stage::Cancelled { at }, _) => at + cancel_limit(&self.session),
+            (Stage::Cancelled { at }, _) => at + self.session.cancel_limit(),
             _ => Time::NEVER,
         }
     }
@@ -208,6 +209,11 @@ impl Running {
     pub(super) fn cancel(&mut self, now: Time) {
         self.session.cancel();
         self.stage = Stage::Cancelled { at: now };
+    }
+
+    pub(super) fn mark_stuck(&mut self, now: Time) {
+        self.session.mark_stuck();
+        self.stage = Stage::Stuck { since: now };
     }
 
     /// Decides the outcome. Returns it with the failure, if it is one.
@@ -272,8 +278,4 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.session.cancel();
     }
-}
-
-fn cancel_limit(session: &Session) -> Duration {
-    CANCEL_LIMIT.min(session.lease.drain_limit())
 }

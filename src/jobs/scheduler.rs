@@ -242,7 +242,7 @@ impl<'a> Scheduler<'a> {
                 continue;
             }
 
-            running.stage = Stage::Stuck { since: now.monotonic };
+            running.mark_stuck(now.monotonic);
             record(self.lead, self.plan, &mut self.machine, running, Ending::Interrupted);
             self.machine.set_stuck(running.start.job, true);
         }

@@ -1,10 +1,9 @@
-//! Runs each attempt of a Rust job as a task, so that a busy or panicking job leaves the others alone.
+//! Runs each attempt of a Rust job as a task or a thread, so that it leaves the others alone.
 //!
 //! `scheduler.rs` decides when an attempt starts. Each attempt has its own `Leadership`, which
 //! shares the member's lease but can be cancelled alone. A *continuous* job has no schedule, and so
 //! no `due` time. A job *gives up* by returning the error `GiveUp`.
 
-use std::any::Any;
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::time::Duration;
@@ -15,9 +14,10 @@ use tracing::instrument::WithSubscriber;
 use super::attempt::{Attempt, Ending};
 use super::scheduler::schedule;
 use super::{Jobs, Run, Work};
+use crate::clock::spawn_isolated;
 use crate::driver::{self, WorkEnd};
 use crate::elector::leadership::mark_spans_dropped;
-use crate::elector::work::{Outcome, catch_panic, drive, gives_up};
+use crate::elector::work::{Outcome, catch_panic, drive, gives_up, panic_message};
 use crate::elector::{BoxError, Leadership, LossCause, WorkFailure};
 use crate::job_table::WallTime;
 
@@ -30,8 +30,9 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
     let (fatal, mut fatal_errors) = unbounded_channel();
     let spawn_attempts = async {
         while let Some(attempt) = attempts.recv().await {
-            let task = run_attempt(jobs.work[attempt.job].clone(), attempt, fatal.clone());
-            lead.session.lease.clock().spawn(task.with_current_subscriber());
+            if let Err(error) = spawn(&jobs.work[attempt.job], attempt, &fatal) {
+                return Err(WorkFailure::of_error(format!("cannot start a job's thread: {error}")));
+            }
         }
         pending().await
     };
@@ -39,7 +40,7 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
     let result = tokio::select! {
         biased;
         result = schedule(&lead, &jobs.plan, sender) => result,
-        never = spawn_attempts => never,
+        failed = spawn_attempts => failed,
         never = excuse_waiting(&lead) => never,
     };
 
@@ -52,6 +53,21 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
     // count as finished work.
     lead.fail(&error);
     Err(error)
+}
+
+fn spawn(work: &Work, attempt: Attempt, fatal: &UnboundedSender<BoxError>) -> std::io::Result<()> {
+    let session = attempt.lead.session.clone();
+    let clock = session.lease.clock();
+    let task = run_attempt(work.clone(), attempt, fatal.clone()).with_current_subscriber();
+
+    if work.is_blocking {
+        clock.spawn_blocking("hustings-job", task)
+    } else if session.handle.gauges.running_work().is_service() {
+        spawn_isolated("hustings-job", task)
+    } else {
+        clock.spawn(task);
+        Ok(())
+    }
 }
 
 /// Keeps restarting the scheduler's `work_timeout`, so that its wait for a due time does not count
@@ -75,7 +91,7 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
     }
 
     let run = Run { due: attempt.due.unwrap_or(WallTime(0)).into(), attempt: attempt.number };
-    let job = attempt.span.instrument(async { work(lead.clone(), run).await });
+    let job = attempt.span.instrument(async { (work.call)(lead.clone(), run).await });
 
     // `drive` (`elector/work.rs`) polls the job, and drops it when the lease expires.
     let outcome = tokio::select! {
@@ -91,18 +107,18 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
             _ => Ending::Returned,
         },
         Ok(Outcome::Returned(Err(error))) if gives_up(&error) => {
-            let failure = WorkFailure::of_error(&error);
+            let failure = WorkFailure::with_causes(&*error);
             if attempt.due.is_none() {
                 let _ = fatal.send(error);
                 lead.resign();
             }
             Ending::GaveUp(failure)
         }
-        Ok(Outcome::Returned(Err(error))) => Ending::Failed(WorkFailure::of_error(error)),
+        Ok(Outcome::Returned(Err(error))) => Ending::Failed(WorkFailure::with_causes(&*error)),
         Ok(Outcome::Dropped(_)) => Ending::Interrupted,
         Err(panic) => {
-            attempt.end(Ending::Failed(panic_failure(&*panic)));
-            // Tokio ends only this task. A test cluster fails its test.
+            attempt.end(Ending::Failed(WorkFailure::of_error(panic_message(&*panic))));
+            // This ends only the task or thread. A test cluster fails its test.
             resume_unwind(panic)
         }
     };
@@ -117,10 +133,4 @@ async fn cancelled(lead: &Leadership) {
         pending::<()>().await;
     }
     mark_spans_dropped(&lead.session, "cancelled");
-}
-
-fn panic_failure(panic: &(dyn Any + Send)) -> WorkFailure {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
-    WorkFailure::of_error(format!("it panicked: {text}"))
 }

@@ -94,6 +94,11 @@ impl Node {
         self.common.working
     }
 
+    /// Whether this node is a voter with a working disk, and is not shutting down.
+    pub(crate) fn is_promotable(&self) -> bool {
+        self.common.is_promotable()
+    }
+
     /// Returns whether this node wants to lead, or the strongest reason why it does not.
     #[must_use]
     pub fn willingness(&self) -> Willingness {

@@ -102,12 +102,14 @@ kinds! {
     JobTable "job_table" "jobs do not run, because the job table is unusable",
     /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
     CommandFailing "command_failing" "the command keeps exiting",
-    /// This member serves a socket, and no client has asked for leadership for a long time.
+    /// This member serves a socket or a `Service`, and no work has asked to lead for a long time.
     WorkAbsent "work_absent" "no work waits here, so this member cannot take over",
     /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
     CommitStalled "commit_stalled" "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
     /// A voter answers this leader's heartbeats, but does not receive its records. The others do.
     ReplicationStalled "replication_stalled" "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
+    /// Work runs on although it was cancelled, so its process cannot run that work again.
+    WorkStuck "work_stuck" "a run is stuck and cannot be stopped: restart its process",
 }
 
 impl ConditionKind {

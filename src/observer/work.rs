@@ -1,7 +1,7 @@
 //! Tracks *work*, the application code that runs only on the leader, and its reports of progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
@@ -14,6 +14,10 @@ pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
     /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
     stalled: AtomicUsize,
+    /// The number of instances that run on although they were cancelled.
+    stuck: AtomicUsize,
+    /// A `Service` runs the work: each attempt gets a thread, and a stuck one fails `/live`.
+    is_service: AtomicBool,
     summary: Mutex<WorkSummary>,
     /// Why the scheduler on this leader cannot use the job table.
     job_table_problem: Mutex<Option<String>>,
@@ -32,6 +36,8 @@ pub(crate) struct WorkSummary {
     pub(crate) last_killed: Option<Time>,
     /// Whether the condition `work_failing` holds.
     pub(crate) is_failing: bool,
+    /// Whether the condition `work_stuck` holds.
+    pub(crate) is_stuck: bool,
     /// `None` without a standby command.
     pub(crate) command: Option<Box<CommandSummary>>,
     pub(crate) application_fault: Option<ConditionKind>,
@@ -45,7 +51,7 @@ pub(crate) struct CommandSummary {
     pub(crate) last_exit: Option<FailedRun>,
 }
 
-/// A lasting reason why a member that serves a socket could not take over the work.
+/// A lasting reason why a member's application could not take over the work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ApplicationFault {
     /// The standby command keeps exiting, most recently in this way.
@@ -54,6 +60,7 @@ pub(crate) enum ApplicationFault {
     CommandFinished,
     NoClient,
     SocketLost,
+    ServiceIdle,
 }
 
 #[derive(Debug, Clone)]
@@ -69,6 +76,8 @@ pub(crate) struct Liveness {
     /// The time from which a stall counts. The start, and a wait for a due time, set it too.
     alive_at: AtomicU64,
     stalled: AtomicBool,
+    /// The name of the work, once it is stuck.
+    stuck: OnceLock<String>,
     pub(crate) reported: ProgressTimes,
 }
 
@@ -148,17 +157,52 @@ impl RunningWork {
         let work = Arc::new(Liveness {
             alive_at: AtomicU64::new(now.0),
             stalled: AtomicBool::new(false),
+            stuck: OnceLock::new(),
             reported: ProgressTimes::new(),
         });
         self.running().push(work.clone());
         work
     }
 
-    /// Removes the work, and returns whether it was stalled.
+    /// Removes the work, and returns whether it was stalled or stuck.
     pub(crate) fn end(&self, work: &Arc<Liveness>) -> bool {
         let was_stalled = self.set_stalled(work, false);
-        self.running().retain(|running| !Arc::ptr_eq(running, work));
-        was_stalled
+
+        let mut running = self.running();
+        running.retain(|running| !Arc::ptr_eq(running, work));
+        self.count_stuck(&running);
+        was_stalled || work.stuck.get().is_some()
+    }
+
+    pub(crate) fn set_stuck(&self, work: &Liveness, name: String) {
+        let running = self.running();
+        work.stuck.get_or_init(|| name);
+        self.count_stuck(&running);
+    }
+
+    fn count_stuck(&self, running: &[Arc<Liveness>]) {
+        let count = running.iter().filter(|work| work.stuck.get().is_some()).count();
+        self.stuck.store(count, Ordering::Relaxed);
+    }
+
+    /// Names the stuck instances, if there are any.
+    pub(crate) fn stuck(&self) -> Option<String> {
+        if self.stuck.load(Ordering::Relaxed) == 0 {
+            return None;
+        }
+
+        let running = self.running();
+        let names: Vec<_> = running.iter().filter_map(|work| work.stuck.get().cloned()).collect();
+        (!names.is_empty()).then(|| truncated(&names.join(", "), STATUS_LEN_MAX).to_owned())
+    }
+
+    #[cfg(feature = "service")]
+    pub(crate) fn mark_as_service(&self) {
+        self.is_service.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_service(&self) -> bool {
+        self.is_service.load(Ordering::Relaxed)
     }
 
     /// Sets the stalled flag, and returns whether it changed. Ended work is never stalled.
@@ -186,6 +230,7 @@ impl ApplicationFault {
             }
             ApplicationFault::CommandFinished
             | ApplicationFault::NoClient
+            | ApplicationFault::ServiceIdle
             | ApplicationFault::SocketLost => ConditionKind::WorkAbsent,
         }
     }
@@ -196,6 +241,9 @@ impl ApplicationFault {
             ApplicationFault::ClientsCrash => "its workers crash soon after they start".to_owned(),
             ApplicationFault::CommandFinished => "the command exited with 0".to_owned(),
             ApplicationFault::NoClient => "no client asks for leadership".to_owned(),
+            ApplicationFault::ServiceIdle => {
+                "its work gave up, or `Service::run` was not called".to_owned()
+            }
             ApplicationFault::SocketLost => "its socket cannot be made again".to_owned(),
         }
     }

@@ -5,7 +5,6 @@ use super::run::RUN_KEYS;
 use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
-use crate::observer::journal::IN_DATA_DIR_BYTES_MAX;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
 
@@ -140,8 +139,7 @@ impl Settings {
         pass!(group fastest_heartbeat start_when drain_limit priority failback_after advertise);
         pass!(fence_floor journal journal_bytes_max heartbeats_per_trace);
         if let Some(directory) = self.default_journal() {
-            let bytes_max = self.journal_bytes_max.unwrap_or(IN_DATA_DIR_BYTES_MAX);
-            builder = builder.journal_in_data_dir(directory, bytes_max);
+            builder = builder.journal_in_data_dir(directory);
         }
         builder = match self.tolerance() {
             Some(pause) => builder.tolerate_pauses(pause),

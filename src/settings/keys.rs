@@ -81,7 +81,7 @@ static KEYS: &[Key] = keys! {
     fence_floor: "1000", "0", "The fences of a new cluster start above this number";
     early_election: "true", "false", "Campaign as soon as the leader refuses connections; a proxy's restart then stops the work";
     trust_connection_refused: "true", "false", "Treat a refused connection as a dead leader; unsafe behind a proxy or firewall";
-    journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
+    journal: "journal.jsonl", "DATA/hustings.journal in hustings run and Service, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
     restart in run as Restart: "always", "on-failure", "After exit 0, run the command again with backoff (always), or do not (on-failure). If this is not set, a standby command runs again unless its work function has finished";

@@ -75,7 +75,7 @@ impl Metrics {
     }
 
     /// Creates metrics for a `provider` that Prometheus scrapes.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     pub(super) fn scraped(provider: Provider) -> Metrics {
         let shared = Shared { given: Some(provider), is_scraped: true, ..Shared::default() };
         Metrics { shared: Arc::new(shared) }
@@ -98,7 +98,7 @@ impl Metrics {
     }
 
     /// Records everything in `mirror` too. Call it before the first event.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     pub(super) fn set_mirror(&self, mirror: Metrics) {
         let _ = self.shared.mirror.set(mirror);
     }

@@ -1,4 +1,4 @@
-//! The Prometheus page that `hustings run` serves as `/metrics`.
+//! The Prometheus page that `hustings run` and `Service` serve as `/metrics`.
 //!
 //! The page has its own meter provider, so that no setting or outage of the OTLP export affects it.
 //! It is rendered on its own thread, because the server's thread also sends the heartbeats.

@@ -398,7 +398,7 @@ impl SpansBuilder {
     }
 
     /// Records the metrics in `mirror` too, if there is one.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     pub(crate) fn mirror_metrics(self, mirror: Option<Metrics>) -> Self {
         if let (Some(metrics), Some(mirror)) = (&self.metrics, mirror) {
             metrics.set_mirror(mirror);

@@ -35,6 +35,18 @@ pub enum Health {
     Stopping,
     /// The member has shut down.
     Stopped,
+    /// A run of a `Service` is [stuck](crate::guide::work#stuck-work), and it is this member's turn
+    /// to be restarted. It still votes.
+    WorkStuck,
+}
+
+/// The probes that fail for stuck work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StuckProbes {
+    /// Only `/ready/work`.
+    Work,
+    /// Also `/live`.
+    Liveness,
 }
 
 impl Health {
@@ -59,6 +71,7 @@ codes! {
         StorageFailed => "storage_failed",
         Stopping => "stopping",
         Stopped => "stopped",
+        WorkStuck => "work_stuck",
     }
 }
 
@@ -69,7 +82,7 @@ impl fmt::Display for Health {
 }
 
 /// The health and readiness that the driver reports. Health only gets worse, except that a stall
-/// can end and storage can recover.
+/// or stuck work can end, and storage can recover.
 #[derive(Debug)]
 pub(crate) struct HealthCell {
     state: watch::Sender<State>,
@@ -88,6 +101,7 @@ struct State {
     work_unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
+    stuck: BTreeMap<usize, StuckProbes>,
     ready: BTreeSet<usize>,
     /// Groups that a rolling update is adding. Readiness ignores them while any group is ready.
     waived: BTreeSet<usize>,
@@ -103,6 +117,7 @@ impl Default for HealthCell {
                 unready: BTreeMap::new(),
                 work_unready: BTreeMap::new(),
                 panicked: BTreeSet::new(),
+                stuck: BTreeMap::new(),
                 ready: BTreeSet::new(),
                 waived: BTreeSet::new(),
                 known: false,
@@ -163,6 +178,16 @@ impl HealthCell {
         });
     }
 
+    pub(crate) fn set_stuck(&self, group: usize, failing: Option<StuckProbes>) {
+        self.state.send_if_modified(|state| {
+            let before = match failing {
+                Some(probes) => state.stuck.insert(group, probes),
+                None => state.stuck.remove(&group),
+            };
+            before != failing
+        });
+    }
+
     /// Sets whether a panic has left a group without work.
     pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
         self.state.send_if_modified(|state| set_contains(&mut state.panicked, group, panicked));
@@ -180,6 +205,7 @@ impl HealthCell {
             state.work_unready.remove(&group);
             state.ready.remove(&group);
             state.panicked.remove(&group);
+            state.stuck.remove(&group);
         });
     }
 
@@ -195,10 +221,15 @@ impl HealthCell {
     fn health_at(&self, now: Time) -> Health {
         let late = now.since(Time(self.due.load(Ordering::Relaxed)));
         let stalled = nanos(late) > self.lateness_max.load(Ordering::Relaxed);
-        let reported = self.state.borrow().health;
+        let state = self.state.borrow();
+        let needs_restart = state.stuck.values().any(|probes| *probes == StuckProbes::Liveness);
 
-        // A stall outranks a storage failure, since a stalled loop cannot recover the storage.
-        if stalled && reported < Health::Stopping { Health::Stalled } else { reported }
+        match state.health {
+            // A stall outranks a storage failure, since a stalled loop cannot recover the storage.
+            Health::Serving | Health::StorageFailed if stalled => Health::Stalled,
+            Health::Serving if needs_restart => Health::WorkStuck,
+            reported => reported,
+        }
     }
 
     fn unready(&self, now: Time) -> Option<Unready> {
@@ -207,7 +238,7 @@ impl HealthCell {
             Health::Stopping => Some(Unready::Stopping),
             Health::StorageFailed => Some(Unready::StorageFailed),
             Health::Stalled => Some(Unready::Stalled),
-            Health::Serving => self.state.borrow().unready_reason(),
+            Health::Serving | Health::WorkStuck => self.state.borrow().unready_reason(),
         }
     }
 }
@@ -265,7 +296,11 @@ impl HealthWatch {
 
     /// Like [`HealthWatch::unready`], but work must also wait or run in every group.
     pub(crate) fn work_unready(&self) -> Option<Unready> {
-        self.unready().or_else(|| self.state.borrow().work_unready.values().copied().min())
+        self.unready().or_else(|| {
+            let state = self.state.borrow();
+            let stuck = (!state.stuck.is_empty()).then_some(Unready::WorkStuck);
+            stuck.or(state.work_unready.values().copied().min())
+        })
     }
 
     /// Waits until the health or the readiness changes, and returns the health. A stalled election

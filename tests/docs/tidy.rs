@@ -40,8 +40,8 @@ const LAYERS: [&[&str]; 7] = [
     &["elector"],
     // 6: extensions
     &["agent", "jobs", "settings", "sim", "testing"],
-    // 7: CLI. `guide` has no code.
-    &["bin", "guide"],
+    // 7: entry points. `guide` has no code.
+    &["bin", "guide", "service"],
 ];
 /// The layers whose modules may also import each other.
 const MUTUAL_IMPORTS: &[u32] = &[1, 3];

@@ -4,7 +4,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hustings::elector::{ConditionKind, Unready};
 use hustings::jobs::internal::{Attempt, Ending, Plan, schedule};
+use hustings::jobs::{Job, Jobs};
 use hustings::testing::TestCluster;
 use hustings::{BoxError, Leadership};
 use tokio::sync::mpsc::unbounded_channel;
@@ -125,4 +127,38 @@ async fn a_stuck_attempt_that_ends_before_the_handover_is_retried_in_place() {
 
     assert_eq!(longest_gap(&hung), 40);
     assert!(ticks.iter().all(|tick| tick.fence == hung[0].fence));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_elector_reports_a_stuck_attempt_until_it_ends_and_stays_alive() {
+    let service = Service { drain_limit: 60, hang: 100, long_run: 0, long_timeout: None };
+    let builder = TestCluster::builder(3).configure(|_, it| it.tolerate_pauses(SECOND * 2));
+    let cluster = builder.start(move |lead| service.work(lead, Arc::default())).await.unwrap();
+    let member = cluster.elector(cluster.leader().await);
+    let stuck = || member.conditions().into_iter().find(|it| it.kind == ConditionKind::WorkStuck);
+
+    sleep(SECOND * 90).await;
+    assert!(stuck().expect("the condition").detail.starts_with("job hung"));
+    assert_eq!(member.work_readiness().reason, Some(Unready::WorkStuck));
+    assert!(member.health().is_alive() && member.readiness().is_ready());
+
+    sleep(SECOND * 90).await;
+    assert_eq!(stuck(), None);
+    assert!(member.work_readiness().is_ready());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blocking_job_takes_no_virtual_time() {
+    let (record, mut runs) = unbounded_channel();
+    let job = Job::blocking("report", "5s", move |lead, run| {
+        std::thread::sleep(SECOND / 10);
+        Ok(record.send((run.attempt, lead.is_valid()))?)
+    });
+    let jobs = Jobs::new([job.timeout(SECOND / 50)]).unwrap();
+
+    let cluster = TestCluster::builder(3).start(move |lead| jobs.run(lead)).await.unwrap();
+
+    for _ in 0..2 {
+        assert_eq!(cluster.within(SECOND * 10, runs.recv()).await, Some((1, true)));
+    }
 }

@@ -17,6 +17,7 @@
 mod attempts;
 mod hang;
 mod progress;
+mod stuck;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -47,6 +48,8 @@ pub(crate) struct Session {
     pub(crate) handle: Handle,
     /// For an attempt of a job, the session of the work that schedules it.
     pub(crate) parent: Option<Arc<Session>>,
+    /// For an attempt, its job and its number.
+    attempt_name: Option<String>,
     /// Whether a handover asks the work to `Stop`, or lets it `Finish` while the lease lasts. A
     /// scheduled run finishes: if asked to stop, it could return half done and count as a success.
     pub(crate) on_handover: OnHandover,
@@ -54,6 +57,8 @@ pub(crate) struct Session {
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
     began: Time,
+    /// When the work was first seen to run although it must have ended.
+    overrun_since: OnceLock<Time>,
     /// The work's outcome, if known before the session ends. The first is kept.
     work_end: OnceLock<WorkEnd>,
     stop_cause: OnceLock<LossCause>,
@@ -152,6 +157,7 @@ impl Session {
             lease: guard.lease.clone(),
             handle: handle.clone(),
             parent: None,
+            attempt_name: None,
             on_handover: OnHandover::Stop,
             sleep_limit: timeout.map(|(limit, _)| limit),
             long_sleep_logged: AtomicBool::new(false),
@@ -160,6 +166,7 @@ impl Session {
             loss_token: guard.lease.loss_token().child_token(),
             over: AtomicBool::new(false),
             began: guard.lease.now(),
+            overrun_since: OnceLock::new(),
             work_end: OnceLock::new(),
             stop_cause: OnceLock::new(),
             carried: OnceLock::new(),
@@ -369,8 +376,8 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         self.invalidate(cause);
-        let was_stalled = self.running_work.end(&self.liveness);
-        if was_stalled {
+        let had_condition = self.running_work.end(&self.liveness);
+        if had_condition {
             self.send(Command::Recheck);
         }
 
@@ -444,7 +451,7 @@ impl Watched for Session {
                 Time::NEVER
             }
             Some(_) => next.min(self.lease.abandoned_at()),
-            None => next,
+            None => next.min(self.check_overrun(now)),
         }
     }
 }

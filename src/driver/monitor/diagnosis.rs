@@ -226,6 +226,11 @@ impl Diagnosis {
         }
     }
 
+    pub(crate) fn record_stuck(&mut self, detail: Option<String>) {
+        self.is_stale |= self.symptoms.stuck != detail;
+        self.symptoms.stuck = detail;
+    }
+
     pub(crate) fn record_application(&mut self, fault: Option<ApplicationFault>) {
         self.is_stale |= self.symptoms.application != fault;
         self.symptoms.application = fault;

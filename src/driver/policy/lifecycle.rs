@@ -143,6 +143,17 @@ impl Lifecycle {
         Some(verdict)
     }
 
+    /// Names the stuck work, which is `tracked` and that of former clients, and publishes whether
+    /// there is any.
+    pub(crate) fn judge_stuck(&mut self, now: Time, tracked: Option<String>) -> Option<String> {
+        let stuck = self.application.stuck_work(now, tracked);
+        if self.summary.is_stuck != stuck.is_some() {
+            self.summary.is_stuck = stuck.is_some();
+            self.published.publish(self.summary.clone());
+        }
+        stuck
+    }
+
     /// Records a run's outcome, and when work may start again in its term.
     /// `others_failed`: the number of other members whose work has failed recently.
     pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {

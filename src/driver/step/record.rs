@@ -133,6 +133,7 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
         // First, so that a new group is never ready without a verdict on its work.
         self.update_lifecycle(now);
+        self.drive_stuck_work(now);
 
         self.publish_readiness(now);
         let updates = self.update_conditions(now);
@@ -213,6 +214,7 @@ impl GroupMut<'_> {
             self.group.diagnosis.record_probe_reply(&self.group.node, reply);
             // A peer withholds its cluster hash from a node that asked without a record.
             if reply.from.cluster_hash != ClusterHash::WITHHELD {
+                self.record_answer(now, reply);
                 self.record_reply_outcome(now, reply);
             }
         }

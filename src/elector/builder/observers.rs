@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::ElectorBuilder;
 use crate::elector::StartError;
 use crate::observer::explain::Recent;
-use crate::observer::journal::{Journal, Space};
+use crate::observer::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
 use crate::observer::log::Log;
 use crate::observer::{Observer, Propagator};
 use crate::status::TelemetryStatus;
@@ -39,17 +39,17 @@ impl ElectorBuilder {
     }
 
     /// Limits the total size of the journal, its rotated file and its archive, in bytes.
-    /// Default 128 MiB;
+    /// Default 128 MiB, or 16 MiB for the default journal of a `Service`, which 0 turns off.
     /// `u64::MAX` leaves rotation to another program.
     pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
-        self.journal_bytes_max = bytes_max;
+        self.journal_bytes_max = Some(bytes_max);
         self
     }
 
-    /// Keeps the default journal of `hustings run`. `directory` is the data directory.
-    pub(crate) fn journal_in_data_dir(mut self, directory: &Path, bytes_max: u64) -> Self {
+    /// Keeps the default journal. `directory` is the data directory.
+    pub(crate) fn journal_in_data_dir(mut self, directory: &Path) -> Self {
         self.journal_space = Some(Space::new(directory));
-        self.journal_bytes_max(bytes_max)
+        self
     }
 
     /// Sets how many recent elections this member remembers for
@@ -93,12 +93,12 @@ impl ElectorBuilder {
 
     /// For `hustings run`, and not part of the API: serves `/metrics` on the member's port. Call it
     /// after any `without_telemetry`, because the default telemetry otherwise feeds the page.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "service")]
     #[doc(hidden)]
     pub fn serve_metrics(mut self) -> Result<Self, String> {
         let page = crate::telemetry::MetricsPage::start()
             .map_err(|error| format!("cannot start the thread for /metrics: {error}"))?;
-        if !self.has_default_telemetry {
+        if !self.has_default_telemetry || self.propagator.is_some() {
             self.observers.push(Box::new(page.metrics()));
         }
         self.metrics_page = Some(page);
@@ -117,9 +117,11 @@ impl ElectorBuilder {
         &mut self,
         uses_grpc: bool,
     ) -> Result<(Recent, TelemetryStatus), StartError> {
+        let default_max = if self.journal.is_some() { BYTES_MAX } else { IN_DATA_DIR_BYTES_MAX };
+        let bytes_max = self.journal_bytes_max.unwrap_or(default_max);
         let journal = match (&self.journal, self.journal_space.clone()) {
-            (Some(file), _) => Some(Journal::create_within(file, self.journal_bytes_max)?),
-            (None, Some(space)) => Some(Journal::in_data_dir(space, self.journal_bytes_max)?),
+            (Some(file), _) => Some(Journal::create_within(file, bytes_max)?),
+            (None, Some(space)) => Some(Journal::in_data_dir(space, bytes_max)?),
             (None, None) => None,
         };
         if let Some(journal) = journal {
@@ -152,13 +154,13 @@ impl ElectorBuilder {
         let peers = self.addresses();
         // `Spans` takes over the log lines, so no `Log` observer is added.
         let writes_log = std::mem::take(&mut self.writes_log);
-        #[cfg(feature = "cli")]
+        #[cfg(feature = "service")]
         let scraped = self.metrics_page.as_ref().map(crate::telemetry::MetricsPage::metrics);
 
         let automatic = crate::telemetry::Automatic::new(move |spans| {
             let peers = peers.into_iter().map(|(node, address)| (node.to_string(), address));
             let spans = spans.peers(peers).writes_log(writes_log);
-            #[cfg(feature = "cli")]
+            #[cfg(feature = "service")]
             let spans = spans.mirror_metrics(scraped);
             if uses_grpc { spans.rpc_system("grpc") } else { spans }
         });

@@ -153,7 +153,7 @@ impl ElectorBuilder {
 
         if let Some(handle) = all_groups.first() {
             let admin = AdminHandler::of(&electors, self.served_journal);
-            #[cfg(feature = "cli")]
+            #[cfg(feature = "service")]
             let admin = admin.with_metrics(self.metrics_page);
             handle.inbox.set_admin_service(admin);
         }

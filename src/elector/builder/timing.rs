@@ -94,12 +94,15 @@ impl ElectorBuilder {
 
     /// Whether this member depends on others across a network, with a timing that nobody chose.
     pub(super) fn lacks_timing(&self) -> bool {
-        let has_chosen = self.timing.is_some()
+        let expects_peers = self.peers.len() > 1 || self.join_existing;
+        expects_peers && !self.is_in_memory && !self.has_chosen_timing()
+    }
+
+    pub(super) fn has_chosen_timing(&self) -> bool {
+        self.timing.is_some()
             || self.tolerance.is_some()
             || self.fastest_heartbeat.is_some()
-            || self.accepts_default_timing;
-        let expects_peers = self.peers.len() > 1 || self.join_existing;
-        expects_peers && !self.is_in_memory && !has_chosen
+            || self.accepts_default_timing
     }
 
     /// Sets each group's timing, fastest heartbeat and limit for a stalled write.

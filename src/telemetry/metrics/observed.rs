@@ -310,6 +310,13 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
     }
     register_gauge(
         meter,
+        "raft.work.stuck",
+        nodes.reader(|node, holds| {
+            holds.put(f64::from(u8::from(node.gauges.running_work().summary().is_stuck)));
+        }),
+    );
+    register_gauge(
+        meter,
         "raft.work.status",
         nodes.reader(|node, status| {
             let current = node.gauges.running_work().summary().state.code();

@@ -249,6 +249,13 @@ pub const METRICS: &[Metric] = {
             "1 while this node has the condition `work_absent`, otherwise 0",
         ),
         metric(
+            "raft.work.stuck",
+            Gauge,
+            "{work}",
+            &[],
+            "1 while this node has the condition `work_stuck`, otherwise 0",
+        ),
+        metric(
             "raft.command.failing",
             Gauge,
             "{command}",

@@ -34,7 +34,7 @@ pub(super) const METRICS: &str = "/metrics";
 /// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /ready/work, /live, /status, /journal and /metrics";
-const NO_METRICS: &str = "only `hustings run` serves /metrics: an embedded member reports to its application's OpenTelemetry meter provider, so scrape the application";
+const NO_METRICS: &str = "only `hustings run` and `Service` serve /metrics: this member reports to its application's OpenTelemetry meter provider, so scrape the application";
 const NOT_RENDERED: &str =
     "the metrics could not be rendered: see the member's log, and restart it if this lasts";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";

@@ -26,7 +26,7 @@ mod examples {
     }
 
     pub(super) mod http;
-    #[cfg(all(unix, feature = "otlp"))]
+    #[cfg(all(unix, feature = "service"))]
     pub(super) mod service;
     #[cfg(target_os = "linux")]
     pub(super) mod systemd;
@@ -118,6 +118,7 @@ impl Service {
         let addresses = fixed_ports.map(|port| (port, ports::free())).collect();
         let folder = tempfile::tempdir().expect("a folder");
         let mut service = Service { replicas: Vec::new(), folder, addresses };
+        let peers = [0, 1, 2].map(|n| format!("n{n}={}", service.addresses[&(first_ports[0] + n)]));
 
         for replica in ["0", "1", "2"] {
             let mut program = process::child_running(
@@ -129,6 +130,9 @@ impl Service {
             for (port, address) in &service.addresses {
                 program.env(format!("ADDRESS_FOR_{port}"), address);
             }
+            program.env("HUSTINGS_CLUSTER", "planner").env("HUSTINGS_PEERS", peers.join(","));
+            program.env("HUSTINGS_ID", format!("n{replica}"));
+            program.env("HUSTINGS_DATA", format!("data/n{replica}"));
             prepare(&mut program);
             service.replicas.push(ChildProcess::spawn(&mut program));
         }
@@ -150,7 +154,7 @@ fn http_get(address: &str, path: &str) -> Option<String> {
 
 /// One replica works, and its election is exported. At SIGTERM it hands over and exits.
 #[test]
-#[cfg(all(unix, feature = "otlp"))]
+#[cfg(all(unix, feature = "service"))]
 fn the_readmes_service_exports_its_trace_and_hands_over() {
     if process::is_child() {
         return examples::service::main().expect("the example succeeds");
@@ -186,7 +190,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     let exit = service.replicas[leader].wait_for_exit();
     assert!(exit.success(), "at SIGTERM it ends with {exit}");
     wait_for("another replica to work", working);
-    let journal = service.folder.path().join(format!("data/planner-{leader}.journal"));
+    let journal = service.folder.path().join(format!("data/n{leader}/hustings.journal"));
     assert!(std::fs::read_to_string(journal).expect("a journal").contains("work_started"));
 }
 

@@ -27,6 +27,7 @@ impl OwnedSession {
     /// because it would count as a stall.
     pub(crate) fn of_attempt(
         parent: &Arc<Session>,
+        name: String,
         on_handover: OnHandover,
         timeout: Option<(Duration, OnStall)>,
         sleep_limit: Option<Duration>,
@@ -43,6 +44,7 @@ impl OwnedSession {
         // The `None` is the `owner` field, which only a session of `campaign` needs.
         let session = Arc::new(Session {
             parent: Some(parent.clone()),
+            attempt_name: Some(name),
             on_handover,
             sleep_limit,
             stop_token,

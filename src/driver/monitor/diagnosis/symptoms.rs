@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::anomalies::Anomalies;
-use super::conditions::Finding;
+use super::conditions::{Finding, REPORT_EVERY};
 use super::readiness::is_listed;
 use crate::config::Timing;
 use crate::driver::disk_check::DiskCheck;
@@ -49,6 +49,8 @@ pub(super) struct Symptoms {
     pub(super) failing: Option<(WorkFailure, Duration)>,
     /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
+    /// A description of the work that runs on although it was cancelled.
+    pub(super) stuck: Option<String>,
     /// The healthy voters that this leader's records do not reach.
     pub(super) unreplicated: Vec<NodeId>,
     pub(super) is_commit_stalled: bool,
@@ -156,6 +158,10 @@ impl Symptoms {
         findings.extend(self.failing_work());
         if let Some(fault) = &self.application {
             findings.push(Finding::new(fault.kind()).with_detail(fault.detail()));
+        }
+        if let Some(detail) = &self.stuck {
+            let finding = Finding::new(ConditionKind::WorkStuck).with_detail(detail.clone());
+            findings.push(finding.on_change_or_every(REPORT_EVERY));
         }
         if self.work_stalled_since.is_some() {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));

@@ -24,11 +24,19 @@ const START_TIME: Duration = Duration::from_secs(30);
 const STABLE_PERIOD: Duration = Duration::from_secs(10);
 /// A restarted command that exits again within this time is in a crash loop.
 const CRASH_LOOP_PERIOD: Duration = Duration::from_secs(120);
+/// The member forgets a client's attempts when its leadership ends. `hustings run` kills or reports
+/// a stuck client within this time.
+const STUCK_REPORT_DELAY: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Application {
     /// The work comes from clients of the socket. An embedding program may have no work at all.
     has_clients: bool,
+    is_service: bool,
+    /// The former holders whose work runs on.
+    stuck_clients: Vec<String>,
+    /// The holder's stuck attempts, and until when they count.
+    stuck_attempts: Option<(String, Time)>,
     is_socket_lost: bool,
     /// When this member killed a client whose work hung. The command may exit as a result.
     holder_killed_at: Option<Time>,
@@ -124,43 +132,53 @@ impl Application {
         event: ApplicationEvent,
     ) -> Option<ReportKind> {
         match event {
+            ApplicationEvent::ServiceStarted => self.is_service = true,
             ApplicationEvent::SocketOpened => {
                 self.has_clients = true;
                 self.is_socket_lost = false;
-                None
             }
-            ApplicationEvent::SocketLost => {
-                self.is_socket_lost = true;
-                None
-            }
-            ApplicationEvent::HolderKilled => {
-                self.holder_killed_at = Some(now);
-                None
-            }
-            ApplicationEvent::ReplacementAwaited => {
-                self.replacements_awaited += 1;
-                None
-            }
+            ApplicationEvent::SocketLost => self.is_socket_lost = true,
+            ApplicationEvent::HolderKilled => self.holder_killed_at = Some(now),
+            ApplicationEvent::ReplacementAwaited => self.replacements_awaited += 1,
             ApplicationEvent::ReplacementSettled => {
                 self.replacements_awaited = self.replacements_awaited.saturating_sub(1);
-                None
             }
-            ApplicationEvent::ClientCrashed(lasted) => {
-                self.record_client_crash(now, lasted);
-                None
-            }
+            ApplicationEvent::ClientCrashed(lasted) => self.record_client_crash(now, lasted),
+            ApplicationEvent::ClientStuck(name) => self.stuck_clients.push(name),
+            ApplicationEvent::ClientUnstuck(name) => self.stuck_clients.retain(|it| *it != name),
             ApplicationEvent::CommandStarted => {
                 self.command.get_or_insert_default().is_running = true;
                 self.started_at = now;
-                Some(ReportKind::CommandStarted)
+                return Some(ReportKind::CommandStarted);
             }
-            ApplicationEvent::CommandExited(exit) => Some(self.record_exit(now, term, exit)),
+            ApplicationEvent::CommandExited(exit) => {
+                return Some(self.record_exit(now, term, exit));
+            }
             ApplicationEvent::CommandFinished => {
                 let report = self.record_exit(now, term, WorkFailure::Exit(0));
                 self.record = CommandRecord::Finished;
-                Some(report)
+                return Some(report);
             }
         }
+        None
+    }
+
+    /// Names all stuck work, given the part of it that the member still tracks.
+    pub(super) fn stuck_work(&mut self, now: Time, tracked: Option<String>) -> Option<String> {
+        if !self.has_clients {
+            return tracked;
+        }
+
+        match (tracked, &mut self.stuck_attempts) {
+            (Some(names), attempts) => *attempts = Some((names, Time::NEVER)),
+            (None, Some((_, until))) => *until = (*until).min(now + STUCK_REPORT_DELAY),
+            (None, None) => {}
+        }
+        self.stuck_attempts.take_if(|(_, until)| now >= *until);
+
+        let attempts = self.stuck_attempts.iter().map(|(names, _)| names);
+        let names: Vec<&str> = attempts.chain(&self.stuck_clients).map(String::as_str).collect();
+        (!names.is_empty()).then(|| names.join(", "))
     }
 
     /// Records the crash of a waiting client that had been connected for `lasted`. Ignores one that
@@ -249,7 +267,9 @@ impl Application {
                 Some(ApplicationFault::ClientsCrash)
             }
             _ if self.is_socket_lost => Some(ApplicationFault::SocketLost),
-            _ => (now >= self.overdue_at()).then_some(ApplicationFault::NoClient),
+            _ if now < self.overdue_at() => None,
+            _ if self.is_service => Some(ApplicationFault::ServiceIdle),
+            _ => Some(ApplicationFault::NoClient),
         };
 
         let unready = match self.record {
@@ -304,10 +324,10 @@ impl Application {
         }
     }
 
-    /// When the absence of clients becomes a fault.
+    /// When the absence of work becomes a fault.
     fn overdue_at(&self) -> Time {
         match self.absent_since {
-            Some(since) if self.has_clients => since + START_TIME,
+            Some(since) if self.has_clients || self.is_service => since + START_TIME,
             _ => Time::NEVER,
         }
     }
@@ -320,7 +340,8 @@ impl Application {
             Presence::Reconnecting { left_at, .. } => left_at + RECONNECT_TIME,
         };
         let clients = self.client_crash.map_or(Time::NEVER, |crash| crash.recovers_at);
-        let deadlines = [presence, clients, self.recovers_at(), self.overdue_at()];
+        let stuck = self.stuck_attempts.as_ref().map_or(Time::NEVER, |(_, until)| *until);
+        let deadlines = [presence, clients, stuck, self.recovers_at(), self.overdue_at()];
         deadlines.into_iter().filter(|at| *at > now).min().unwrap_or(Time::NEVER)
     }
 }

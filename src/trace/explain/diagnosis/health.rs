@@ -18,7 +18,7 @@ use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::{Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
-const FAULTS: [Problem; 8] = [
+const FAULTS: [Problem; 9] = [
     Problem::CommitStalled,
     Problem::ReplicationStalled,
     Problem::WrongAddress,
@@ -27,6 +27,7 @@ const FAULTS: [Problem; 8] = [
     Problem::StorageSlow,
     Problem::DiskNotAdmitted,
     Problem::WorkStalled,
+    Problem::WorkStuck,
 ];
 
 /// The health of a group at the time of its last record. Its `Display` is one sentence.

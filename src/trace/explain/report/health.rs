@@ -51,7 +51,7 @@ impl Health {
         })
     }
 
-    fn remedy_for(&self, condition: &Name) -> String {
+    pub(super) fn remedy_for(&self, condition: &Name) -> String {
         let reporters = list(&self.conditions[condition]);
         match (Problem::of(condition), &self.wrong_clock) {
             (Problem::ClocksDiffer, Some(node)) => {
@@ -59,6 +59,9 @@ impl Health {
             }
             (Problem::ClocksDiffer, None) => {
                 "check time synchronization (NTP) on all members.".to_owned()
+            }
+            (Problem::WorkStuck, _) => {
+                format!("restart the process whose run is stuck on {reporters}.")
             }
             (Problem::StorageFailed, _) => Cause::FailedDisk.advice().replace("{}", &reporters),
             (Problem::CommitStalled, _) => Cause::CommitStalled.advice().replace("{}", &reporters),

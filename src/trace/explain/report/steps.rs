@@ -15,6 +15,7 @@ use crate::trace::explain::diagnosis::health::{Health, Status};
 use crate::trace::explain::diagnosis::sign::Sign;
 use crate::trace::explain::diagnosis::surroundings::Surroundings;
 use crate::trace::explain::diagnosis::verdict::Verdict;
+use crate::trace::explain::timeline::codes::Problem;
 use crate::trace::sorting::OrderBy;
 
 const STEPS_MAX: usize = 3;
@@ -31,8 +32,9 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     faults.order_by_key(|fault| fault.cause == Cause::NoQuorum && fault.is_past);
     let mut of_faults = faults.iter().map(|fault| Finding::of(fault).advice);
 
-    // Members whose application is down come first: a bad deploy may still be spreading.
-    let mut steps = Vec::new();
+    // Members that cannot take over come first: a hang or a bad deploy may still be spreading.
+    let stuck = state.conditions.get_key_value(Problem::WorkStuck.code());
+    let mut steps = Vec::from_iter(stuck.map(|(condition, _)| state.remedy_for(condition)));
     if !state.down.nodes().is_empty() {
         steps.push(application_advice(&state.down.nodes()));
     }

@@ -153,6 +153,7 @@ codes! {
         Untried = "untried",
         WaitsForMembers = "waits_for_members",
         WorkAbsent = "work_absent",
+        WorkStuck = "work_stuck",
         WorkFailing = "work_failing",
         WorkStalled = "work_stalled",
         WrongAddress = "wrong_address",

@@ -15,7 +15,7 @@ use hustings::jobs::internal::Plan;
 use hustings::message::Willingness;
 use hustings::types::NodeId;
 use tokio::net::UnixStream;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
@@ -35,9 +35,11 @@ pub(super) struct Client {
     pub(super) process: Arc<Process>,
     /// The jobs that the client has declared.
     pub(super) plan: Plan,
-    /// With `kill_holder`, the task that kills the process unless it releases. It outlives the
+    /// The task that kills or reports the process unless it releases. The kill outlives the
     /// connection, since closing that does not end the work.
-    pub(super) pending_kill: Option<AbortHandle>,
+    pub(super) release_watch: Option<AbortHandle>,
+    /// Closes when the client has disconnected.
+    connected: watch::Sender<()>,
 }
 
 /// Locked by the one client for which the member campaigns or leads.
@@ -67,7 +69,13 @@ impl Client {
         }
 
         let process = Arc::new(Process::of(&stream));
-        Client { connection: Connection::new(stream), process, plan, pending_kill: None }
+        Client {
+            connection: Connection::new(stream),
+            process,
+            plan,
+            release_watch: None,
+            connected: watch::Sender::new(()),
+        }
     }
 
     /// Answers requests until the client disconnects.
@@ -92,7 +100,7 @@ impl Client {
                 }
                 Ok(Request::Lead {}) => {
                     // A client that asks again has ended its former work.
-                    cancel_kill(&mut self.pending_kill);
+                    cancel_watch(&mut self.release_watch);
                     if policy.kills_holder
                         && let Err(cause) = self.process.kill_handle()
                     {
@@ -119,7 +127,7 @@ impl Client {
                 Ok(Request::Leader {}) => self.connection.send(&known_leader(&elector, &policy)),
                 Ok(Request::Renew(_)) => self.connection.send(&Response::Idle),
                 Ok(Request::Release { .. }) => {
-                    cancel_kill(&mut self.pending_kill);
+                    cancel_watch(&mut self.release_watch);
                     self.connection.send(&Response::Idle);
                 }
                 Err(refusal) => self.connection.send(&Response::Refused(refusal)),
@@ -166,9 +174,7 @@ impl Client {
         };
 
         slot.fence = Some(lead.fence().get());
-        if policy.kills_holder {
-            self.schedule_kill(elector, lead.fence().get(), policy);
-        }
+        self.watch_for_release(elector, lead.fence().get(), policy);
         let end = self.hold(elector, &lead, policy, requested_at).await;
 
         // If leadership was given up and no other member wants it, the next client campaigns at
@@ -217,9 +223,9 @@ impl Client {
         end
     }
 
-    /// Starts the task that kills the client's process if its work outlasts the leadership and the
-    /// drain limit.
-    fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Arc<Policy>) {
+    /// Starts the task that acts if the client's work outlasts the leadership and the drain limit:
+    /// it kills the process with `kill_holder`, and otherwise reports it as stuck.
+    fn watch_for_release(&mut self, elector: &Elector, fence: u64, policy: &Arc<Policy>) {
         // Unlike a clone, this handle does not keep the leadership alive.
         let lead = elector.leadership();
         let elector = elector.clone();
@@ -227,7 +233,8 @@ impl Client {
         let policy = policy.clone();
         // The member's shutdown waits until this is dropped, so that it does not exit before the
         // kill.
-        let pending = policy.pending_kills.subscribe();
+        let pending = policy.kills_holder.then(|| policy.pending_kills.subscribe());
+        let mut connected = self.connected.subscribe();
 
         let task = tokio::spawn(async move {
             // Count the workers at the end of the leadership, while the holder is still among them.
@@ -240,13 +247,25 @@ impl Client {
                 drain_ended(lead, policy.drain_limit).await;
             };
 
-            if process.kill_when_overdue(&elector, fence, drain).await && workers > 1 {
+            if !process.outlasts(drain).await {
+                return;
+            }
+            let is_killed = policy.kills_holder && process.kill(&elector, fence);
+            drop(pending);
+
+            if !is_killed {
+                // A client that has disconnected cannot say when its work ends.
+                tokio::select! {
+                    biased;
+                    _ = connected.changed() => {}
+                    () = process.report_stuck(&elector, fence) => {}
+                }
+            } else if workers > 1 {
                 // In its own task, because a release that was under way would abort this one.
                 tokio::spawn(sparing::await_replacement(elector, policy, process, workers));
             }
-            drop(pending);
         });
-        self.pending_kill = Some(task.abort_handle());
+        self.release_watch = Some(task.abort_handle());
     }
 }
 
@@ -291,8 +310,8 @@ async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
     }
 }
 
-pub(super) fn cancel_kill(pending_kill: &mut Option<AbortHandle>) {
-    if let Some(task) = pending_kill.take() {
+pub(super) fn cancel_watch(release_watch: &mut Option<AbortHandle>) {
+    if let Some(task) = release_watch.take() {
         task.abort();
     }
 }

@@ -22,7 +22,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::client::{Client, cancel_kill};
+use super::client::{Client, cancel_watch};
 use super::connection::Connection;
 use super::jobs::RemoteJobs;
 use super::process::Process;
@@ -71,8 +71,8 @@ pub(super) struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
     connection: &'a mut Connection,
-    /// See [`Client::pending_kill`].
-    pending_kill: &'a mut Option<AbortHandle>,
+    /// See [`Client::release_watch`].
+    release_watch: &'a mut Option<AbortHandle>,
     /// Sent in the first response only.
     grant: Option<Grant>,
     /// The arrival time of the request that awaits a response.
@@ -115,7 +115,7 @@ pub(super) async fn hold(
         lead,
         policy,
         connection: &mut client.connection,
-        pending_kill: &mut client.pending_kill,
+        release_watch: &mut client.release_watch,
         grant: Some(grant),
         requested_at: Some(requested_at),
         granted: None,
@@ -169,7 +169,7 @@ impl Holder<'_> {
 
         // A client that never got its grant has nothing to release.
         if self.granted.is_none() {
-            cancel_kill(self.pending_kill);
+            cancel_watch(self.release_watch);
         }
         end
     }
@@ -381,7 +381,7 @@ impl Holder<'_> {
 
     /// Handles the client's word that its work has ended: failed, `finished`, or else given up.
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
-        cancel_kill(self.pending_kill);
+        cancel_watch(self.release_watch);
         self.check_lapse();
 
         // One response for a pending renewal, and one for the release.

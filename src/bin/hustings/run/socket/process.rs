@@ -28,6 +28,12 @@ pub(super) struct Process {
     pidfd: Option<AsyncFd<OwnedFd>>,
 }
 
+/// Withdraws the report of a stuck client when dropped.
+struct StuckReport<'a> {
+    elector: &'a Elector,
+    name: String,
+}
+
 impl Process {
     #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and its successor is unsafe")]
     pub(super) fn of(stream: &UnixStream) -> Process {
@@ -61,15 +67,9 @@ impl Process {
         self.pidfd.as_ref().map(AsyncFd::get_ref).ok_or("this takes pidfd, of Linux 5.3 or later")
     }
 
-    /// Kills the process `CLEANUP` after `drain`, which completes when its work should have ended.
-    /// The caller drops this future if the client releases. `fence`, its fencing token, is only
-    /// logged. Returns whether the process was killed.
-    pub(super) async fn kill_when_overdue(
-        &self,
-        elector: &Elector,
-        fence: u64,
-        drain: impl Future<Output = ()>,
-    ) -> bool {
+    /// Returns whether the process still runs `CLEANUP` after `drain`, which completes when its
+    /// work should have ended. The caller drops this future if the client releases.
+    pub(super) async fn outlasts(&self, drain: impl Future<Output = ()>) -> bool {
         let overdue = async {
             drain.await;
             for _ in 0..CLEANUP_STEPS {
@@ -78,10 +78,25 @@ impl Process {
         };
         tokio::select! {
             biased;
-            () = self.ended() => return false,
-            () = overdue => {}
+            () = self.ended() => false,
+            () = overdue => true,
         }
+    }
 
+    /// Raises the condition `work_stuck` until the process ends, or this future is dropped.
+    pub(super) async fn report_stuck(&self, elector: &Elector, fence: u64) {
+        let name = match self.pid.map(Pid::as_raw_pid) {
+            Some(pid) => format!("the work of term {fence} in process {pid}"),
+            None => format!("the client's work of term {fence}"),
+        };
+
+        elector.report_application(ApplicationEvent::ClientStuck(name.clone()));
+        let _report = StuckReport { elector, name };
+        self.ended().await;
+    }
+
+    /// Returns whether the process was killed. `fence`, its fencing token, is only logged.
+    pub(super) fn kill(&self, elector: &Elector, fence: u64) -> bool {
         let pid = self.pid.map(Pid::as_raw_pid);
         match self.kill_handle().map_err(io::Error::other).and_then(kill) {
             Ok(()) => {
@@ -97,6 +112,13 @@ impl Process {
                 false
             }
         }
+    }
+}
+
+impl Drop for StuckReport<'_> {
+    fn drop(&mut self) {
+        let name = std::mem::take(&mut self.name);
+        self.elector.report_application(ApplicationEvent::ClientUnstuck(name));
     }
 }
 

@@ -1,0 +1,50 @@
+//! Detects *stuck* work: a session that stays open although its work was cancelled, because that
+//! blocks its thread. Its member cannot lead again until it ends.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use super::Session;
+use crate::driver::command::Command;
+use crate::driver::lease::lease_cell::Phase;
+use crate::types::Time;
+
+/// Cancelled work that takes longer to end cannot be stopped.
+const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+/// On a busy host, dropping the work may take this long, however short the drain limit is.
+const OVERRUN_LIMIT_MIN: Duration = Duration::from_secs(2);
+
+impl Session {
+    /// The time that cancelled work has to end.
+    pub(crate) fn cancel_limit(&self) -> Duration {
+        CANCEL_LIMIT.min(self.lease.drain_limit())
+    }
+
+    /// Raises the condition `work_stuck` until this session ends.
+    pub(crate) fn mark_stuck(&self) {
+        let name = match &self.attempt_name {
+            Some(name) => name.clone(),
+            None => format!("the work of term {}", self.lease.term.0),
+        };
+        self.running_work.set_stuck(&self.liveness, name);
+        self.send(Command::Recheck);
+    }
+
+    /// Checks for work that runs on after the end of its lease, and returns when to check again.
+    pub(super) fn check_overrun(&self, now: Time) -> Time {
+        let is_open = self.guard.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        if !is_open || self.lease.phase() != Phase::Expired {
+            return Time::NEVER;
+        }
+
+        // Count from the first check: until then, the whole process may have been paused.
+        let since = *self.overrun_since.get_or_init(|| now);
+        let stuck_at = since + self.cancel_limit().max(OVERRUN_LIMIT_MIN);
+        if now < stuck_at {
+            return stuck_at;
+        }
+
+        self.mark_stuck();
+        Time::NEVER
+    }
+}

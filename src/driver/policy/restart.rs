@@ -1,0 +1,280 @@
+//! Decides when a member with stuck work takes its *turn*: it then fails a probe, so that the
+//! platform restarts it.
+//!
+//! A stalled database gets the work stuck on each member in turn, and a restarted replica may be
+//! unable to start. So members go one at a time, in the order of the terms of their stuck work.
+//! There may be no leader to arrange that, so each stuck member asks all others for their state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::quorum::quorum;
+use crate::types::{NodeId, Term, Time};
+
+const ASK_EVERY: Duration = Duration::from_secs(1);
+/// The longest wait for a restarted member, which covers a database's failover.
+const RETURN_LIMIT: Duration = Duration::from_secs(300);
+/// The same while no work gets done, and another replica would still serve.
+const RETURN_LIMIT_IN_OUTAGE: Duration = Duration::from_secs(30);
+
+/// A member's answer to the question for its state. It travels as JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Answer {
+    /// A quorum can rely on its vote.
+    pub(crate) is_ready: bool,
+    pub(crate) work: Ability,
+}
+
+/// Whether a member can run the work, and if not, why.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Ability {
+    Able,
+    /// It has just started, or its application does not ask for leadership.
+    Starting,
+    /// Its application is up, but the member is drained or its disk hangs.
+    Barred,
+    Witness,
+    /// Its work of `term` still runs. `restarts`: its turn fails the liveness probe.
+    Stuck {
+        term: Term,
+        restarts: bool,
+    },
+}
+
+/// The stuck member's own part in the decision.
+#[derive(Debug)]
+pub(crate) struct Own {
+    pub(crate) term: Term,
+    pub(crate) restarts: bool,
+    pub(crate) is_volatile: bool,
+    pub(crate) other_voters: Vec<NodeId>,
+    /// A member that has not answered for this long, beyond the interval of the questions, is down.
+    pub(crate) silence_max: Duration,
+}
+
+/// The reason why it is not this member's turn.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Wait {
+    Handover,
+    Answers,
+    EarlierTurn(NodeId),
+    Return(NodeId),
+    NoQuorum,
+    NeededForQuorum,
+}
+
+/// A stuck member's knowledge of the others.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    began: Time,
+    ask_at: Time,
+    answers: BTreeMap<NodeId, (Time, Answer)>,
+    /// The members that are probably being restarted if they do not answer.
+    restarting: BTreeSet<NodeId>,
+    /// Since when this member has waited for one of them to return.
+    waiting_since: Option<Time>,
+}
+
+impl Survey {
+    /// `failed`: the members that have recently handed over because their work failed or hung.
+    pub(crate) fn new(now: Time, failed: BTreeSet<NodeId>) -> Survey {
+        let answers = BTreeMap::new();
+        Survey { began: now, ask_at: now, answers, restarting: failed, waiting_since: None }
+    }
+
+    pub(crate) fn ask_at(&self) -> Time {
+        self.ask_at
+    }
+
+    /// Returns whether to ask the other members now.
+    pub(crate) fn take_due(&mut self, now: Time) -> bool {
+        let is_due = now >= self.ask_at;
+        if is_due {
+            self.ask_at = now + ASK_EVERY;
+        }
+        is_due
+    }
+
+    pub(crate) fn record(&mut self, now: Time, node: &NodeId, answer: Answer) {
+        if matches!(answer.work, Ability::Starting | Ability::Stuck { .. }) {
+            self.restarting.insert(node.clone());
+        } else {
+            self.restarting.remove(node);
+        }
+        self.answers.insert(node.clone(), (now, answer));
+    }
+
+    /// Succeeds while it is this member's turn.
+    pub(crate) fn check_turn(&mut self, now: Time, own: &Own) -> Result<(), Wait> {
+        let silence_max = own.silence_max + ASK_EVERY;
+        self.answers
+            .retain(|node, (at, _)| now < *at + silence_max && own.other_voters.contains(node));
+        if self.answers.len() < own.other_voters.len() && now < self.began + silence_max {
+            return Err(Wait::Answers);
+        }
+
+        if let Some(earlier) = self.earlier_member(own) {
+            self.waiting_since = None;
+            return Err(Wait::EarlierTurn(earlier));
+        }
+        self.check_returns(now, own)?;
+        self.check_quorum(own)
+    }
+
+    /// Returns a member whose turn comes first. One that only an operator restarts does not hold up
+    /// one that restarts by itself.
+    fn earlier_member(&self, own: &Own) -> Option<NodeId> {
+        let earlier = self.answers.iter().find(|(_, (_, answer))| match answer.work {
+            Ability::Stuck { term, restarts } => term < own.term && (restarts || !own.restarts),
+            _ => false,
+        });
+        earlier.map(|(node, _)| node.clone())
+    }
+
+    /// Waits for a member that is being restarted, but not for ever: its host may be gone.
+    fn check_returns(&mut self, now: Time, own: &Own) -> Result<(), Wait> {
+        let Some(absent) = own.other_voters.iter().find(|node| self.is_away_for_restart(node))
+        else {
+            self.waiting_since = None;
+            return Ok(());
+        };
+
+        let another_serves =
+            self.answers().any(|it| !matches!(it.work, Ability::Starting | Ability::Witness));
+        let is_urgent = another_serves && !self.can_another_work();
+        let limit = if is_urgent { RETURN_LIMIT_IN_OUTAGE } else { RETURN_LIMIT };
+
+        let since = *self.waiting_since.get_or_insert(now);
+        if now < since + limit { Err(Wait::Return(absent.clone())) } else { Ok(()) }
+    }
+
+    fn check_quorum(&self, own: &Own) -> Result<(), Wait> {
+        let needed = quorum(own.other_voters.len() + 1);
+        if self.answers().filter(|answer| answer.is_ready).count() >= needed {
+            return Ok(());
+        }
+
+        // The restarted member could not be elected, and this may be the last replica that serves.
+        if self.answers.len() + 1 < needed {
+            return Err(Wait::NoQuorum);
+        }
+        // A quorum that does no work is expendable, unless it alone holds the cluster's state.
+        if own.is_volatile || self.can_another_work() {
+            return Err(Wait::NeededForQuorum);
+        }
+        Ok(())
+    }
+
+    fn is_away_for_restart(&self, node: &NodeId) -> bool {
+        match self.answers.get(node) {
+            Some((_, answer)) => answer.work == Ability::Starting,
+            None => self.restarting.contains(node),
+        }
+    }
+
+    fn can_another_work(&self) -> bool {
+        self.answers().any(|answer| answer.work == Ability::Able)
+    }
+
+    fn answers(&self) -> impl Iterator<Item = &Answer> {
+        self.answers.values().map(|(_, answer)| answer)
+    }
+}
+
+/// Completes the phrase "/live passes".
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Wait::Handover => f.write_str("until the other runs have ended, and leadership moves"),
+            Wait::Answers => f.write_str("until the other members have answered"),
+            Wait::EarlierTurn(node) => write!(f, "until {node}, which is stuck too, is restarted"),
+            Wait::Return(node) => write!(f, "while the application on {node} is not back"),
+            Wait::NoQuorum => f.write_str("while too few members are up to elect a leader"),
+            Wait::NeededForQuorum => f.write_str("while the quorum needs this member"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Ability::{Able, Starting, Witness};
+    use super::*;
+
+    const EARLIER: Ability = Ability::Stuck { term: Term(4), restarts: true };
+    const LATER: Ability = Ability::Stuck { term: Term(6), restarts: true };
+
+    #[derive(Clone, Copy)]
+    enum Peer {
+        Up(Ability),
+        Down,
+        DownAfterHang,
+    }
+    use Peer::{Down, DownAfterHang, Up};
+
+    /// The second at which a member that is stuck in term 5 gets its turn, if within an hour.
+    fn turn_after(peers: &[Peer], is_volatile: bool) -> Option<u64> {
+        let other_voters =
+            (0..peers.len()).map(|n| NodeId::new(format!("n{n}")).unwrap()).collect();
+        let silence_max = Duration::from_secs(1);
+        let own = Own { term: Term(5), restarts: true, is_volatile, other_voters, silence_max };
+        let named = || own.other_voters.iter().zip(peers);
+
+        let failed = named().filter(|(_, peer)| matches!(peer, DownAfterHang));
+        let mut survey = Survey::new(Time::ZERO, failed.map(|(node, _)| node.clone()).collect());
+        (0..3600).find(|second| {
+            let now = Time::ZERO + Duration::from_secs(*second);
+            for (node, peer) in named() {
+                if let Up(work) = *peer {
+                    survey.record(now, node, Answer { is_ready: true, work });
+                }
+            }
+            survey.check_turn(now, &own).is_ok()
+        })
+    }
+
+    #[test]
+    fn members_restart_in_the_order_of_their_terms() {
+        assert_eq!(turn_after(&[Up(Able), Up(Able)], false), Some(0));
+        assert_eq!(turn_after(&[Up(LATER), Up(LATER)], false), Some(0));
+        assert_eq!(turn_after(&[Up(EARLIER), Up(LATER)], false), None);
+    }
+
+    #[test]
+    fn a_member_that_never_restarts_by_itself_holds_up_nobody() {
+        let manual = Ability::Stuck { term: Term(4), restarts: false };
+        assert_eq!(turn_after(&[Up(manual), Up(Able)], false), Some(0));
+    }
+
+    #[test]
+    fn a_quorum_that_works_is_kept() {
+        assert_eq!(turn_after(&[Down, Up(Able)], false), None);
+        assert_eq!(turn_after(&[Up(Able)], false), None);
+        assert_eq!(turn_after(&[Down, Up(Able), Up(Able), Up(Able)], false), Some(2));
+    }
+
+    #[test]
+    fn a_quorum_that_cannot_work_is_given_up_unless_it_is_volatile() {
+        for peers in [&[Down, Up(LATER)][..], &[Down, Up(Witness)], &[Up(LATER)], &[]] {
+            assert!(turn_after(peers, false).is_some_and(|second| second <= 2));
+            assert_eq!(turn_after(peers, true), None);
+        }
+        assert_eq!(turn_after(&[Up(LATER), Up(LATER)], true), Some(0));
+    }
+
+    #[test]
+    fn a_restarted_member_gets_a_limited_time_to_return() {
+        assert_eq!(turn_after(&[Up(Starting), Up(Able)], false), Some(300));
+        assert_eq!(turn_after(&[DownAfterHang, Up(LATER)], false), Some(32));
+    }
+
+    #[test]
+    fn the_last_replica_that_serves_is_spared() {
+        assert_eq!(turn_after(&[DownAfterHang, DownAfterHang], false), None);
+        assert_eq!(turn_after(&[Up(Starting), Up(Starting)], false), Some(300));
+        assert_eq!(turn_after(&[DownAfterHang, Up(Witness)], false), Some(302));
+    }
+}

@@ -1,0 +1,135 @@
+//! Acts on *stuck* work, which runs on although it was cancelled: raises the condition, asks the
+//! other members for their state, and fails the probes when `policy/restart.rs` says so.
+//!
+//! The question is a probe with its own id. The answer has the body of a heartbeat's reply, which
+//! every transport carries. An older release answers as to any probe.
+
+use std::time::Duration;
+
+use super::GroupMut;
+use crate::driver::peers::{is_member, members};
+use crate::driver::policy::restart::{Ability, Answer, Own, Survey, Wait};
+use crate::message::{Reply, ReplyBody, Request, RequestId, Willingness};
+use crate::transport::StuckProbes;
+use crate::types::{Term, Time};
+
+/// The core never uses this id.
+const QUESTION: RequestId = RequestId(u64::MAX - 1);
+/// The time that the shutdown of a stuck service leaves for its last messages and writes.
+const SHUTDOWN_WAIT: Duration = Duration::from_secs(1);
+
+impl GroupMut<'_> {
+    pub(super) fn drive_stuck_work(&mut self, now: Time) {
+        let running = self.group.heartbeats.gauges().running_work().stuck();
+        let Some(mut detail) = self.group.lifecycle.judge_stuck(now, running) else {
+            if self.group.survey.take().is_some() {
+                self.io.inbox.condition().set_stuck(self.group.index, None);
+            }
+            return self.group.diagnosis.record_stuck(None);
+        };
+
+        // Only `hustings run` can end the work of a socket's client.
+        if !self.group.lifecycle.application.has_clients() {
+            let turn = self.check_turn(now);
+            let probes = if self.is_service() { StuckProbes::Liveness } else { StuckProbes::Work };
+            self.io.inbox.condition().set_stuck(self.group.index, turn.is_ok().then_some(probes));
+
+            match turn {
+                _ if !self.is_service() => {}
+                Ok(()) => detail += "; /live fails, so that the platform restarts this replica",
+                Err(wait) => detail += &format!("; /live passes {wait}"),
+            }
+        }
+        self.group.diagnosis.record_stuck(Some(detail));
+
+        // The work will not end, and a wait for the drain limit would only delay the restart.
+        if self.is_service() && self.former_work().is_some() {
+            self.group.hasten_shutdown(now + SHUTDOWN_WAIT);
+        }
+    }
+
+    /// Asks the other voters for their state if that is due, and decides on the answers so far.
+    fn check_turn(&mut self, now: Time) -> Result<(), Wait> {
+        let Some(term) = self.former_work() else {
+            self.group.survey = None;
+            return Err(Wait::Handover);
+        };
+
+        let node = &self.group.node;
+        let others = members(node).filter(|(name, votes)| *votes && **name != node.config().node);
+        let own = Own {
+            term,
+            restarts: self.is_service(),
+            is_volatile: node.config().volatile,
+            other_voters: others.map(|(name, _)| name.clone()).collect(),
+            silence_max: self.group.slowest_timing().election_timeout_max,
+        };
+
+        let survey = self.group.survey.get_or_insert_with(|| {
+            let peers = self.group.peers.histories(now).into_iter();
+            let failed = peers.filter(|peer| peer.failed_at.is_some());
+            Box::new(Survey::new(now, failed.map(|peer| peer.node).collect()))
+        });
+        let turn = survey.check_turn(now, &own);
+
+        if survey.take_due(now) {
+            for voter in &own.other_voters {
+                let Some(probe) = self.probe_request(voter) else { continue };
+                let question = Request { id: QUESTION, ..probe };
+                self.io.calls.probe(self.group.index, question, self.group.node.timing());
+            }
+        }
+        turn
+    }
+
+    /// Puts this member's state into the reply, if a stuck member has asked for it.
+    pub(super) fn answer_stuck_member(&self, reply: &mut Reply) {
+        let is_question = reply.id == QUESTION && matches!(reply.body, ReplyBody::Vote { .. });
+        if !is_question || !is_member(&self.group.node, &reply.to.node) {
+            return;
+        }
+
+        let willingness = self.group.node.willingness();
+        let work = match (self.former_work(), willingness) {
+            (Some(term), _) => Ability::Stuck { term, restarts: self.is_service() },
+            (_, Willingness::Witness) => Ability::Witness,
+            (_, Willingness::Idle | Willingness::Quarantined) => Ability::Starting,
+            (_, Willingness::Drained | Willingness::StorageStalled) => Ability::Barred,
+            _ if self.group.node.is_promotable() => Ability::Able,
+            _ => Ability::Barred,
+        };
+
+        let answer = Answer { is_ready: self.io.inbox.health().unready().is_none(), work };
+        let status = serde_json::to_string(&answer).ok().map(Into::into);
+        let promised = Duration::ZERO;
+        reply.body =
+            ReplyBody::Append { promised, durable: None, willingness, clock: None, status };
+    }
+
+    /// Records the reply to a probe, if that was this member's question.
+    pub(super) fn record_answer(&mut self, now: Time, reply: &Reply) {
+        let (Some(survey), QUESTION) = (&mut self.group.survey, reply.id) else { return };
+        let answer = match &reply.body {
+            ReplyBody::Append { status: Some(json), .. } => serde_json::from_str(json).ok(),
+            ReplyBody::Vote { .. } => None,
+            // The member has stopped, or does not accept this one.
+            _ => return,
+        };
+
+        // Of a member with another release, only its leadership shows that it can work.
+        let leads = self.group.node.leader() == Some(&reply.from.node);
+        let work = if leads { Ability::Able } else { Ability::Barred };
+        let assumed = Answer { is_ready: !reply.from.amnesiac, work };
+        survey.record(now, &reply.from.node, answer.unwrap_or(assumed));
+    }
+
+    /// The term of work that has outlasted its leadership.
+    fn former_work(&self) -> Option<Term> {
+        let node = &self.group.node;
+        node.working().filter(|term| node.lease().is_none() || *term != node.term())
+    }
+
+    fn is_service(&self) -> bool {
+        self.group.heartbeats.gauges().running_work().is_service()
+    }
+}

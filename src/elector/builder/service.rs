@@ -1,0 +1,35 @@
+//! The defaults of `hustings run`, for the member of a `Service`.
+
+use super::{ElectorBuilder, StorageKind};
+use crate::config::TOLERANCE_RECOMMENDED;
+
+impl ElectorBuilder {
+    pub(crate) fn given_cluster(&self) -> Option<&str> {
+        self.cluster.as_deref()
+    }
+
+    /// Adds the tolerance, the journal, the port and `/metrics`. The user's own choices stay.
+    pub(crate) fn with_service_defaults(mut self) -> Result<Self, String> {
+        if !self.has_chosen_timing() {
+            self = self.tolerate_pauses(TOLERANCE_RECOMMENDED);
+        }
+
+        let has_chosen_journal = self.journal.is_some()
+            || self.served_journal.is_some()
+            || self.journal_bytes_max == Some(0);
+        if !has_chosen_journal && let Some(StorageKind::Directory(directory)) = &self.storage {
+            let directory = directory.clone();
+            self = self.journal_in_data_dir(&directory);
+        }
+
+        if self.listen.is_some() {
+            self = self.serve_admin();
+        } else if self.transport.is_some() && !self.is_in_memory {
+            tracing::warn!(
+                target: "hustings::service",
+                "this member has no port for /live, /metrics and `hustings status`: set its listen address"
+            );
+        }
+        self.serve_metrics()
+    }
+}

@@ -1,0 +1,240 @@
+//! The entry point of a Rust service: a member with the defaults of `hustings run`, its work, and
+//! its shutdown.
+
+mod signals;
+
+use std::fmt;
+use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+
+use tokio::sync::oneshot;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::instrument::WithSubscriber;
+
+use self::signals::Signals;
+use crate::clock::spawn_isolated;
+use crate::elector::work::{catch_panic, panic_message, run_with_retries};
+use crate::elector::{BoxError, Elector, ElectorBuilder, LeadError, Leadership, WorkEnd};
+use crate::jobs::{Job, Jobs};
+use crate::settings::Settings;
+use crate::telemetry::{self, Exporter};
+
+/// One replica of a service: a member that runs your function or your jobs while it leads.
+///
+/// ```no_run
+/// use hustings::jobs::{Job, Run};
+/// use hustings::{BoxError, Leadership, Service, Settings};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), BoxError> {
+///     let service = Service::start(Settings::from_env()?).await?;
+///     // Spawn the web server here, with a clone of `service.elector()` for its handlers.
+///     service.run_jobs([Job::scheduled("report", "30 2 * * *", report)]).await
+/// }
+///
+/// async fn report(lead: Leadership, run: Run) -> Result<(), BoxError> {
+///     println!("the report due {:?} has the fencing token {}", run.due, lead.fence());
+///     Ok(())
+/// }
+/// ```
+///
+/// Unless you have configured otherwise, the member:
+///
+/// - tolerates pauses of 2 s, and keeps a journal in its data directory;
+/// - serves the probes, the status and `/metrics` on its port, also with a custom transport;
+/// - logs to standard error, and exports by OTLP if an `OTEL_*` variable names a collector;
+/// - hands over and stops at SIGTERM or Ctrl-C. A second Ctrl-C ends the process at once.
+///
+/// The work and each attempt of a job get a thread of their own, on which they use your tokio
+/// runtime. So a call that blocks holds up neither the other jobs nor your web server. If it never
+/// returns, the run is [stuck](crate::guide::work#stuck-work), and `/live` asks for a restart.
+///
+/// Dropping the service, or the future that runs it, stops the member in the background.
+#[must_use = "the member stops when this is dropped"]
+pub struct Service {
+    elector: Elector,
+    until: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// Shuts the member down when dropped, although the application has clones of the elector.
+    stop: DropGuard,
+    exporter: Option<Exporter>,
+}
+
+/// The configuration of a member: [`Settings`] or an [`ElectorBuilder`]. It is not exported, so
+/// that nothing else implements it.
+pub trait SettingsOrBuilder {
+    /// The cluster's name, if it is set.
+    fn cluster_name(&self) -> Option<&str>;
+    /// Checks the configuration.
+    fn into_builder(self) -> Result<ElectorBuilder, BoxError>;
+}
+
+impl Service {
+    /// Starts a member from [`Settings`] or an [`ElectorBuilder`]. Returns once it listens, and
+    /// never waits for its peers.
+    ///
+    /// If you have a `tracing` subscriber or a [tracer provider](telemetry::tracer_provider) of
+    /// your own, install it before this call. It is then used as it is.
+    ///
+    /// # Errors
+    /// A setting or an `OTEL_*` variable is invalid, or the storage or the port cannot be opened.
+    pub async fn start(member: impl SettingsOrBuilder) -> Result<Service, BoxError> {
+        // First, so that neither a signal nor a warning about the settings is lost.
+        let signals = Signals::listen()?;
+        let exporter = telemetry::init_if_needed(member.cluster_name().unwrap_or("hustings"))?;
+
+        let stop = CancellationToken::new();
+        tokio::spawn(signals.forward_to(stop.clone()));
+
+        let builder = member.into_builder()?.with_service_defaults()?;
+        let elector = builder.start().await?;
+        elector.mark_as_service();
+        tokio::spawn(shut_down_at(stop.clone(), elector.clone()));
+
+        Ok(Service { elector, until: Box::pin(pending()), stop: stop.drop_guard(), exporter })
+    }
+
+    /// Returns the member. Clone it for HTTP handlers, which ask it
+    /// [whether this replica leads](Elector::leadership) or [who does](Elector::leader).
+    #[must_use]
+    pub fn elector(&self) -> &Elector {
+        &self.elector
+    }
+
+    /// Also hands over and stops when `stop` completes, as at SIGTERM. Each call adds a future.
+    pub fn until(self, stop: impl Future + Send + 'static) -> Service {
+        let earlier = self.until;
+        let until = Box::pin(async move {
+            tokio::select! {
+                () = earlier => {}
+                _ = stop => {}
+            }
+        });
+        Service { until, ..self }
+    }
+
+    /// Runs the [jobs](crate::guide::schedules) whenever this member leads. Returns once it was
+    /// told to stop, its runs have ended, and it has handed over.
+    ///
+    /// # Errors
+    /// At once, a [`JobError`](crate::jobs::JobError) for an invalid job. Otherwise those of
+    /// [`Service::run`].
+    pub fn run_jobs<J: IntoIterator<Item = Job>>(
+        self,
+        jobs: J,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send + use<J> {
+        let jobs = Jobs::new(jobs);
+        async move {
+            match jobs {
+                Ok(jobs) => self.run(move |lead| jobs.run(lead)).await,
+                Err(invalid) => {
+                    self.close().await;
+                    Err(invalid.into())
+                }
+            }
+        }
+    }
+
+    /// Runs `work` whenever this member leads. Returns once it was told to stop, the work has
+    /// ended, and it has handed over. [`Leadership`] shows how work learns that it must stop.
+    ///
+    /// The member keeps voting, however the work ends by itself:
+    ///
+    /// | the work | result |
+    /// |---|---|
+    /// | returns an error, or panics | It has [failed](crate::guide::work#failures), and starts again on the next member. |
+    /// | returns `Ok` | It runs again only under the next leadership. The member raises `leads_without_work`. |
+    /// | returns [`GiveUp`](crate::GiveUp) | It moves, and does not start again in this process. The member raises `work_absent`. |
+    ///
+    /// # Errors
+    /// [`LeadError::Stopped`] if the member has stopped by itself, as when another process runs on
+    /// a copy of its data directory. After a shutdown, [`LeadError::Work`] if the work had given up.
+    pub async fn run<F, Fut>(mut self, work: F) -> Result<(), BoxError>
+    where
+        F: FnMut(Leadership) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let (gave_up, mut last_error) = oneshot::channel();
+        let leading = lead(self.elector.clone(), work, gave_up);
+        spawn_isolated("hustings-work", leading.with_current_subscriber())?;
+
+        // This does not wait for the work's thread, which may be stuck.
+        let was_asked = tokio::select! {
+            () = self.elector.stopped() => self.elector.is_leaving(),
+            () = &mut self.until => true,
+        };
+        self.close().await;
+
+        match last_error.try_recv() {
+            _ if !was_asked => Err(LeadError::Stopped.into()),
+            Ok(error) => Err(LeadError::Work(error).into()),
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Stops the member, and then sends its last spans.
+    async fn close(self) {
+        drop(self.stop);
+        self.elector.stopped().await;
+
+        let exporter = self.exporter;
+        let flush = move || {
+            telemetry::flush_own_providers();
+            drop(exporter);
+            crate::logging::flush();
+        };
+        let _ = tokio::task::spawn_blocking(flush).await;
+    }
+}
+
+/// Runs the work under each leadership, until the member stops or the work gives up.
+async fn lead<F, Fut>(elector: Elector, mut work: F, gave_up: oneshot::Sender<BoxError>)
+where
+    F: FnMut(Leadership) -> Fut,
+    Fut: Future<Output = Result<(), BoxError>>,
+{
+    let without_panics = |lead| {
+        let called = catch_unwind(AssertUnwindSafe(|| work(lead)));
+        async move {
+            let future = called.map_err(|panic| panic_message(&*panic))?;
+            catch_panic(future).await.map_err(|panic| panic_message(&*panic))?
+        }
+    };
+
+    let ended = run_with_retries(&elector, without_panics, &WorkEnd::FinishedUntilNextTerm).await;
+    if let Err(LeadError::Work(error)) = ended {
+        let _ = gave_up.send(error);
+        tracing::error!("the work gave up: this member only votes until you restart it");
+    }
+}
+
+async fn shut_down_at(stop: CancellationToken, elector: Elector) {
+    stop.cancelled().await;
+    elector.shutdown().await;
+}
+
+impl SettingsOrBuilder for Settings {
+    fn cluster_name(&self) -> Option<&str> {
+        self.cluster.as_deref()
+    }
+
+    fn into_builder(self) -> Result<ElectorBuilder, BoxError> {
+        Ok(self.with_default_journal().builder()?)
+    }
+}
+
+impl SettingsOrBuilder for ElectorBuilder {
+    fn cluster_name(&self) -> Option<&str> {
+        self.given_cluster()
+    }
+
+    fn into_builder(self) -> Result<ElectorBuilder, BoxError> {
+        Ok(self)
+    }
+}
+
+impl fmt::Debug for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Service").field("elector", &self.elector).finish_non_exhaustive()
+    }
+}

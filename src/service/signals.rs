@@ -1,0 +1,50 @@
+//! The operating system's requests to stop a service.
+
+use std::io;
+
+#[cfg(unix)]
+use tokio::signal::unix::{Signal as Interrupt, Signal as Terminate, SignalKind, signal};
+#[cfg(windows)]
+use tokio::signal::windows::{CtrlC as Interrupt, CtrlShutdown as Terminate};
+use tokio_util::sync::CancellationToken;
+
+/// The exit code that a shell reports for a process that Ctrl-C has ended.
+const INTERRUPTED: i32 = 130;
+
+pub(super) struct Signals {
+    terminate: Terminate,
+    interrupt: Interrupt,
+}
+
+impl Signals {
+    /// From now on, these signals no longer end the process.
+    #[cfg(unix)]
+    pub(super) fn listen() -> io::Result<Signals> {
+        let terminate = signal(SignalKind::terminate())?;
+        Ok(Signals { terminate, interrupt: signal(SignalKind::interrupt())? })
+    }
+
+    #[cfg(windows)]
+    pub(super) fn listen() -> io::Result<Signals> {
+        let terminate = tokio::signal::windows::ctrl_shutdown()?;
+        Ok(Signals { terminate, interrupt: tokio::signal::windows::ctrl_c()? })
+    }
+
+    /// Cancels `stop` at the first signal, and ends the process at the second Ctrl-C. Supervisors
+    /// may repeat SIGTERM, so that never cuts a run short.
+    pub(super) async fn forward_to(mut self, stop: CancellationToken) {
+        let was_interrupted = tokio::select! {
+            _ = self.terminate.recv() => false,
+            _ = self.interrupt.recv() => true,
+        };
+        stop.cancel();
+        crate::logging::defer(|| tracing::info!("shutting down once the work has ended"));
+
+        if !was_interrupted {
+            self.interrupt.recv().await;
+        }
+        if self.interrupt.recv().await.is_some() {
+            std::process::exit(INTERRUPTED);
+        }
+    }
+}
