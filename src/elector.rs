@@ -37,7 +37,7 @@ mod autopilot;
 mod builder;
 mod campaign;
 pub(crate) mod carrier;
-mod current_work;
+pub(crate) mod current_work;
 mod drain;
 mod fence;
 pub(crate) mod gate;

@@ -43,7 +43,7 @@ pub use peers::{PeerGauges, Peers};
 #[doc(hidden)]
 pub use progress::Progress;
 pub use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
-pub use reservation::Reservation;
+pub use reservation::{Reservation, Reserver};
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
 pub use work::RunningWork;
 pub(crate) use work::{ApplicationFault, CommandSummary, FailedRun, Liveness, WorkSummary};
@@ -56,6 +56,7 @@ pub(crate) use work::{ApplicationFault, CommandSummary, FailedRun, Liveness, Wor
 ///
 /// If a [`Propagator`] is set and [is tracing](Propagator::is_tracing), each outgoing request waits
 /// until its `RequestSent` event has been observed, for at most a tenth of the election timeout.
+/// The requests of an election do not wait under `telemetry::init` or `telemetry::tracer_provider`.
 /// With a propagator, the other events of an election are delivered up to 5 ms late, so that
 /// observers take no CPU time from the election.
 pub trait Observer: Send + 'static {
@@ -160,9 +161,13 @@ pub trait Propagator: Send + 'static {
         true
     }
 
-    /// Returns the trace and span ids of the group's next election, if they can be fixed now.
+    /// Returns the source of ids for elections. Called once, before the first event.
     #[doc(hidden)]
-    fn reserve(&mut self, _group: &GroupId) -> Option<Reservation> {
+    fn reserver(&mut self) -> Option<Arc<dyn Reserver>> {
         None
     }
+
+    /// Receives the ids of the group's election, before the event from which they apply.
+    #[doc(hidden)]
+    fn set_reservation(&mut self, _group: &GroupId, _ids: Option<Reservation>) {}
 }

@@ -5,11 +5,14 @@
 //! campaigns or votes in becomes a trace. [`Spans`] records the traces, and holds the [`Metrics`];
 //! build one yourself for other settings. [`registry`] lists everything that is emitted. Only the
 //! OpenTelemetry *API* is used, so the application's provider decides where spans go. With the
-//! feature `otlp`, `init` builds a provider.
+//! feature `otlp`, `init` builds a provider. With `otel-sdk`, `tracer_provider` builds one for the
+//! application's exporter.
 //!
 //! # The application's own spans
 //!
-//! An application that uses the `tracing-opentelemetry` layer can link its spans to the election
+//! With either, each span of the leader's work names its election and its job.
+//!
+//! An application that uses the `tracing-opentelemetry` layer can link other spans to the election
 //! that authorized them: [`Leadership::link`](crate::elector::Leadership::link) adds an
 //! `authorized_by` link, and returns a [`LinkOutcome`].
 //! [`Leadership::inject`](crate::elector::Leadership::inject) adds the fence and the election to a
@@ -67,6 +70,8 @@ mod metrics;
 #[cfg(feature = "otlp")]
 pub(crate) mod otlp;
 pub(crate) mod propagation;
+#[cfg(feature = "otel-sdk")]
+mod provider;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
@@ -74,6 +79,8 @@ mod sampler;
 mod scrape;
 mod setup_check;
 mod spans;
+#[cfg(feature = "otel-sdk")]
+mod stamp;
 
 pub use crate::observer::log::TARGET;
 pub(crate) use automatic::Automatic;
@@ -91,12 +98,19 @@ pub use metrics::Metrics;
 #[cfg(feature = "otlp")]
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]
+pub use provider::tracer_provider;
+#[cfg(feature = "otel-sdk")]
 pub use sampler::ElectionSampler;
 #[cfg(feature = "cli")]
 pub(crate) use scrape::MetricsPage;
 #[cfg(feature = "agent")]
 pub(crate) use setup_check::has_batch_processor;
 pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
+#[cfg(feature = "otel-sdk")]
+pub(crate) use stamp::StampedWork;
+#[cfg(feature = "otlp")]
+#[allow(unused_imports)]
+pub(crate) use {otlp::init_if_needed, provider::flush_own_providers};
 
 /// The `opentelemetry` release that this crate uses. Each release has its own global providers, so
 /// a provider installed through another release is not seen here.

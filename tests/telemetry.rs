@@ -26,6 +26,7 @@ mod telemetry {
     mod metrics;
     mod outcomes;
     mod plays;
+    mod provider;
     mod registry;
     mod rollout;
     mod sampling;
@@ -33,6 +34,7 @@ mod telemetry {
     #[cfg(feature = "otlp")]
     mod silent_collector;
     mod stage;
+    mod stamps;
     #[cfg(feature = "otlp")]
     mod stderr;
     mod traps;

@@ -223,12 +223,11 @@ impl GroupMut<'_> {
             let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
             let contexts = if is_unsampled {
                 None
-            } else if let Some(reserved) = io.observers.reserved(group.index, &request, &out.events)
-            {
+            } else if let Some(reserved) = io.observers.reserved(group.index, request.id) {
                 Some(reserved)
             } else {
                 let begins_trace = begins_trace(&request, &out.events);
-                io.observers.query_contexts(group.index, request.id, begins_trace)
+                io.observers.query_contexts(group.index, &request, begins_trace)
             };
 
             // Other calls may wait for a disk, so a shortened heartbeat must not cut their timeout.

@@ -4,6 +4,7 @@
 //! `Session` is one run of the work; all sessions of a term share its lease.
 
 use std::cell::RefCell;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
@@ -46,6 +47,33 @@ pub(super) fn of_lease(session: &Session) -> Option<Arc<Session>> {
 pub(crate) fn fail_if_dropped(span: &tracing::Span) {
     POLLED_SESSIONS
         .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
+}
+
+/// Stamps the spans of `work` with its election. An attempt of a job has done that already.
+#[cfg(feature = "otel-sdk")]
+pub(super) async fn stamped<T>(session: &Session, work: Pin<&mut impl Future<Output = T>>) -> T {
+    match session.parent {
+        Some(_) => work.await,
+        None => stamp_of(session).run(work).await,
+    }
+}
+
+#[cfg(not(feature = "otel-sdk"))]
+pub(super) fn stamped<'a, F>(_: &Session, work: Pin<&'a mut F>) -> Pin<&'a mut F> {
+    work
+}
+
+#[cfg(feature = "otel-sdk")]
+pub(crate) fn stamp_of(session: &Session) -> crate::telemetry::StampedWork<'_> {
+    crate::telemetry::StampedWork {
+        who: &session.who,
+        term: session.lease.term,
+        election: session.lease.election(),
+        job: None,
+        is_continuous: false,
+        leadership_end: session.stop_token(),
+        gauges: session.handle.gauges.driver_gauges(),
+    }
 }
 
 /// Waits for a leadership transfer's outcome. Inside the work, returns `AfterThisWork` instead.

@@ -286,8 +286,8 @@ impl Leadership {
     /// If `while_leader` drops the work while the span is open, the span gets an error status and
     /// `error.type` `work_dropped`.
     ///
-    /// Link the spans of steps, not the root span: Jaeger reports a trace as incomplete if its root
-    /// span has a link.
+    /// Under `telemetry::init` or `telemetry::tracer_provider`, the spans of the work have these
+    /// attributes without this call, and its root spans the link.
     ///
     /// ```no_run
     /// # async fn example(lead: hustings::elector::Leadership) {

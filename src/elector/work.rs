@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::current_work::PolledWork;
+use super::current_work::{PolledWork, stamped};
 use super::handover::await_resignation;
 use super::leadership::record_kill;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
@@ -219,7 +219,8 @@ pub(crate) async fn drive(
     session: &Arc<Session>,
     work: impl Future<Output = Result<(), BoxError>>,
 ) -> Outcome {
-    let mut work = pin!(work);
+    let work = pin!(work);
+    let mut work = pin!(stamped(session, work));
     let mut expired = pin!(session.lease.expired());
     let mut stop_requested = pin!(session.stop_requested());
     let mut has_seen_stop = false;

@@ -15,14 +15,20 @@ mod traced {
     use std::time::SystemTime;
 
     use super::{End, Leadership, Start, TraceContext};
-    use crate::driver::ObserverQueue;
+    use crate::driver::{ObserverQueue, Session};
     use crate::job_table::Outcome;
     use crate::telemetry::{JobAttempt, JobSpan};
 
-    /// Clones share the span. Dropping the last one ends it as interrupted. Holds `None` if the
-    /// attempt is not traced.
+    /// Clones share the span. Dropping the last one ends it as interrupted.
     #[derive(Debug, Clone)]
-    pub(in crate::jobs) struct AttemptSpan(Option<Arc<Open>>);
+    #[cfg_attr(not(feature = "otel-sdk"), expect(dead_code, reason = "only stamps need the job"))]
+    pub(in crate::jobs) struct AttemptSpan {
+        /// `None` if the attempt is not traced.
+        open: Option<Arc<Open>>,
+        scheduler: Arc<Session>,
+        job: Arc<str>,
+        is_continuous: bool,
+    }
 
     #[derive(Debug)]
     struct Open {
@@ -38,11 +44,6 @@ mod traced {
             let session = &lead.session;
             let observers = session.handle.observers.clone();
 
-            // The span is ended on the observers' thread. Start none while that has a backlog.
-            if !observers.admit() {
-                return AttemptSpan(None);
-            }
-
             let attempt = JobAttempt {
                 who: &session.who,
                 term: session.lease.term,
@@ -52,20 +53,35 @@ mod traced {
                 election: lead.election_context(),
                 previous: start.previous,
             };
-            AttemptSpan(
-                attempt.start(session.handle.gauges.driver_gauges()).map(|span| {
-                    Arc::new(Open { span, observers, has_ended: AtomicBool::new(false) })
-                }),
-            )
+
+            // The span is ended on the observers' thread. Start none while that has a backlog.
+            let gauges = session.handle.gauges.driver_gauges();
+            let span = if observers.admit() { attempt.start(gauges) } else { None };
+            let has_ended = AtomicBool::new(false);
+            AttemptSpan {
+                open: span.map(|span| Arc::new(Open { span, observers, has_ended })),
+                scheduler: session.clone(),
+                job: job.into(),
+                is_continuous: start.due.is_none(),
+            }
         }
 
         pub(in crate::jobs) fn context(&self) -> TraceContext {
-            self.0.as_ref().map_or(TraceContext::NONE, |open| open.span.ids())
+            self.open.as_ref().map_or(TraceContext::NONE, |open| open.span.ids())
         }
 
-        /// Makes this span the parent of the spans that `work` starts.
+        /// Makes this span the parent of the spans that `work` starts, and stamps them.
         pub(in crate::jobs) async fn instrument<T>(&self, work: impl Future<Output = T>) -> T {
-            match &self.0 {
+            let work = std::pin::pin!(work);
+            #[cfg(feature = "otel-sdk")]
+            let work = crate::telemetry::StampedWork {
+                job: Some(&self.job),
+                is_continuous: self.is_continuous,
+                ..crate::elector::current_work::stamp_of(&self.scheduler)
+            }
+            .run(work);
+
+            match &self.open {
                 Some(open) => open.span.instrument(work).await,
                 None => work.await,
             }
@@ -73,7 +89,7 @@ mod traced {
 
         /// Ends the span, unless it has ended. `gave_up`: no further attempt of this run follows.
         pub(in crate::jobs) fn end(&self, end: &End, gave_up: bool) {
-            if let Some(open) = &self.0 {
+            if let Some(open) = &self.open {
                 open.end(end.outcome, end.error.clone(), gave_up);
             }
         }

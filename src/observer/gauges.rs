@@ -58,12 +58,12 @@ pub struct DriverGauges {
     /// Counts changes of `certificate_report`, so that checking for one takes no lock.
     certificate_changes: AtomicU64,
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
-    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
     spans: Mutex<Option<WeakSpans>>,
 }
 
 /// The member's `Spans`, whose provider also gets the spans of jobs. This layer cannot name it.
-#[cfg(all(feature = "jobs", feature = "telemetry"))]
+#[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
 type WeakSpans = std::sync::Weak<dyn std::any::Any + Send + Sync>;
 
 /// Reports whether a member's elections are exported.
@@ -272,12 +272,12 @@ impl DriverGauges {
         *self.telemetry.lock().unwrap_or_else(PoisonError::into_inner) = Some(probe);
     }
 
-    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
     pub(crate) fn set_spans(&self, spans: WeakSpans) {
         *self.spans.lock().unwrap_or_else(PoisonError::into_inner) = Some(spans);
     }
 
-    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
     pub(crate) fn spans(&self) -> Option<WeakSpans> {
         self.spans.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -8,10 +8,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::last_event;
-use super::spans::{Spans, SpansBuilder};
+use super::spans::{Reservations, Spans, SpansBuilder};
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
-use crate::observer::{Notice, Observer, Propagator, Reservation};
+use crate::observer::{Notice, Observer, Propagator, Reservation, Reserver};
 use crate::types::{GroupId, TraceContext};
 
 /// The default observer and propagator. It must run last: it checks what the other observers did
@@ -27,6 +27,7 @@ struct State {
     /// The notices that arrived before the first event, which decides which `Spans` to use.
     early_notices: Vec<Notice>,
     spans: Option<Spans>,
+    reservations: Arc<Reservations>,
     /// Whether `spans` belongs to the application, whose observer feeds it.
     is_adopted: bool,
     /// False if the application's observer already passes notices to `spans`.
@@ -42,6 +43,7 @@ impl Automatic {
             configure,
             early_notices: Vec::new(),
             spans: None,
+            reservations: Arc::new(Reservations::new()),
             is_adopted: false,
             forwards_notices: true,
         };
@@ -60,6 +62,7 @@ impl State {
         let builder = configure(default_builder(who).implicit());
         let mut spans = if is_measured { builder.without_metrics() } else { builder }.build();
         self.early_notices.iter().for_each(|notice| spans.notice(notice));
+        self.reservations.configure(&spans);
         self.spans = Some(spans);
     }
 
@@ -70,6 +73,7 @@ impl State {
         if self.forwards_notices {
             self.early_notices.iter().for_each(|notice| spans.notice(notice));
         }
+        self.reservations.configure(&spans);
         (self.configure, self.spans, self.is_adopted) = (None, Some(spans), true);
     }
 }
@@ -113,8 +117,14 @@ impl Propagator for Automatic {
         self.state().spans.as_mut().is_none_or(|spans| spans.is_tracing(group))
     }
 
-    fn reserve(&mut self, group: &GroupId) -> Option<Reservation> {
-        self.state().spans.as_mut()?.reserve(group)
+    fn reserver(&mut self) -> Option<Arc<dyn Reserver>> {
+        Some(self.state().reservations.clone())
+    }
+
+    fn set_reservation(&mut self, group: &GroupId, ids: Option<Reservation>) {
+        if let Some(spans) = &mut self.state().spans {
+            spans.set_reservation(group, ids);
+        }
     }
 }
 

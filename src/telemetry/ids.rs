@@ -1,7 +1,7 @@
 //! Gives spans the ids that a [`Reservation`](crate::observer::Reservation) fixed before they
 //! began. The OpenTelemetry API accepts no ids, so a thread-local passes them to the id generator.
 //!
-//! A node reserves the ids of its next election, so that its vote requests can carry them without
+//! A node reserves the ids of each election, so that its vote requests can carry them without
 //! waiting for the observer thread to start the spans.
 
 use std::cell::Cell;
@@ -18,12 +18,17 @@ pub(super) fn with<T>(ids: Option<TraceContext>, start: impl FnOnce() -> T) -> T
     started
 }
 
+/// Returns the ids passed to the enclosing [`with`].
+pub(super) fn chosen() -> Option<TraceContext> {
+    CHOSEN.get()
+}
+
 /// An id generator that returns the ids passed to [`with`], and otherwise random ones.
-#[cfg(feature = "otlp")]
+#[cfg(feature = "otel-sdk")]
 #[derive(Debug, Default)]
 pub(super) struct ChosenIds(opentelemetry_sdk::trace::RandomIdGenerator);
 
-#[cfg(feature = "otlp")]
+#[cfg(feature = "otel-sdk")]
 impl opentelemetry_sdk::trace::IdGenerator for ChosenIds {
     fn new_trace_id(&self) -> opentelemetry::TraceId {
         CHOSEN.get().map_or_else(|| self.0.new_trace_id(), |ids| ids.trace_id.into())

@@ -9,6 +9,7 @@ mod providers;
 mod settings;
 
 pub use error::InitError;
+pub(crate) use init::init_if_needed;
 pub use init::{Exporter, Init, init};
 pub(crate) use live::default_spans;
 pub use settings::Resolved;

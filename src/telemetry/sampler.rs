@@ -1,10 +1,16 @@
 //! A sampler that keeps every election, for applications that build their own tracer provider.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TraceState};
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, ShouldSample};
 
-use super::keys::span;
+use super::keys::{self, span};
+use super::provider::has_usage;
+use super::setup_check::{HAS_SAMPLER, PROBE, PROBE_ANSWER};
+use super::stamp;
 
 /// A sampler that keeps the spans named `raft.*`, and delegates all others to another sampler.
 ///
@@ -14,6 +20,10 @@ use super::keys::span;
 /// Only routine heartbeats (`raft.heartbeat`) can be dropped. The elector first picks the rounds to
 /// trace ([`heartbeats_per_trace`](crate::elector::ElectorBuilder::heartbeats_per_trace)), and this
 /// sampler then keeps the fraction of them that [`heartbeats`](Self::heartbeats) sets.
+///
+/// It also names the election and the job on the spans of a leader's work, and sets
+/// `raft.sampling.partial` if the other sampler drops spans. Prefer
+/// [`tracer_provider`](super::tracer_provider), which includes this sampler.
 ///
 /// ```
 /// use hustings::telemetry::ElectionSampler;
@@ -27,12 +37,44 @@ use super::keys::span;
 pub struct ElectionSampler<S> {
     others: S,
     heartbeats: Sampler,
+    pub(super) partial: PartialSampling,
+}
+
+/// Whether the application's sampler has dropped a span, so that totals may be too low.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PartialSampling(Arc<AtomicBool>);
+
+impl PartialSampling {
+    pub(super) fn attribute(&self) -> Option<KeyValue> {
+        self.0.load(Ordering::Relaxed).then(|| keys::flag("raft.sampling.partial", true))
+    }
+
+    fn record(&self, result: &SamplingResult) {
+        if result.decision != SamplingDecision::RecordAndSample && !self.0.load(Ordering::Relaxed) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
 }
 
 impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
     /// Creates a sampler that delegates all spans outside `raft.*` to `others`.
     pub fn new(others: S) -> Self {
-        ElectionSampler { others, heartbeats: Sampler::AlwaysOn }
+        HAS_SAMPLER.store(true, Ordering::Relaxed);
+
+        // Any ratio below 1 drops the highest trace id, so even the first span can tell.
+        let partial = PartialSampling::default();
+        let highest = TraceId::from(u128::MAX);
+        let root = Context::new();
+        partial.record(&others.should_sample(
+            Some(&root),
+            highest,
+            PROBE,
+            &SpanKind::Internal,
+            &[],
+            &[],
+        ));
+
+        ElectionSampler { others, heartbeats: Sampler::AlwaysOn, partial }
     }
 
     /// Sets the fraction of heartbeat traces to keep, from 0 to 1 (the default). The first
@@ -41,6 +83,26 @@ impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
     pub fn heartbeats(mut self, share: f64) -> Self {
         self.heartbeats = Sampler::TraceIdRatioBased(share);
         self
+    }
+
+    /// Adds attributes to the other sampler's result for a span that starts with `present`.
+    fn stamp(
+        &self,
+        mut result: SamplingResult,
+        parent: Option<&Context>,
+        present: &[KeyValue],
+    ) -> SamplingResult {
+        self.partial.record(&result);
+        if result.decision == SamplingDecision::Drop {
+            return result;
+        }
+
+        let stamp = parent.and_then(|parent| stamp::sample(parent, present));
+        let partial = self.partial.attribute().filter(|_| stamp.is_some() || has_usage(present));
+        let mut attributes = stamp.unwrap_or_default();
+        attributes.append(&mut result.attributes);
+        attributes.extend(partial);
+        SamplingResult { attributes, ..result }
     }
 }
 
@@ -54,9 +116,26 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
         attributes: &[KeyValue],
         links: &[Link],
     ) -> SamplingResult {
-        if !name.starts_with("raft.") {
-            return self.others.should_sample(parent, trace, name, kind, attributes, links);
+        // Besides the probe, this drops the span with invalid ids from `stamp/work.rs`.
+        if name == PROBE || trace == TraceId::INVALID {
+            let answer = (name == PROBE).then_some((PROBE_ANSWER, "1"));
+            let trace_state = TraceState::from_key_value(answer).unwrap_or_default();
+            return SamplingResult {
+                decision: SamplingDecision::Drop,
+                attributes: Vec::new(),
+                trace_state,
+            };
         }
+
+        if !name.starts_with("raft.") {
+            // A child of that span is a root, but `ParentBased` would see an unsampled parent.
+            let root = parent.filter(|parent| has_invalid_span(parent)).map(|_| Context::new());
+            let asked = root.as_ref().or(parent);
+            let result = self.others.should_sample(asked, trace, name, kind, attributes, links);
+            return self.stamp(result, parent, attributes);
+        }
+
+        stamp::skip();
         let parent = parent.filter(|parent| parent.has_active_span());
         if name.starts_with(span::HEARTBEAT) && !is_always_kept(parent, attributes) {
             // By the trace's id, so that leader and followers agree.
@@ -68,7 +147,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
         };
         SamplingResult {
             decision: SamplingDecision::RecordAndSample,
-            attributes: Vec::new(),
+            attributes: Vec::from_iter(self.partial.attribute()),
             trace_state,
         }
     }
@@ -82,4 +161,8 @@ fn is_always_kept(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
     };
     attributes.iter().any(|it| it.key.as_str() == "raft.heartbeat.gap")
         || parent.is_some_and(is_kept_here)
+}
+
+fn has_invalid_span(context: &Context) -> bool {
+    context.has_active_span() && !context.span().span_context().is_valid()
 }

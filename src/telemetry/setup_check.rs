@@ -2,17 +2,17 @@
 //! [`Status::telemetry`](crate::status::Status::telemetry).
 
 use std::mem::ManuallyDrop;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use opentelemetry::Context;
 use opentelemetry::global::{self, BoxedTracer};
-use opentelemetry::trace::{Span, SpanBuilder, TraceContextExt, Tracer};
+use opentelemetry::trace::{Span, SpanBuilder, SpanContext, TraceContextExt, Tracer};
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
 use super::context::{span_context, trace_context};
-use super::{OPENTELEMETRY_VERSION, TARGET, scope};
+use super::{OPENTELEMETRY_VERSION, TARGET, ids, scope};
 use crate::observer::TelemetryProbe;
 use crate::status::TelemetryStatus;
 use crate::types::TraceContext;
@@ -20,6 +20,29 @@ use crate::types::TraceContext;
 /// Asks the built-in exporter why spans do not arrive. Set by the first `telemetry::init`.
 pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<String>> =
     OnceLock::new();
+
+/// Whether this process has created an `ElectionSampler`.
+pub(super) static HAS_SAMPLER: AtomicBool = AtomicBool::new(false);
+
+/// Whether `init_if_needed` found neither a provider nor an endpoint.
+pub(super) static LACKS_ENDPOINT: AtomicBool = AtomicBool::new(false);
+
+/// The name of the span that examines a provider.
+pub(super) const PROBE: &str = "hustings.probe";
+/// The key in `tracestate` with which `ElectionSampler` answers that span.
+pub(super) const PROBE_ANSWER: &str = "hustings";
+/// The name of the threads of `tracer_provider`.
+pub(super) const EXPORT_THREAD: &str = "hustings-spans";
+
+/// The parts of hustings that a tracer provider has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Support {
+    None,
+    /// An `ElectionSampler`.
+    Sampler,
+    /// Also the id generator: it is from `tracer_provider` or `init`.
+    Full,
+}
 
 /// Tracks whether one node's spans are recorded.
 #[derive(Debug)]
@@ -51,11 +74,32 @@ enum Finding {
     NotSampled,
 }
 
-/// The made-up, unsampled parent of the span that `has_provider` starts.
+/// The made-up, unsampled parent of the span that `probe` starts.
 const PROBE_PARENT: TraceContext = TraceContext { trace_id: 1, span_id: u64::MAX, flags: 0 };
 
-const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
-    hustings::telemetry::ElectionSampler::new(sampler) (feature `otel-sdk`)";
+const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: build the provider with \
+    hustings::telemetry::tracer_provider(exporter, sampler), or wrap the sampler in ElectionSampler \
+    (feature `otel-sdk`)";
+
+const NO_ENDPOINT: &str = "no collector is configured: set OTEL_EXPORTER_OTLP_ENDPOINT";
+
+impl Support {
+    pub(super) fn of(tracer: impl FnOnce() -> BoxedTracer) -> Support {
+        if !HAS_SAMPLER.load(Ordering::Relaxed) {
+            return Support::None;
+        }
+
+        // The driver's loop calls this, and must survive the application's provider.
+        let chosen = TraceContext { span_id: 1, ..PROBE_PARENT };
+        let answer =
+            ids::with(Some(chosen), || catch_unwind(AssertUnwindSafe(|| probe(&tracer()))));
+        match answer.ok().filter(|span| span.trace_state().get(PROBE_ANSWER).is_some()) {
+            Some(span) if trace_context(&span) == chosen => Support::Full,
+            Some(_) => Support::Sampler,
+            None => Support::None,
+        }
+    }
+}
 
 impl SetupCheck {
     pub(super) fn new(origin: Origin) -> SetupCheck {
@@ -90,13 +134,7 @@ impl SetupCheck {
             tracing::warn!(name: "raft.telemetry.not_sampled", target: TARGET, "{NOT_SAMPLED}");
         }
         if finding == Finding::Recorded && lacks_meter_provider() && is_first(2) {
-            tracing::warn!(
-                name: "raft.telemetry.meter_provider_missing",
-                target: TARGET,
-                "election metrics are not exported, because there is no global meter provider: call \
-                 opentelemetry::global::set_meter_provider. For traces alone, give the elector \
-                 .telemetry(Spans::builder().without_metrics().build())"
-            );
+            log_missing_meter_provider();
         }
     }
 
@@ -126,6 +164,9 @@ impl TelemetryProbe for SetupCheck {
             return TelemetryStatus::not_exported("exporter", problem);
         }
         match finding {
+            Finding::NoProvider if LACKS_ENDPOINT.load(Ordering::Relaxed) => {
+                TelemetryStatus::not_exported("off", NO_ENDPOINT)
+            }
             Finding::NoSpanYet => TelemetryStatus::unknown("no span has been started yet"),
             Finding::NoProvider => TelemetryStatus::not_exported(
                 "no_provider",
@@ -148,22 +189,27 @@ impl TelemetryProbe for SetupCheck {
     }
 }
 
-fn has_global_provider() -> bool {
+pub(super) fn has_global_provider() -> bool {
     has_provider(&global::tracer_with_scope(scope()))
 }
 
-/// Whether spans get ids of their own. The API shows that only when a span is started, so this
-/// starts one, which is never exported: its parent is not sampled, and it is never ended.
+/// Whether spans get ids of their own. Without a provider the API echoes the parent's context.
 pub(super) fn has_provider(tracer: &BoxedTracer) -> bool {
+    let context = trace_context(&probe(tracer));
+    context.is_valid() && context.span_id != PROBE_PARENT.span_id
+}
+
+/// Starts a span, which is never exported: its parent is not sampled, and it is never ended. The API
+/// reveals a provider in no other way.
+fn probe(tracer: &BoxedTracer) -> SpanContext {
     static PARENT: LazyLock<Context> =
         LazyLock::new(|| Context::new().with_remote_span_context(span_context(PROBE_PARENT, true)));
-    let span = tracer.build_with_context(SpanBuilder::from_name("hustings.probe"), &PARENT);
-    let context = trace_context(span.span_context());
+    let span = tracer.build_with_context(SpanBuilder::from_name(PROBE), &PARENT);
+    let context = span.span_context().clone();
     if span.is_recording() {
         std::mem::forget(span);
     }
-    // Without a provider the API echoes the parent's context.
-    context.is_valid() && context.span_id != PROBE_PARENT.span_id
+    context
 }
 
 /// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.
@@ -175,6 +221,9 @@ fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
 }
 
 fn no_provider_advice() -> String {
+    if LACKS_ENDPOINT.load(Ordering::Relaxed) {
+        return NO_ENDPOINT.to_owned();
+    }
     format!(
         "no global tracer provider of opentelemetry {OPENTELEMETRY_VERSION} is installed: call \
          opentelemetry::global::set_tracer_provider with that version (each version has its own global), \
@@ -199,10 +248,31 @@ fn log_missing_provider(origin: Origin) {
     }
 }
 
+/// Logs at WARN only if the environment asks for metrics: many services export traces alone.
+fn log_missing_meter_provider() {
+    const TEXT: &str = "election metrics are not exported, because there is no global meter \
+        provider: call opentelemetry::global::set_meter_provider";
+    let are_wanted = match &*variable("OTEL_METRICS_EXPORTER") {
+        "" => is_set("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT"),
+        exporters => exporters.contains("otlp"),
+    };
+    if are_wanted {
+        tracing::warn!(name: "raft.telemetry.meter_provider_missing", target: TARGET, "{TEXT}");
+    } else {
+        tracing::info!(name: "raft.telemetry.meter_provider_missing", target: TARGET, "{TEXT}");
+    }
+}
+
+fn variable(name: &str) -> String {
+    std::env::var_os(name).unwrap_or_default().to_string_lossy().trim().to_ascii_lowercase()
+}
+
+pub(super) fn is_set(name: &str) -> bool {
+    !variable(name).is_empty()
+}
+
 /// Returns evidence that the application means to export spans, as a clause for the warning.
 fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static str> {
-    let variable = |name| std::env::var(name).unwrap_or_default().trim().to_ascii_lowercase();
-    let is_set = |name| !variable(name).is_empty();
     if variable("OTEL_SDK_DISABLED") == "true" || variable("OTEL_TRACES_EXPORTER") == "none" {
         None
     } else if origin == Origin::Given {
@@ -226,13 +296,13 @@ fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static 
 /// keeps 15 bytes. False on other systems.
 pub(crate) fn has_batch_processor() -> bool {
     let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    threads
-        .filter_map(|thread| std::fs::read(thread.path().join("comm")).ok())
-        .any(|name| name.starts_with(b"OpenTelemetry.T"))
+    threads.filter_map(|thread| std::fs::read(thread.path().join("comm")).ok()).any(|name| {
+        name.starts_with(b"OpenTelemetry.T") || name.starts_with(EXPORT_THREAD.as_bytes())
+    })
 }
 
 /// Detects the layer with a probe span, which is never closed and so never exported.
-fn has_layer() -> bool {
+pub(super) fn has_layer() -> bool {
     let span =
         ManuallyDrop::new(tracing::info_span!(target: TARGET, parent: None, "hustings.probe"));
     let answer = span.set_parent(Context::new());

@@ -12,7 +12,7 @@ use crate::clock::Anchor;
 use crate::event::{Event, EventKind};
 use crate::message::RequestId;
 use crate::observer::log::Log;
-use crate::observer::{Notice, Observer, Propagator, Reservation};
+use crate::observer::{Notice, Observer, Propagator, Reservation, Reserver};
 use crate::telemetry::Metrics;
 use crate::telemetry::last_event::{self, WeakSpans};
 use crate::telemetry::setup_check::{Origin, SetupCheck};
@@ -30,12 +30,14 @@ mod recorder;
 mod records;
 mod reports;
 mod requests;
+mod reserver;
 mod source;
 mod trace;
 mod tree;
 mod writes;
 
 use group::Group;
+pub(super) use reserver::Reservations;
 #[cfg(feature = "otlp")]
 pub(super) use source::Provider;
 use source::Source;
@@ -291,7 +293,7 @@ impl Observer for Spans {
             Notice::Gauges(gauges) => {
                 self.shared.gets_notices.store(true, Ordering::Relaxed);
                 gauges.driver_gauges().set_telemetry(self.shared.setup_check.clone());
-                #[cfg(feature = "jobs")]
+                #[cfg(any(feature = "jobs", feature = "otel-sdk"))]
                 gauges.driver_gauges().set_spans(Arc::<Shared>::downgrade(&self.shared));
             }
         }
@@ -311,8 +313,14 @@ impl Propagator for Spans {
         self.groups().get(group).is_none_or(|group| group.is_traced())
     }
 
-    fn reserve(&mut self, group: &GroupId) -> Option<Reservation> {
-        self.groups().get_mut(group)?.reserve()
+    fn reserver(&mut self) -> Option<Arc<dyn Reserver>> {
+        let reservations = Reservations::new();
+        reservations.configure(self);
+        Some(Arc::new(reservations))
+    }
+
+    fn set_reservation(&mut self, group: &GroupId, ids: Option<Reservation>) {
+        self.with_group(group, |group| group.set_reservation(ids));
     }
 }
 

@@ -219,14 +219,14 @@ isolated! {
         application.assert_reported_once();
     }
 
-    fn a_missing_meter_provider_warns() {
+    fn a_missing_meter_provider_is_noted_without_a_warning() {
         subscribe(None);
         global::set_tracer_provider(Exported::default().provider());
         let traces_alone = || Spans::builder().without_metrics().build();
         elect(|builder| builder.telemetry(traces_alone()));
-        assert_eq!(warnings(), [""; 0]);
+        assert_eq!(lines("set_meter_provider"), [""; 0]);
         assert_eq!(elect(|builder| builder).exported, Some(true));
-        assert_one_warning(&["set_meter_provider"]);
+        assert_eq!((lines("set_meter_provider").len(), warnings().len()), (1, 0));
     }
 }
 

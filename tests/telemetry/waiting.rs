@@ -1,7 +1,7 @@
 //! What waits for the observers' thread, and what that thread waits for. Tests of the global provider
 //! run in a process of their own.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, Leadership, TransferError};
@@ -40,11 +40,13 @@ async fn requests_wait_for_no_observer_without_a_provider() {
 }
 
 /// Three members that have elected without a provider, their leader, and what the provider that is
-/// installed then exports.
+/// installed then exports. It accepts no reserved ids, so its requests wait for the observers, which
+/// only virtual time keeps punctual. `provider.rs` has the same failover with blocked observers.
 async fn with_a_late_provider(
     network: &MemoryNetwork,
 ) -> (Vec<Elector>, (usize, Leadership), Exported) {
-    let electors = members_with(network, 3, |_, builder| builder.timing(steady())).await;
+    let electors =
+        virtual_time::members_with(network, 3, |_, builder| builder.timing(steady())).await;
     let leader = first_to_lead(&electors).await;
     until("all take part", || electors.iter().all(|member| member.readiness().is_ready())).await;
     let exported = Exported::default();
@@ -52,12 +54,11 @@ async fn with_a_late_provider(
     (electors, leader, exported)
 }
 
-/// Since then no vote was asked without a context, and each of these answers is below its request.
-/// A slow observer may have recorded older ones after the provider was installed.
-async fn assert_joined(exported: &Exported, since: SystemTime, answers: &[&str]) {
+/// No vote was asked without a context, and each of these answers is below its request.
+async fn assert_joined(exported: &Exported, answers: &[&str]) {
     let served = || {
         let mut spans = exported.all();
-        spans.retain(|span| span.span_kind == SpanKind::Server && span.start_time >= since);
+        spans.retain(|span| span.span_kind == SpanKind::Server);
         spans
     };
     until("a won election", || !exported.named("raft.election.won").is_empty()).await;
@@ -82,13 +83,12 @@ async fn the_first_failover_after_a_provider_is_installed_is_traced_whole() {
     }
     let network = MemoryNetwork::new(1);
     let (electors, (at, _lead), exported) = with_a_late_provider(&network).await;
-    let since = SystemTime::now();
     let _willing = [1, 2].map(|next| {
         let elector = electors[(at + next) % 3].clone();
         tokio::spawn(async move { elector.campaign().await })
     });
     network.isolate(&node(at), &[0, 1, 2].map(node));
-    assert_joined(&exported, since, &["raft.pre_vote.grant", "raft.vote.grant"]).await;
+    assert_joined(&exported, &["raft.pre_vote.grant", "raft.vote.grant"]).await;
 }
 
 #[tokio::test]
@@ -98,9 +98,8 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
     }
     let network = MemoryNetwork::new(1);
     let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
-    let since = SystemTime::now();
     transfer(&electors, at, lead).await;
-    assert_joined(&exported, since, &["raft.timeout_now", "raft.vote.grant"]).await;
+    assert_joined(&exported, &["raft.timeout_now", "raft.vote.grant"]).await;
 }
 
 /// Hands over from the leader `at` to the next member.

@@ -23,7 +23,7 @@ use crate::processes::{Failure, NAMES, Report, System};
 /// | `refused` | a refused connection counts as the death of a leader |
 /// | `tls` | mutual TLS, with certificates from `openssl` |
 /// | `off` | telemetry is turned off; by default it is on, and finds no provider |
-/// | `traced` | every span is exported |
+/// | `traced`, `traced=own` | every span is exported, by `telemetry::init` or by `tracer_provider` with a tonic exporter |
 /// | `journal=FOLDER` | each member appends its events to a file there, for `hustings why` |
 /// | `program=PATH` | another build of `member`, to compare two versions in one run |
 #[derive(Debug, Clone)]
@@ -56,9 +56,6 @@ impl System for Hustings {
         let mut command = Command::new(program.unwrap_or(self.program));
         command.arg(NAMES[index]).arg(dir).arg(peer_list(addresses)).args(settings);
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.collector);
-        // With the default of 5 s, a member could be killed before it exports the previous
-        // failover.
-        command.env("OTEL_BSP_SCHEDULE_DELAY", "200");
         command.env("OTEL_METRICS_EXPORTER", "none").env("RUST_LOG", "error");
         command
     }

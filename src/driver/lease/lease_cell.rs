@@ -63,6 +63,8 @@ pub(crate) struct LeaseCell {
     pub(crate) scheduler: std::sync::Arc<tokio::sync::Mutex<()>>,
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
+    /// The same context, if it is known without the observers.
+    reserved_election: OnceLock<TraceContext>,
     clock: Clock,
     /// Nanoseconds between the work's deadline and the lease's end. Varies with the lease length.
     margin: AtomicU64,
@@ -105,6 +107,7 @@ impl LeaseCell {
             #[cfg(feature = "jobs")]
             scheduler: std::sync::Arc::default(),
             election: SetOnce::new(),
+            reserved_election: OnceLock::new(),
             clock,
             margin: AtomicU64::new(nanos(timing.margin())),
             begin: AtomicU64::new(u64::MAX),
@@ -320,8 +323,12 @@ impl LeaseCell {
         let _ = self.election.set(election);
     }
 
+    pub(crate) fn reserve_election(&self, election: TraceContext) {
+        let _ = self.reserved_election.set(election);
+    }
+
     pub(crate) fn election(&self) -> TraceContext {
-        self.election.get().copied().unwrap_or_default()
+        self.election.get().or(self.reserved_election.get()).copied().unwrap_or_default()
     }
 
     /// Waits for the election's trace context, but only briefly: the observers may be blocked.

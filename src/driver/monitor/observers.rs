@@ -3,7 +3,7 @@
 //!
 //! A traced request needs its context from the propagator. Its task waits for that for at most
 //! [`context_max`]. After a timeout, requests leave without a context until the observers have
-//! caught up. Vote requests do not wait if their election's ids were [reserved](Reservation).
+//! caught up. An election's requests do not wait if its ids were [reserved](Reservation).
 //!
 //! Building spans takes CPU time that an election needs. So during an election, items that no
 //! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
@@ -15,6 +15,7 @@
 
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) mod queue;
+mod reserved;
 mod thread;
 
 use std::sync::Arc;
@@ -34,9 +35,10 @@ use crate::message::{Request, RequestId, RequestKind};
 use crate::node::{Node, Output};
 use crate::observer::{
     CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
-    Propagator, Reservation, UserCommand,
+    Propagator, Reservation, Reserver, UserCommand,
 };
 use crate::types::{GroupId, Time, TraceContext};
+use reserved::ReservedIds;
 use thread::{ObserverThread, Published, Tracing};
 
 /// A heartbeat's longest wait for its trace context. Short, since its reply renews the lease.
@@ -89,8 +91,10 @@ enum Item {
     /// Sets the trace context of the election that led to this lease.
     SetElection(usize, Arc<LeaseCell>),
     ContextQuery(ContextQuery),
-    /// Asks the propagator whether it traces that group now, and for the ids of its next election.
+    /// Asks the propagator whether it traces that group now.
     Refresh(usize),
+    /// Gives the propagator the ids of that group's election.
+    Reserved(usize, Option<Reservation>),
     Log(Box<dyn FnOnce() + Send>),
 }
 
@@ -113,6 +117,8 @@ pub(crate) struct PendingContexts {
     /// `None` if they were reserved.
     answer: Option<oneshot::Receiver<Contexts>>,
     fallback: Contexts,
+    /// Set for a vote request, whose missed context a reservation would have prevented.
+    reserver: Option<Arc<dyn Reserver>>,
     driver_gauges: Arc<DriverGauges>,
 }
 
@@ -124,19 +130,11 @@ impl PendingContexts {
             Some(answer) => answer.unwrap_or(self.fallback),
             None => {
                 self.driver_gauges.observers().count_missed_context();
+                self.reserver.inspect(|it| it.warn_of_missed_context());
                 self.fallback
             }
         }
     }
-}
-
-/// A group's latest campaign.
-#[derive(Clone, Copy, Default)]
-struct Election {
-    /// The sequence number of its `ElectionStarted`.
-    started: u64,
-    /// The trace and span ids that were reserved for it.
-    reserved: Option<Reservation>,
 }
 
 /// The loop's handle to the observer thread.
@@ -146,10 +144,11 @@ pub(crate) struct Observers {
     items: Vec<Item>,
     driver_gauges: Arc<DriverGauges>,
     has_propagator: bool,
+    reserver: Option<Arc<dyn Reserver>>,
     /// By group: the state that the observer thread publishes, and the last copy read.
     tracing: Vec<(Arc<Published>, Tracing)>,
     /// By group.
-    elections: Vec<Election>,
+    elections: Vec<ReservedIds>,
     /// By group: recognizes the steps that only replicate the job table (`routine.rs`).
     routine: Vec<RoutineSteps>,
     /// When the oldest event among the items happened.
@@ -163,7 +162,7 @@ pub(crate) struct Observers {
 impl Observers {
     pub(crate) fn start(
         observers: Vec<Box<dyn Observer>>,
-        propagator: Option<Box<dyn Propagator>>,
+        mut propagator: Option<Box<dyn Propagator>>,
         groups: impl Iterator<Item = GroupId>,
         driver_gauges: &Arc<DriverGauges>,
         clock: &Clock,
@@ -174,7 +173,8 @@ impl Observers {
         let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
         let has_propagator = propagator.is_some();
-        let elections = vec![Election::default(); groups.len()];
+        let reserver = propagator.as_mut().and_then(|propagator| propagator.reserver());
+        let elections = vec![ReservedIds::default(); groups.len()];
         let routine = vec![RoutineSteps::default(); groups.len()];
 
         let thread =
@@ -190,6 +190,7 @@ impl Observers {
             items: Vec::new(),
             driver_gauges: driver_gauges.clone(),
             has_propagator,
+            reserver,
             tracing,
             elections,
             routine,
@@ -217,11 +218,14 @@ impl Observers {
 
         out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
+            self.follow_reservation(group.index, event);
             self.push(|| Item::Event(event.clone()));
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);
-            self.follow_reservation(group.index, event);
 
+            if self.has_propagator && matches!(event.kind, EventKind::LeaderChanged { .. }) {
+                self.push_sample(|| Item::Refresh(group.index));
+            }
             if let EventKind::Established { .. } = event.kind {
                 let state = group.members.take_state(now, group.node, group.peers);
                 self.push(|| Item::Notice(Notice::Collective(Box::new(state))));
@@ -245,42 +249,29 @@ impl Observers {
         self.push_collective(change);
     }
 
-    /// A new election takes the reserved ids. Once there is a leader, the next ones are requested.
+    /// Reserves ids for a new election, and queues them ahead of its event.
     fn follow_reservation(&mut self, group: usize, event: &Event) {
-        match event.kind {
-            EventKind::ElectionStarted { .. } => {
-                let next = self.tracing(group).next_election;
-                if let Some(election) = self.elections.get_mut(group) {
-                    // Ids that were reserved before the previous election began are outdated.
-                    election.reserved = next.filter(|next| next.after == election.started);
-                    election.started = event.sequence;
-                }
-            }
-            EventKind::LeaderChanged { .. } if self.has_propagator => {
-                self.push_sample(|| Item::Refresh(group));
-            }
-            _ => {}
+        let (Some(reserver), Some(ids)) = (&self.reserver, self.elections.get_mut(group)) else {
+            return;
+        };
+        let before = ids.reservation;
+        ids.follow(event, &**reserver);
+
+        let reservation = ids.reservation;
+        if reservation != before {
+            self.push(|| Item::Reserved(group, reservation));
         }
     }
 
-    /// Returns the reserved contexts, if the request begins a round of votes. A resent request
-    /// continues the first one's span instead.
-    pub(crate) fn reserved(
-        &self,
-        group: usize,
-        request: &Request,
-        events: &[Event],
-    ) -> Option<PendingContexts> {
-        let ids = self.elections.get(group)?.reserved?;
-        let is_ballot = Ballot::of(request.body.kind()).is_some();
-        let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
-        if !is_ballot || !events.iter().any(begins_round) {
-            return None;
-        }
+    /// Returns the contexts of a request, if they were reserved.
+    pub(crate) fn reserved(&self, group: usize, request: RequestId) -> Option<PendingContexts> {
+        let ids = self.elections.get(group)?;
+        let election = ids.reservation?.election();
 
         Some(PendingContexts {
             answer: None,
-            fallback: Contexts { request: ids.request(request.id), election: ids.election() },
+            fallback: Contexts { request: ids.request(request)?, election },
+            reserver: None,
             driver_gauges: self.driver_gauges.clone(),
         })
     }
@@ -316,6 +307,10 @@ impl Observers {
     /// Has the observer thread store the election's context in the lease of group `at`. The work
     /// waits for that before it starts, so if the observers lag, the last known context is used.
     fn request_election_context(&mut self, at: usize, lease: &Arc<LeaseCell>) {
+        if let Some(reserved) = self.elections.get(at).and_then(|ids| ids.reservation) {
+            lease.reserve_election(reserved.election());
+        }
+
         if self.has_propagator && !self.driver_gauges.observers().is_late() {
             self.items.push(Item::SetElection(at, lease.clone()));
         } else {
@@ -351,7 +346,7 @@ impl Observers {
     pub(crate) fn query_contexts(
         &mut self,
         group: usize,
-        request: RequestId,
+        request: &Request,
         begins_trace: bool,
     ) -> Option<PendingContexts> {
         if !self.has_propagator {
@@ -367,17 +362,20 @@ impl Observers {
             return None;
         }
 
+        let reserver = Ballot::of(request.body.kind()).and_then(|_| self.reserver.clone());
         if self.driver_gauges.observers().is_late() {
             self.driver_gauges.observers().count_missed_context();
+            reserver.inspect(|it| it.warn_of_missed_context());
             return None;
         }
 
         let (answer, awaited) = oneshot::channel();
-        self.items.push(Item::ContextQuery(ContextQuery { group, request, answer }));
+        self.items.push(Item::ContextQuery(ContextQuery { group, request: request.id, answer }));
         let fallback = Contexts { request: TraceContext::NONE, election: self.election(group) };
         Some(PendingContexts {
             answer: Some(awaited),
             fallback,
+            reserver,
             driver_gauges: self.driver_gauges.clone(),
         })
     }
@@ -385,7 +383,7 @@ impl Observers {
     /// The trace context of the group's newest election, as far as it is known. Never waits.
     pub(crate) fn election(&mut self, group: usize) -> TraceContext {
         match self.elections.get(group) {
-            Some(Election { reserved: Some(reserved), .. }) => reserved.election(),
+            Some(ReservedIds { reservation: Some(reserved), .. }) => reserved.election(),
             _ => self.tracing(group).election,
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use opentelemetry::global;
 use opentelemetry::propagation::{TextMapCompositePropagator, TextMapPropagator};
@@ -19,8 +20,18 @@ use super::live::Live;
 use super::providers::Providers;
 use super::settings::{Propagation, Resolved, Secret, Service};
 use crate::logging::{self, StderrLine};
-use crate::telemetry::TARGET;
 use crate::telemetry::spans::SpansBuilder;
+use crate::telemetry::stamp::WORK_TARGET;
+use crate::telemetry::{Metrics, TARGET, provider, setup_check};
+
+const ENDPOINTS: [&str; 3] = [
+    "OTEL_EXPORTER_OTLP_ENDPOINT",
+    "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+    "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT",
+];
+
+/// The log filter of a service without `RUST_LOG`.
+const SERVICE_LOG: &str = "warn,hustings::jobs=info,hustings::service=info";
 
 /// The settings of [`init`], which sets up OTLP export. Only the service name is required.
 #[derive(Debug, Clone)]
@@ -31,7 +42,7 @@ pub struct Init {
     /// Overrides of the variables `OTEL_EXPORTER_OTLP_*`, by suffix.
     settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
-    /// Whether the program is `hustings run`.
+    /// Whether the program is `hustings run`, or a service that exports as it does.
     is_run: bool,
 }
 
@@ -114,6 +125,16 @@ impl Init {
 }
 
 impl Init {
+    fn resolve(&self) -> Result<Resolved, InitError> {
+        let endpoint = self.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
+        let mut resolved =
+            Resolved::from(self.service.clone(), endpoint, |name| self.variable(name))?;
+        if self.is_run {
+            resolved.drop_default_routes();
+        }
+        Ok(resolved)
+    }
+
     /// Returns a variable's value: the override in these settings, or else the environment's.
     fn variable(&self, name: &str) -> Option<String> {
         if let Some(suffix) = name.strip_prefix("OTEL_EXPORTER_OTLP_") {
@@ -185,26 +206,57 @@ pub struct Exporter {
 ///
 /// An unreachable or slow collector never blocks the application. Spans wait in a queue of 8 MiB
 /// and are retried. When it is full, heartbeats and the application's spans are dropped first, then
-/// `raft.alive` spans, and elections last. Delta metrics are retried too. Every loss is logged, and
-/// counted in `raft.telemetry.dropped`.
+/// tasks and model calls, then `raft.alive` spans, and elections last. Delta metrics are retried
+/// too. Every loss is logged, and counted in `raft.telemetry.dropped`.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.
 pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
     let init = service.into();
-    let endpoint = init.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
-    let mut resolved = Resolved::from(init.service.clone(), endpoint, |name| init.variable(name))?;
-    if init.is_run {
-        resolved.drop_default_routes();
+    let mut exporter = Exporter::start(init.resolve()?)?;
+    exporter.install_propagators();
+
+    if init.subscriber && !install_subscriber(Some(&exporter), "warn") {
+        let note = "a tracing subscriber is already installed, and was not replaced";
+        exporter.resolved.notes.push(note.to_owned());
     }
-    let live = Live::register(Providers::start(&resolved)?, resolved.off);
-    let mut exporter = Exporter { live: Some(live), resolved };
-    exporter.install(init.subscriber);
-    tracing::info!(name: "raft.telemetry.resolved", target: TARGET, "{}", exporter.resolved);
-    for note in exporter.resolved.warnings() {
-        tracing::warn!(name: "raft.telemetry.setting", target: TARGET, "{note}");
-    }
+    exporter.log_settings();
     Ok(exporter)
+}
+
+/// Sets up those parts of [`init`] that the application has not. Only a signal with an endpoint in
+/// the environment is exported.
+#[allow(dead_code)]
+pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, InitError> {
+    let is_set_up =
+        Live::exists() || provider::has_own_provider() || setup_check::has_global_provider();
+    if is_set_up || !ENDPOINTS.into_iter().any(setup_check::is_set) {
+        // An application that traces has more likely forgotten to make its provider the global one.
+        let is_tracing =
+            is_set_up || setup_check::has_batch_processor() || setup_check::has_layer();
+        setup_check::LACKS_ENDPOINT.store(!is_tracing, Ordering::Relaxed);
+        install_subscriber(None, SERVICE_LOG);
+        return Ok(None);
+    }
+
+    let mut resolved = Init { is_run: true, ..Init::new(service_name) }.resolve()?;
+    if !Metrics::new().lacks_provider() {
+        resolved.metrics = None;
+    }
+    let mut exporter = Exporter::start(resolved)?;
+    if global::get_text_map_propagator(|propagator| propagator.fields().next().is_none()) {
+        exporter.install_propagators();
+    }
+
+    let has_layer = install_subscriber(Some(&exporter), SERVICE_LOG) || setup_check::has_layer();
+    if !has_layer && exporter.resolved.endpoint().is_some() {
+        let note = "the application's spans are not exported, because its tracing subscriber has no \
+            OpenTelemetry layer: install no subscriber, or add the layer of tracing-opentelemetry \
+            with a provider from hustings::telemetry::tracer_provider";
+        exporter.resolved.notes.push(note.to_owned());
+    }
+    exporter.log_settings();
+    Ok(Some(exporter))
 }
 
 impl Exporter {
@@ -238,19 +290,26 @@ impl Exporter {
         self.live.as_ref()?.providers.clone()
     }
 
-    /// Sets the global providers and propagators, and a `tracing` subscriber if `subscriber`.
-    fn install(&mut self, subscriber: bool) {
-        // Even without an export, propagate contexts and write log lines.
-        let providers = self.providers();
-        let traces = providers.as_ref().and_then(|all| all.traces.as_ref()).map(|(_, own)| own);
-        let meters = providers.as_ref().and_then(|all| all.meters.as_ref()).map(|(_, own)| own);
-        if let Some(meters) = meters {
+    /// Starts the export, and sets the global providers.
+    fn start(resolved: Resolved) -> Result<Exporter, InitError> {
+        let providers = Providers::start(&resolved)?;
+        if let Some((_, meters)) = providers.as_ref().and_then(|all| all.meters.as_ref()) {
             global::set_meter_provider(meters.clone());
         }
-        if let Some(traces) = traces {
+        if let Some((_, traces)) = providers.as_ref().and_then(|all| all.traces.as_ref()) {
             global::set_tracer_provider(traces.clone());
         }
+        Ok(Exporter { live: Some(Live::register(providers, resolved.off)), resolved })
+    }
 
+    fn log_settings(&self) {
+        tracing::info!(name: "raft.telemetry.resolved", target: TARGET, "{}", self.resolved);
+        for note in self.resolved.warnings() {
+            tracing::warn!(name: "raft.telemetry.setting", target: TARGET, "{note}");
+        }
+    }
+
+    fn install_propagators(&self) {
         let propagators = self.resolved.propagators.iter().map(|propagation| match propagation {
             Propagation::TraceContext => {
                 Box::new(TraceContextPropagator::new()) as Box<dyn TextMapPropagator + Send + Sync>
@@ -258,37 +317,37 @@ impl Exporter {
             Propagation::Baggage => Box::new(BaggagePropagator::new()),
         });
         global::set_text_map_propagator(TextMapCompositePropagator::new(propagators.collect()));
-
-        if !subscriber {
-            return;
-        }
-        let tracer = traces.map(|traces| traces.tracer(self.resolved.service().to_owned()));
-        let span_layer = tracer.map(|tracer| {
-            tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
-        });
-        // Enable agent spans for their metrics, even if traces are not exported.
-        let metrics_layer = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
-
-        let filter =
-            EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
-        let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-        let log_layer = tracing_subscriber::fmt::layer()
-            .with_writer(StderrLine::prompt)
-            .with_ansi(colours)
-            .with_filter(filter);
-
-        if tracing_subscriber::registry()
-            .with(span_layer)
-            .with(metrics_layer)
-            .with(log_layer)
-            .try_init()
-            .is_err()
-        {
-            self.resolved
-                .notes
-                .push("a tracing subscriber is already installed, and was not replaced".to_owned());
-        }
     }
+}
+
+/// Returns `false` if a subscriber exists. `log_filter` applies unless `RUST_LOG` is set.
+fn install_subscriber(exporter: Option<&Exporter>, log_filter: &str) -> bool {
+    let providers = exporter.and_then(Exporter::providers);
+    let traces = providers.as_ref().and_then(|all| all.traces.as_ref());
+    let meters = providers.as_ref().and_then(|all| all.meters.as_ref());
+    let service = exporter.map(|exporter| exporter.resolved.service().to_owned());
+
+    let tracer = traces.zip(service).map(|((_, traces), service)| traces.tracer(service));
+    let span_layer = tracer.map(|tracer| {
+        tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
+    });
+    // Enable agent spans for their metrics, even if traces are not exported.
+    let metrics_layer = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
+
+    let filter = EnvFilter::builder().with_default_directive(LevelFilter::WARN.into());
+    let filter = if setup_check::is_set("RUST_LOG") {
+        filter.from_env_lossy()
+    } else {
+        filter.parse_lossy(log_filter)
+    };
+    let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let log_layer = tracing_subscriber::fmt::layer()
+        .with_writer(StderrLine::prompt)
+        .with_ansi(colours)
+        .with_filter(filter);
+
+    let subscriber = tracing_subscriber::registry().with(span_layer).with(metrics_layer);
+    subscriber.with(log_layer).try_init().is_ok()
 }
 
 /// Selects the `tracing` spans to export. Without it the exporter traces its own HTTP/2 frames: one
@@ -309,6 +368,7 @@ fn export_filter() -> Targets {
         .with_default(LevelFilter::INFO)
         .with_targets(noisy.map(|target| (target, LevelFilter::OFF)))
         .with_targets(agent_targets())
+        .with_target(WORK_TARGET, LevelFilter::INFO)
 }
 
 fn agent_targets() -> Targets {

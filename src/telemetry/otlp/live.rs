@@ -30,6 +30,10 @@ impl Live {
         live
     }
 
+    pub(super) fn exists() -> bool {
+        started().iter().any(|live| live.strong_count() > 0)
+    }
+
     fn problem(&self) -> Option<String> {
         match self.off {
             Some(Off::By(setting)) => Some(format!("export is switched off by {setting}")),

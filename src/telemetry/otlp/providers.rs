@@ -15,7 +15,7 @@ use opentelemetry::metrics::MeterProvider as _;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::resource::TelemetryResourceDetector;
-use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use opentelemetry_sdk::trace::SdkTracerProvider;
 
 use super::InitError;
 use super::export::{Destination, ExportRuntime, OWN_SCOPE, Outbox, SpanSender};
@@ -70,7 +70,7 @@ impl Providers {
 
         let traces = traces.map(|to| {
             let outbox = Outbox::new(to, settings.tracing.clone());
-            let (provider, _) = outbox.provider(&runtime, resource, settings.tracing.sampler());
+            let (provider, _) = outbox.provider(&runtime, resource);
             (outbox, provider)
         });
         let (settings, nodes) = (settings.clone(), Mutex::default());
@@ -151,7 +151,7 @@ impl Providers {
     fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, SpanSender)> {
         let (outbox, _) = self.traces.as_ref()?;
         let mut nodes = Some(self.nodes()).filter(|nodes| !nodes.closed)?;
-        let build = || outbox.provider(&self.runtime, self.resource_of(key), Sampler::AlwaysOn);
+        let build = || outbox.provider(&self.runtime, self.resource_of(key));
         Some(nodes.tracers.entry(key.clone()).or_insert_with(build).clone())
     }
 

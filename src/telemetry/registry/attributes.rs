@@ -454,6 +454,10 @@ pub const ATTRIBUTES: &[Attribute] = &[
         "set if the span was closed at its last known event, after a long silence or because its \
          node is gone",
     ),
+    flag(
+        "raft.sampling.partial",
+        "set if the application's sampler drops spans, so totals may be too low",
+    ),
     int("raft.events.dropped", "{event}", "the number of events dropped at the span's limit"),
     // Jobs.
     text("raft.job.name", "the name of the job"),

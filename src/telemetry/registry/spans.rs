@@ -19,8 +19,10 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attribute keys of a span that was closed without its final event, or that dropped events.
-pub const ANY_SPAN_ATTRIBUTES: &[&str] = &["raft.span.abandoned", "raft.events.dropped"];
+/// The attribute keys of a span that was closed without its final event, that dropped events, or
+/// whose process samples its spans.
+pub const ANY_SPAN_ATTRIBUTES: &[&str] =
+    &["raft.span.abandoned", "raft.events.dropped", "raft.sampling.partial"];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
 pub const LINKED_SPAN_ATTRIBUTES: &[&str] = &["raft.node.id", "raft.fence", "raft.election.id"];

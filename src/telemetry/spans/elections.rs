@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
+use super::budget::Budget;
 use super::requests::verdict_of;
 use super::trace::{Leadership, Trace};
 use crate::event::{Ballot, Event, Outcome, TimeoutWait};
@@ -96,11 +97,11 @@ impl Elections {
         plan.early_end = terms.clone().into();
 
         // The driver may already have sent requests with the ids reserved for this election.
-        trace.redeem_reservation(event);
-        let root = match trace.budgets.elections.take(event.at) {
-            true => ids::with(trace.reserved.map(Reservation::election), || trace.tree.root(plan)),
+        let is_sampled = is_sampled(trace.reserved, &mut trace.budgets.elections, event.at);
+        let root = ids::with(trace.reserved.map(Reservation::election), || match is_sampled {
+            true => trace.tree.root(plan),
             false => trace.tree.hold(plan),
-        };
+        });
         trace.newest_election = trace.tree.context(root);
         trace.open.election = Some(root);
         self.current = Some(Election { terms, votes: None, refusal: None, ended: None });
@@ -130,7 +131,10 @@ impl Elections {
         asked_term: Term,
         ballot: Ballot,
     ) -> TraceContext {
-        if ballot == Ballot::Vote && self.are_held(trace) && trace.budgets.votes.take(event.at) {
+        if ballot == Ballot::Vote
+            && self.are_held(trace)
+            && is_sampled(trace.reserved, &mut trace.budgets.votes, event.at)
+        {
             self.export_held(trace);
         }
         let (Some(election), Some(root)) = (&mut self.current, trace.open.election) else {
@@ -299,4 +303,9 @@ impl Elections {
             self.supersede(trace, Time::ZERO);
         }
     }
+}
+
+/// Applies the rate limit, unless the driver has done so when it reserved the election's ids.
+fn is_sampled(reserved: Option<Reservation>, budget: &mut Budget, now: Time) -> bool {
+    reserved.map_or_else(|| budget.take(now), |reserved| reserved.is_sampled)
 }

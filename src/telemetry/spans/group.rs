@@ -100,9 +100,8 @@ impl Group {
         self.trace.tree.has_contexts()
     }
 
-    /// Reserves ids for the next election, so that its requests need not wait for their spans.
-    pub(super) fn reserve(&mut self) -> Option<crate::observer::Reservation> {
-        self.trace.reserve(self.newest)
+    pub(super) fn set_reservation(&mut self, ids: Option<crate::observer::Reservation>) {
+        self.trace.reserved = ids;
     }
 
     pub(super) fn newest_election(&self) -> TraceContext {

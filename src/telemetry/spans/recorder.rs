@@ -10,6 +10,7 @@ use opentelemetry::trace::{Event, Link, Span, SpanBuilder, Status, TraceContextE
 use opentelemetry::{Context, KeyValue};
 
 use crate::telemetry::context::{span_context, trace_context};
+use crate::telemetry::ids;
 use crate::types::TraceContext;
 
 /// The destination of a span's data.
@@ -22,6 +23,8 @@ pub(super) enum Recorder {
 /// A span in memory, which can still be exported or discarded.
 pub(super) struct Draft {
     builder: SpanBuilder,
+    /// The ids that were reserved for the span.
+    ids: Option<TraceContext>,
     failure: Option<String>,
     /// `None` while it is open.
     end: Option<SystemTime>,
@@ -29,7 +32,7 @@ pub(super) struct Draft {
 
 impl Draft {
     pub(super) fn new(builder: SpanBuilder) -> Draft {
-        Draft { builder, failure: None, end: None }
+        Draft { builder, ids: ids::chosen(), failure: None, end: None }
     }
 
     pub(super) fn ended(mut self, at: SystemTime) -> Draft {
@@ -44,7 +47,8 @@ impl Draft {
         tracer: &BoxedTracer,
         parent: TraceContext,
     ) -> (Recorder, TraceContext) {
-        let (mut recorder, context) = start(tracer, self.builder, parent, false);
+        let (mut recorder, context) =
+            ids::with(self.ids, || start(tracer, self.builder, parent, false));
         if let Some(failure) = self.failure {
             recorder.fail(failure);
         }

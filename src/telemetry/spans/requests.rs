@@ -77,8 +77,10 @@ impl Requests {
         plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
         let key = match parent {
             Some(parent) => {
-                // The driver sends a vote request before this span exists, with reserved ids.
-                let reserved = trace.reserved.filter(|_| Ballot::of(kind).is_some());
+                // The driver sends an election's request before this span exists, with reserved ids.
+                let is_of_election =
+                    Ballot::of(kind).is_some() || trace.open.establish == Some(parent);
+                let reserved = trace.reserved.filter(|_| is_of_election);
                 ids::with(reserved.map(|ids| ids.request(id)), || trace.tree.child(parent, plan))
             }
             None => {
@@ -159,7 +161,7 @@ impl Requests {
             outlives_parent: false,
         };
         trace.tree.set_early_end(key, early_end);
-        match keys::is_vote_request(sent.kind) {
+        match keys::is_vote_request(sent.kind) && trace.tree.is_open(key) {
             true => drop(self.failed.insert(sent.to.clone(), sent)),
             false => trace.tree.end_early(key, at),
         }

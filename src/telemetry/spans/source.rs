@@ -7,7 +7,8 @@ use opentelemetry::global::{self, BoxedTracer, ObjectSafeTracerProvider};
 use opentelemetry::trace::noop::NoopTracer;
 
 use crate::message::Identity;
-use crate::telemetry::{scope, setup_check};
+use crate::telemetry::scope;
+use crate::telemetry::setup_check::{self, Support};
 
 pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
 
@@ -37,6 +38,13 @@ impl Source {
         setup_check::has_provider(&self.new_tracer())
     }
 
+    pub(super) fn support(&self, who: &Identity) -> Support {
+        match self {
+            Source::ByIdentity(find) => find(who).map_or(Support::None, |_| Support::Full),
+            source => Support::of(|| source.new_tracer()),
+        }
+    }
+
     fn new_tracer(&self) -> BoxedTracer {
         match self {
             Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope())),
@@ -57,6 +65,19 @@ impl super::Spans {
             Source::ByIdentity(find) => Some(Source::Given(find(who)?).tracer()),
             source => Some(source.tracer()),
         }
+    }
+}
+
+#[cfg(feature = "otel-sdk")]
+impl super::Spans {
+    /// Returns the support for the spans of `who`'s work, by its own provider or the global one.
+    pub(in crate::telemetry) fn support(
+        gauges: &crate::observer::DriverGauges,
+        who: &Identity,
+    ) -> Support {
+        let spans = gauges.spans().as_ref().and_then(Self::upgrade);
+        let own = spans.map_or(Support::None, |spans| spans.shared.source.support(who));
+        own.max(Source::Global.support(who))
     }
 }
 

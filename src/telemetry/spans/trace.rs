@@ -32,11 +32,6 @@ pub(super) struct Trace {
     pub(super) leadership: Option<Leadership>,
     /// The ids that were reserved for the newest election.
     pub(super) reserved: Option<Reservation>,
-    /// The ids reserved for the next election. With them, the driver can send vote requests before
-    /// their spans exist.
-    next_reserved: Option<Reservation>,
-    /// The sequence number of the event that started the newest election.
-    election_started: u64,
     setup: Arc<Setup>,
     who: Option<Arc<Identity>>,
     /// The sequence number of the newest event.
@@ -110,30 +105,12 @@ impl Trace {
             leaders_election: TraceContext::NONE,
             leadership: None,
             reserved: None,
-            next_reserved: None,
-            election_started: 0,
             setup,
             who: None,
             sequence: 0,
             transition: None,
             awaiting_writes: Vec::new(),
         }
-    }
-
-    /// Reserves trace and span ids for the next election, if it is sure to be exported with them. A
-    /// token that `budgets.elections` has now is still there then, since nothing else takes one.
-    pub(super) fn reserve(&mut self, now: Time) -> Option<Reservation> {
-        if !self.tree.accepts_reserved_ids() || !self.budgets.elections.has_token(now) {
-            return None;
-        }
-        let after = self.election_started;
-        let trace_id = || rand::random::<u128>().max(1);
-        Some(*self.next_reserved.get_or_insert_with(|| Reservation { trace_id: trace_id(), after }))
-    }
-
-    /// Assigns the pending reservation to the election that `event` starts.
-    pub(super) fn redeem_reservation(&mut self, event: &Event) {
-        (self.reserved, self.election_started) = (self.next_reserved.take(), event.sequence);
     }
 
     /// Returns an empty trace of the same group. The budgets are kept, so that a node in a restart

@@ -175,12 +175,6 @@ impl Tree {
         self.is_dormant()
     }
 
-    /// Whether the provider is one of `telemetry::init`, which keeps every election and takes
-    /// [chosen ids](crate::telemetry::ids).
-    pub(super) fn accepts_reserved_ids(&self) -> bool {
-        self.has_contexts && matches!(self.configured, Source::ByIdentity(_))
-    }
-
     /// Selects the provider of this incarnation, if each has its own.
     pub(super) fn select_provider(&mut self, who: &Identity) {
         if let Source::ByIdentity(provider) = &self.configured {

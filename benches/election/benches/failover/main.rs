@@ -50,7 +50,7 @@ const FAULTS: [(&str, Fault); 4] = [
 /// A short run of every scenario, for `cargo test --benches`.
 const SMOKE_TEST_ARGUMENTS: &str = "1 idle=1 borne=1 pauses=3 up-to=100 throttle=1 kill stop term transfer \
                      hustings,heartbeat=200,fastest=200,traced hustings,heartbeat=200,groups=40 \
-                     hustings,tolerate=300,elected";
+                     hustings,tolerate=300,elected,traced=own";
 
 #[derive(Default)]
 struct Options {

@@ -26,6 +26,8 @@ use hustings::storage::file::FileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::grpc::Tls;
 use hustings::types::{GroupId, NodeId, Time, nanos};
+use opentelemetry_otlp::SpanExporter;
+use opentelemetry_sdk::trace::Sampler;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -64,7 +66,12 @@ async fn main() -> Result<(), BoxError> {
             "refused" => builder = builder.trust_connection_refused(),
             "tls" => builder = builder.tls(Tls::from_directory(dir.join("tls").join(name))?),
             "off" => builder = builder.without_telemetry(),
-            "traced" => {
+            "traced" if value == "own" => {
+                let exporter = SpanExporter::builder().with_tonic().build()?;
+                let provider = hustings::telemetry::tracer_provider(exporter, Sampler::AlwaysOn);
+                opentelemetry::global::set_tracer_provider(provider.build());
+            }
+            "traced" if value.is_empty() => {
                 let exporter = _exporter.insert(hustings::telemetry::init("member")?);
                 builder = builder.telemetry(exporter.spans_for(CLUSTER, name).build());
             }

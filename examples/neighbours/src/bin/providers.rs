@@ -11,36 +11,25 @@
 use std::time::Duration;
 
 use hustings::agent::{Agent, AgentSpan, Task, Usage};
-use hustings::telemetry::ElectionSampler;
+use hustings::telemetry::tracer_provider;
 use hustings::{BoxError, Elector, Leadership};
 use opentelemetry::global;
 use opentelemetry::trace::TracerProvider as _;
-use opentelemetry_otlp::{MetricExporter, SpanExporter, WithHttpConfig};
+use opentelemetry_otlp::{MetricExporter, SpanExporter};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
-use opentelemetry_sdk::trace::{
-    BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
-};
+use opentelemetry_sdk::trace::Sampler;
 use tracing::Instrument;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::prelude::*;
 
 fn main() -> Result<(), BoxError> {
-    // The SDK exports from its own threads, so it needs a blocking client, built outside the runtime.
-    let client = reqwest::blocking::Client::new();
-    let spans = SpanExporter::builder().with_http().with_http_client(client.clone()).build()?;
-    let metrics = MetricExporter::builder().with_http().with_http_client(client).build()?;
+    let spans = SpanExporter::builder().with_http().build()?;
+    let metrics = MetricExporter::builder().with_http().build()?;
     let resource = Resource::builder().with_service_name("planner").build();
 
-    // A killed process loses the spans that still wait for their batch.
-    let batches = BatchConfigBuilder::default().with_scheduled_delay(Duration::from_millis(200));
-    let tracers = SdkTracerProvider::builder()
-        .with_span_processor(
-            BatchSpanProcessor::builder(spans).with_batch_config(batches.build()).build(),
-        )
-        .with_sampler(ElectionSampler::new(Sampler::ParentBased(Box::new(Sampler::AlwaysOn))))
-        .with_resource(resource.clone())
-        .build();
+    let sampler = Sampler::ParentBased(Box::new(Sampler::AlwaysOn));
+    let tracers = tracer_provider(spans, sampler).with_resource(resource.clone()).build();
     let meters =
         SdkMeterProvider::builder().with_periodic_exporter(metrics).with_resource(resource).build();
 

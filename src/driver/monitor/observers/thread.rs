@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 
 use super::{ContextQuery, Contexts, Item};
-use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
+use crate::observer::{DriverGauges, Observer, Propagator};
 use crate::types::{GroupId, TraceContext};
 
 /// The propagator's last reported state for a group.
@@ -20,8 +20,6 @@ pub(super) struct Tracing {
     pub(super) election: TraceContext,
     /// The propagator records nothing.
     pub(super) is_off: bool,
-    /// The trace and span ids that the next election will use, if they can be fixed in advance.
-    pub(super) next_election: Option<Reservation>,
 }
 
 /// The lock is held only to copy the value.
@@ -70,6 +68,11 @@ impl ObserverThread {
             Item::Refresh(group) => {
                 self.publish_election(group);
             }
+            Item::Reserved(group, ids) => {
+                if let Some((name, _)) = self.groups.get(group) {
+                    ask_propagator(&mut self.propagator, |it| it.set_reservation(name, ids));
+                }
+            }
             // A panic in a log subscriber must not end this thread.
             Item::Log(line) => drop(catch_unwind(AssertUnwindSafe(line))),
         }
@@ -106,11 +109,8 @@ impl ObserverThread {
         let election = ask_propagator(&mut self.propagator, |propagator| propagator.election(name));
         let is_off =
             !ask_propagator(&mut self.propagator, |propagator| propagator.is_tracing(name));
-        let next_election =
-            ask_propagator(&mut self.propagator, |propagator| propagator.reserve(name));
 
-        *cell.lock().unwrap_or_else(PoisonError::into_inner) =
-            Tracing { election, is_off, next_election };
+        *cell.lock().unwrap_or_else(PoisonError::into_inner) = Tracing { election, is_off };
         election
     }
 

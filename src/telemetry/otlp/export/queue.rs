@@ -7,35 +7,13 @@ use std::sync::Arc;
 use opentelemetry::{Array, KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 
-use crate::telemetry::keys::span;
+use crate::telemetry::provider::Priority;
 
 pub(super) const QUEUE_BYTES_MAX: usize = 8 << 20;
 /// The size limit of one export request: well below the 4 MiB that gRPC servers accept by default.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// Spans are sent in this order, and evicted in the opposite one; the oldest first in both.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Priority {
-    Election,
-    /// `raft.alive` spans. They never stop, so in a long outage they would displace every election.
-    Liveness,
-    /// Heartbeats, and the application's spans.
-    Routine,
-}
-
-impl Priority {
-    fn of(name: &str) -> Priority {
-        if !name.starts_with("raft.") || name.starts_with(span::HEARTBEAT) {
-            Priority::Routine
-        } else if name == span::ALIVE {
-            Priority::Liveness
-        } else {
-            Priority::Election
-        }
-    }
-}
-
-/// A span's priority, and its number in order of arrival.
+/// A span's priority, and its number in order of arrival. The lowest priority is evicted first.
 type QueueKey = (Priority, u64);
 
 /// Spans that are being sent. They stay queued until they are settled.
@@ -55,7 +33,7 @@ pub(super) struct Queue {
     arrived: u64,
     bytes: usize,
     routine: usize,
-    /// The limit on `routine`, the number of queued `Routine` spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
+    /// The limit on `routine`, the number of `Agent` and `Routine` spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
     routine_max: Option<usize>,
 }
 
@@ -76,15 +54,14 @@ impl Queue {
         mut span: SpanData,
     ) -> Vec<(usize, Arc<SpanData>)> {
         span.attributes.shrink_to_fit();
-        let (priority, bytes, span) =
-            (Priority::of(&span.name), memory_size(&span), Arc::new(span));
+        let (priority, bytes, span) = (Priority::of(&span), memory_size(&span), Arc::new(span));
         if bytes > QUEUE_BYTES_MAX {
             return vec![(sender, span)];
         }
 
         self.arrived += 1;
         self.bytes += bytes;
-        self.routine += usize::from(priority == Priority::Routine);
+        self.routine += usize::from(priority >= Priority::Agent);
         self.entries
             .insert((priority, self.arrived), Entry { sender, span, bytes, in_flight: false });
 
@@ -140,7 +117,7 @@ impl Queue {
     fn remove(&mut self, key: QueueKey) -> Option<Entry> {
         let entry = self.entries.remove(&key)?;
         self.bytes -= entry.bytes;
-        self.routine -= usize::from(key.0 == Priority::Routine);
+        self.routine -= usize::from(key.0 >= Priority::Agent);
         Some(entry)
     }
 }

@@ -23,28 +23,21 @@ use super::{Destination, ExportRuntime};
 use crate::telemetry::ElectionSampler;
 use crate::telemetry::metrics::Drops;
 use crate::telemetry::otlp::settings::Tracing;
+use crate::telemetry::provider::{self, Priority};
 use crate::types::GroupId;
 
 const QUEUE_FULL: &str = "the export queue is full";
 /// The longest backoff while a flush or the shutdown waits.
 const FLUSH_BACKOFF_MAX: Duration = Duration::from_millis(250);
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
-/// Prefixes of the attributes that mark an agent's operation, or hold its tokens or cost.
-const USAGE_PREFIXES: [&str; 7] = [
-    "gen_ai.",
-    "llm.",
-    "ai.usage.",
-    "openinference.",
-    "traceloop.",
-    "agent.cost.",
-    "operation.cost",
-];
 
 /// The queued spans of all providers for one collector.
 #[derive(Debug)]
 pub(in crate::telemetry::otlp) struct Outbox {
     pub(in crate::telemetry::otlp) to: Arc<Destination>,
     settings: Tracing,
+    /// Shared, so that the members' spans report that the application's are sampled.
+    sampler: ElectionSampler<Sampler>,
     state: Mutex<State>,
     /// Wakes a flush when spans are *settled*: acknowledged, or counted as lost.
     settled: Condvar,
@@ -83,27 +76,30 @@ pub(in crate::telemetry::otlp) struct SpanSender {
 impl Outbox {
     pub(in crate::telemetry::otlp) fn new(to: Arc<Destination>, settings: Tracing) -> Arc<Outbox> {
         let state = State { queue: Queue::new(settings.routine_max), ..State::default() };
-        Arc::new(Outbox { to, settings, state: Mutex::new(state), settled: Condvar::new() })
+        let sampler = ElectionSampler::new(settings.sampler());
+        Arc::new(Outbox {
+            to,
+            settings,
+            sampler,
+            state: Mutex::new(state),
+            settled: Condvar::new(),
+        })
     }
 
-    /// Builds a provider for this outbox. `sampler` decides on all spans but elections.
+    /// Builds a provider for this outbox.
     pub(in crate::telemetry::otlp) fn provider(
         self: &Arc<Self>,
         runtime: &ExportRuntime,
         resource: Resource,
-        sampler: Sampler,
     ) -> (SdkTracerProvider, SpanSender) {
         let mut state = self.state();
         let sender = SpanSender { outbox: Arc::clone(self), index: state.senders.len() };
         state.senders.push(SenderState::default());
         drop(state);
         runtime.handle.spawn(sender.clone().deliver(resource.clone()));
-        let provider = SdkTracerProvider::builder()
+        let provider = provider::builder(sender.clone(), self.sampler.clone())
             .with_resource(resource)
-            .with_id_generator(crate::telemetry::ids::ChosenIds::default())
-            .with_sampler(ElectionSampler::new(sampler))
-            .with_span_limits(self.settings.limits())
-            .with_span_processor(sender.clone());
+            .with_span_limits(self.settings.limits());
         (provider.build(), sender)
     }
 
@@ -304,7 +300,7 @@ impl SpanProcessor for SpanSender {
             truncate(&mut span, chars);
         }
 
-        let (now, delay) = (Instant::now(), settings.delay(is_urgent(&span)));
+        let (now, delay) = (Instant::now(), settings.delay(Priority::of(&span).is_urgent(&span)));
         let mut state = self.outbox.state();
         if state.closed {
             return;
@@ -340,14 +336,6 @@ impl SpanProcessor for SpanSender {
     fn shutdown_with_timeout(&self, _: Duration) -> OTelSdkResult {
         Ok(())
     }
-}
-
-/// Whether a span gets the shorter batching delay. A killed process loses its queue, and the spans
-/// of elections, tasks and paid model calls are the ones that must not be missing.
-fn is_urgent(span: &SpanData) -> bool {
-    let mut keys = span.attributes.iter().map(|pair| pair.key.as_str());
-    ["raft.", "task.", "agent.state"].iter().any(|prefix| span.name.starts_with(prefix))
-        || keys.any(|key| USAGE_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
 }
 
 /// Applies the limit on the length of attribute values, which the SDK lacks.

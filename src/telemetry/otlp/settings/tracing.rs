@@ -10,10 +10,8 @@ use std::time::Duration;
 use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
+use crate::telemetry::provider::{ROUTINE_DELAY, URGENT_DELAY};
 
-/// The batching delay of election and task spans. It is short, so that a killed process loses few.
-const ELECTION_DELAY: Duration = Duration::from_millis(200);
-const APPLICATION_DELAY: Duration = Duration::from_secs(5);
 const DELAY_MAX: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +63,7 @@ impl Tracing {
 
     /// The time for which spans are batched. Election and task spans are urgent.
     pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
-        let default = if is_urgent { ELECTION_DELAY } else { APPLICATION_DELAY };
+        let default = if is_urgent { URGENT_DELAY } else { ROUTINE_DELAY };
         self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)
     }
 

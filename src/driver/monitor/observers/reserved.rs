@@ -1,0 +1,73 @@
+//! Derives the trace contexts of an election's requests from its [`Reservation`], on the driver's
+//! loop. `telemetry/spans/requests.rs` later gives their spans the same ids.
+
+use std::collections::BTreeMap;
+
+use crate::event::{Ballot, Event, EventKind};
+use crate::message::{RequestId, RequestKind};
+use crate::observer::{Reservation, Reserver};
+use crate::types::{NodeId, TraceContext};
+
+/// The ids of a group's newest election.
+#[derive(Clone, Default)]
+pub(super) struct ReservedIds {
+    pub(super) reservation: Option<Reservation>,
+    /// The kind of request that the election sends at present.
+    sends: Option<RequestKind>,
+    /// The newest of those requests to each peer.
+    requests: BTreeMap<NodeId, Sent>,
+}
+
+#[derive(Clone, Copy)]
+struct Sent {
+    id: RequestId,
+    context: TraceContext,
+    /// The retry of a failed vote request continues its span.
+    is_failed_vote: bool,
+}
+
+impl ReservedIds {
+    pub(super) fn follow(&mut self, event: &Event, reserver: &dyn Reserver) {
+        match event.kind {
+            EventKind::ElectionStarted { .. } => self.reservation = reserver.reserve(event),
+            EventKind::LeaderChanged { .. } => reserver.record_leader(event),
+            _ => {}
+        }
+        let Some(reservation) = &mut self.reservation else { return };
+
+        match &event.kind {
+            EventKind::TermAdvanced { .. } if !reservation.is_sampled => {
+                reservation.is_sampled = reserver.samples_term(event);
+            }
+            EventKind::RoundStarted { ballot, .. } => self.begin_phase(ballot.kind()),
+            EventKind::Elected { .. } => {
+                reservation.is_sampled = true;
+                self.begin_phase(RequestKind::AppendEntries);
+            }
+            EventKind::RoundEnded { .. }
+            | EventKind::Established { .. }
+            | EventKind::ElectionEnded { .. } => self.sends = None,
+            EventKind::RequestSent { id, to, kind, .. } if self.sends == Some(*kind) => {
+                let failed = self.requests.get(to).filter(|sent| sent.is_failed_vote);
+                let context = failed.map_or(reservation.request(*id), |sent| sent.context);
+                self.requests.insert(to.clone(), Sent { id: *id, context, is_failed_vote: false });
+            }
+            EventKind::CallFailed { id, kind, .. } => {
+                if let Some(sent) = self.requests.values_mut().find(|sent| sent.id == *id) {
+                    sent.is_failed_vote = Ballot::of(*kind).is_some();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the context of a request that was just announced, if it is part of the election.
+    pub(super) fn request(&self, id: RequestId) -> Option<TraceContext> {
+        self.requests.values().find(|sent| sent.id == id).map(|sent| sent.context)
+    }
+
+    fn begin_phase(&mut self, sends: RequestKind) {
+        self.sends = Some(sends);
+        self.requests.clear();
+    }
+}

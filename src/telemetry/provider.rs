@@ -1,0 +1,108 @@
+//! Assembles a tracer provider that loses nothing of an election, for the application's exporter and
+//! for that of `init`.
+
+mod batch;
+mod priority;
+
+use std::time::Duration;
+
+use opentelemetry::Context;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::trace::{
+    SdkTracerProvider, ShouldSample, Span, SpanData, SpanExporter, SpanProcessor,
+    TracerProviderBuilder,
+};
+
+use super::ids::ChosenIds;
+use super::sampler::PartialSampling;
+use super::{ElectionSampler, stamp};
+#[cfg(feature = "otlp")]
+pub(crate) use batch::{flush_own_providers, has_own_provider};
+pub(super) use priority::has_usage;
+#[cfg(feature = "otlp")]
+pub(super) use priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
+
+/// Returns the builder of a tracer provider for your exporter and sampler. It traces elections as
+/// completely as `telemetry::init` does.
+///
+/// - Vote requests carry span ids that are chosen in advance, so none waits for an observer.
+/// - Every election is kept. `sampler` decides on your own spans, as in [`ElectionSampler`].
+/// - Elections, job attempts, tasks and model calls are exported after 100 ms, ahead of other
+///   spans. Those follow `OTEL_BSP_SCHEDULE_DELAY`, `_MAX_QUEUE_SIZE` and `_MAX_EXPORT_BATCH_SIZE`.
+/// - Each span of the leader's work names its election and its job.
+///
+/// The exporter runs on a thread of its own, and may use a blocking or an asynchronous client. Add
+/// a resource, limits or further processors to the builder, but no other sampler or id generator.
+/// Shut the provider down after the elector, to export the last spans.
+///
+/// ```
+/// # fn example(exporter: impl opentelemetry_sdk::trace::SpanExporter + 'static) {
+/// use opentelemetry_sdk::{Resource, trace::Sampler};
+///
+/// let provider = hustings::telemetry::tracer_provider(exporter, Sampler::AlwaysOn)
+///     .with_resource(Resource::builder().with_service_name("planner").build())
+///     .build();
+/// opentelemetry::global::set_tracer_provider(provider.clone());
+/// # }
+/// ```
+///
+/// # Panics
+/// If the system cannot start a thread, as the SDK's batch processor does.
+#[must_use]
+pub fn tracer_provider(
+    exporter: impl SpanExporter + 'static,
+    sampler: impl ShouldSample + Clone + 'static,
+) -> TracerProviderBuilder {
+    builder(batch::Batcher::start(exporter), ElectionSampler::new(sampler))
+}
+
+/// Returns a builder whose finished spans go to `export`.
+pub(super) fn builder(
+    export: impl SpanProcessor + 'static,
+    sampler: ElectionSampler<impl ShouldSample + Clone + 'static>,
+) -> TracerProviderBuilder {
+    SdkTracerProvider::builder()
+        .with_id_generator(ChosenIds::default())
+        .with_span_processor(Stamper { export, partial: sampler.partial.clone() })
+        .with_sampler(sampler)
+}
+
+/// Completes the sampler's stamps. It wraps the exporting processor, because the SDK would copy
+/// each span for a second one.
+#[derive(Debug)]
+struct Stamper<P> {
+    export: P,
+    partial: PartialSampling,
+}
+
+impl<P: SpanProcessor> SpanProcessor for Stamper<P> {
+    fn on_start(&self, span: &mut Span, parent: &Context) {
+        stamp::start_span(span, parent);
+    }
+
+    fn on_end(&self, mut span: SpanData) {
+        stamp::end_span(&mut span);
+
+        // A model call may have got its attributes after the sampler saw it.
+        if let Some(partial) = self.partial.attribute()
+            && has_usage(&span.attributes)
+            && !span.attributes.contains(&partial)
+        {
+            span.attributes.push(partial);
+        }
+        self.export.on_end(span);
+    }
+
+    fn force_flush(&self) -> OTelSdkResult {
+        self.export.force_flush()
+    }
+
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.export.shutdown_with_timeout(timeout)
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.export.set_resource(resource);
+    }
+}

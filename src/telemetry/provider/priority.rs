@@ -1,0 +1,59 @@
+//! Ranks spans for export. A killed process loses its queue, and the spans of elections, tasks and
+//! paid model calls are the ones that must not be missing.
+
+use std::time::Duration;
+
+use opentelemetry::KeyValue;
+use opentelemetry_sdk::trace::SpanData;
+
+use crate::telemetry::keys::span;
+
+pub(in crate::telemetry) const URGENT_DELAY: Duration = Duration::from_millis(100);
+pub(in crate::telemetry) const ROUTINE_DELAY: Duration = Duration::from_secs(5);
+
+/// Prefixes of the attributes that mark an agent's operation, or hold its tokens or cost.
+const USAGE_PREFIXES: [&str; 7] = [
+    "gen_ai.",
+    "llm.",
+    "ai.usage.",
+    "openinference.",
+    "traceloop.",
+    "agent.cost.",
+    "operation.cost",
+];
+
+/// Spans are sent in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::telemetry) enum Priority {
+    Election,
+    /// `raft.alive` spans. They never stop, so in a long outage they would displace every election.
+    Liveness,
+    /// Tasks, agents and model calls.
+    Agent,
+    /// Heartbeats, and the application's other spans.
+    Routine,
+}
+
+impl Priority {
+    pub(in crate::telemetry) fn of(span: &SpanData) -> Priority {
+        match &*span.name {
+            span::ALIVE => Priority::Liveness,
+            name if name.starts_with(span::HEARTBEAT) => Priority::Routine,
+            name if name.starts_with("raft.") => Priority::Election,
+            name if name.starts_with("task.") || name.starts_with("agent.state") => Priority::Agent,
+            _ if has_usage(&span.attributes) => Priority::Agent,
+            _ => Priority::Routine,
+        }
+    }
+
+    /// Whether `span`, which has this priority, gets the shorter batching delay. A heartbeat does,
+    /// because it is the parent of other members' spans.
+    pub(in crate::telemetry) fn is_urgent(self, span: &SpanData) -> bool {
+        self != Priority::Routine || span.name.starts_with(span::HEARTBEAT)
+    }
+}
+
+pub(in crate::telemetry) fn has_usage(attributes: &[KeyValue]) -> bool {
+    let mut keys = attributes.iter().map(|pair| pair.key.as_str());
+    keys.any(|key| USAGE_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
+}

@@ -1,0 +1,172 @@
+//! Names the election and the job on each span of the leader's work. Each span gets its own *stamp*,
+//! because a kill loses all its open ancestors.
+//!
+//! `ElectionSampler` adds the attributes. A sampler can neither add a link nor learn a span's id,
+//! so the processor of `provider.rs` does the rest. A span belongs to a work if
+//!
+//! - it was created or started while that work was polled (`stamp/polls.rs`), or
+//! - its parent or the current span belongs to the work. Their OpenTelemetry context has the stamp
+//!   (`stamp/work.rs`), or else they are in [`DETACHED`].
+
+mod polls;
+mod work;
+
+use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use opentelemetry::trace::{Link, Span as _, SpanId, TraceContextExt};
+use opentelemetry::{Context, KeyValue, Value};
+use opentelemetry_sdk::trace::{Span, SpanData};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use work::StampedWork;
+#[cfg(feature = "otlp")]
+pub(super) use work::WORK_TARGET;
+
+/// The open stamped spans whose context lacks the stamp, as below `parent: None`. Sharded by id.
+static DETACHED: [Mutex<Shard>; 256] = [const { Mutex::new(Vec::new()) }; 256];
+
+type Shard = Vec<(SpanId, Arc<Stamp>)>;
+
+// The SDK calls the processor right after the sampler, on the same thread.
+thread_local!(static SAMPLED: Cell<Option<Sampled>> = const { Cell::new(None) });
+
+/// The sampler's finding on the span that is starting.
+enum Sampled {
+    Stamped {
+        stamp: Arc<Stamp>,
+        needs_link: bool,
+    },
+    /// A root outside any work. It was created on this thread, possibly by a work.
+    CreatedOn(i64),
+}
+
+struct Stamp {
+    /// The election id comes first.
+    attributes: Vec<KeyValue>,
+    /// For spans without a parent in this process: the link, and the attribute that repeats it.
+    link: Option<(Link, KeyValue)>,
+    has_returned: AtomicBool,
+    leadership_end: CancellationToken,
+}
+
+/// Returns the attributes to add to a span that starts with `present`; `None` outside any work.
+pub(super) fn sample(parent: &Context, present: &[KeyValue]) -> Option<Vec<KeyValue>> {
+    let is_root = local_span(parent).is_none();
+    let stamp = polls::current().or_else(|| Stamp::of(parent));
+    let Some(stamp) = stamp.or_else(|| Context::map_current(Stamp::of)) else {
+        let thread = present.iter().find(|pair| is_root && pair.key.as_str() == "thread.id");
+        set_sampled(match thread.map(|pair| &pair.value) {
+            Some(Value::I64(thread)) => Some(Sampled::CreatedOn(*thread)),
+            _ => None,
+        });
+        return None;
+    };
+
+    let (missing, needs_link) = stamp.missing(present, is_root);
+    set_sampled(Some(Sampled::Stamped { stamp, needs_link }));
+    Some(missing)
+}
+
+/// Tells the processor that the starting span is one of hustings' own, which gets no stamp.
+pub(super) fn skip() {
+    set_sampled(None);
+}
+
+pub(super) fn start_span(span: &mut Span, parent: &Context) {
+    let stamped = match set_sampled(None) {
+        Some(Sampled::Stamped { stamp, needs_link }) => Some((stamp, needs_link)),
+        Some(Sampled::CreatedOn(thread)) => stamp_moved_root(span, thread),
+        None => None,
+    };
+    let Some((stamp, needs_link)) = stamped else { return };
+
+    if needs_link && let Some((link, _)) = &stamp.link {
+        span.add_link(link.span_context.clone(), link.attributes.clone());
+    }
+    if !parent.get().is_some_and(|inherited| Arc::ptr_eq(inherited, &stamp)) {
+        let id = span.span_context().span_id();
+        shard(id).push((id, stamp));
+    }
+}
+
+pub(super) fn end_span(span: &mut SpanData) {
+    let id = span.span_context.span_id();
+    shard(id).retain(|(open, _)| *open != id);
+
+    // `Leadership::link` repeats the stamp of a span that has started, and the SDK keeps both.
+    if span.attributes.iter().filter(|pair| pair.key.as_str() == "raft.fence").count() > 1 {
+        for pair in std::mem::take(&mut span.attributes) {
+            span.attributes.retain(|earlier| earlier.key != pair.key);
+            span.attributes.push(pair);
+        }
+        span.links.links.dedup_by_key(|link| link.span_context.span_id());
+    }
+}
+
+impl Stamp {
+    fn of(context: &Context) -> Option<Arc<Stamp>> {
+        let inherited = context.get::<Arc<Stamp>>().filter(|stamp| stamp.is_current());
+        if inherited.is_some() {
+            return inherited.cloned();
+        }
+
+        let id = local_span(context)?;
+        let open = shard(id);
+        let (_, stamp) = open.iter().find(|(open, _)| *open == id)?;
+        stamp.is_current().then(|| Arc::clone(stamp))
+    }
+
+    /// A task that outlives both its work and the leadership must not name a former leader. Dropped
+    /// work never returns: what its threads still do belongs to it.
+    fn is_current(&self) -> bool {
+        !self.has_returned.load(Ordering::Relaxed) || !self.leadership_end.is_cancelled()
+    }
+
+    /// Returns the attributes that `present` lacks, and whether the span also lacks the link.
+    fn missing(&self, present: &[KeyValue], is_root: bool) -> (Vec<KeyValue>, bool) {
+        let mirror = self.link.as_ref().filter(|_| is_root).map(|(_, mirror)| mirror);
+        let all = self.attributes.iter().chain(mirror);
+        let election = &self.attributes[0];
+        let is_missing = |own: &&KeyValue| present.iter().all(|pair| pair.key != own.key);
+
+        match present.iter().find(|pair| pair.key.as_str() == "raft.election.id") {
+            None => (all.cloned().collect(), is_root),
+            Some(named) if named.value.as_str() == election.value.as_str() => {
+                (all.filter(is_missing).cloned().collect(), mirror.as_ref().is_some_and(is_missing))
+            }
+            // The application has linked the span to another election.
+            Some(_) => (Vec::new(), false),
+        }
+    }
+}
+
+/// Stamps a root that a work created and then moved to another task, where it starts only now.
+fn stamp_moved_root(span: &mut Span, thread: i64) -> Option<(Arc<Stamp>, bool)> {
+    // The SDK shows a span's start time only in a copy of the span, which most threads can spare.
+    if !polls::has_polled_work(thread) {
+        return None;
+    }
+    let data = span.exported_data()?;
+    let stamp = polls::at(thread, data.start_time)?;
+
+    let (missing, needs_link) = stamp.missing(&data.attributes, true);
+    span.set_attributes(missing);
+    Some((stamp, needs_link))
+}
+
+/// Returns the previous value.
+fn set_sampled(sampled: Option<Sampled>) -> Option<Sampled> {
+    SAMPLED.try_with(|cell| cell.replace(sampled)).ok().flatten()
+}
+
+fn local_span(context: &Context) -> Option<SpanId> {
+    let span = context.span();
+    let ids = span.span_context();
+    (ids.is_valid() && !ids.is_remote()).then(|| ids.span_id())
+}
+
+fn shard(id: SpanId) -> MutexGuard<'static, Shard> {
+    DETACHED[usize::from(id.to_bytes()[7])].lock().unwrap_or_else(PoisonError::into_inner)
+}

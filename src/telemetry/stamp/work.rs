@@ -1,0 +1,111 @@
+//! Polls a leader's work so that its spans find their stamp, also in the tasks that it spawns.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use opentelemetry::trace::{Link, TraceContextExt};
+use opentelemetry::{Context, KeyValue};
+use tokio_util::sync::CancellationToken;
+use tracing_opentelemetry::OpenTelemetrySpanExt;
+
+use super::Stamp;
+use super::polls::Polling;
+use crate::message::Identity;
+use crate::observer::DriverGauges;
+use crate::telemetry::context::span_context;
+use crate::telemetry::keys::{self, link};
+use crate::telemetry::setup_check::Support;
+use crate::telemetry::{Spans, ids};
+use crate::types::{Term, TraceContext};
+
+/// The target of the `tracing` span that spawned tasks inherit.
+pub(in crate::telemetry) const WORK_TARGET: &str = "hustings::work";
+
+/// One run of the work, or one attempt of a job.
+pub(crate) struct StampedWork<'a> {
+    pub(crate) who: &'a Identity,
+    pub(crate) term: Term,
+    pub(crate) election: TraceContext,
+    pub(crate) job: Option<&'a str>,
+    pub(crate) is_continuous: bool,
+    pub(crate) leadership_end: &'a CancellationToken,
+    pub(crate) gauges: &'a DriverGauges,
+}
+
+impl StampedWork<'_> {
+    pub(crate) async fn run<T>(self, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+        let stamp = Arc::new(self.stamp());
+        let support = Spans::support(self.gauges, self.who);
+
+        // A continuous job can last for months, which is too long for one trace. But without stamps,
+        // only the job's span leads to the election.
+        let enclosing = Context::current_with_value(Arc::clone(&stamp));
+        let context = if self.is_continuous && support != Support::None {
+            Context::new().with_value(Arc::clone(&stamp))
+        } else {
+            enclosing.clone()
+        };
+
+        let inherited = match support {
+            Support::Full => inherited_span(context.clone()),
+            // This provider cannot hide the span, which as a root would put all tasks in one trace.
+            Support::Sampler if enclosing.has_active_span() => inherited_span(enclosing),
+            _ => tracing::Span::none(),
+        };
+
+        let output = poll_fn(|task| {
+            let _polling = Polling::enter(&stamp);
+            let _entered = inherited.enter();
+            // Attached last, so that the work's own spans are no children of the inherited one.
+            let _attached = context.clone().attach();
+            work.as_mut().poll(task)
+        })
+        .await;
+
+        stamp.has_returned.store(true, Ordering::Relaxed);
+        output
+    }
+
+    fn stamp(&self) -> Stamp {
+        let id = crate::event::election_id(&self.who.cluster, &self.who.group, self.term);
+        let election = shared("raft.election.id", &id);
+        let mut attributes = vec![
+            election.clone(),
+            shared("raft.node.id", self.who.node.as_str()),
+            keys::count("raft.fence", self.term.0),
+        ];
+        attributes.extend(self.job.map(|job| shared("raft.job.name", job)));
+
+        let link = self.election.is_valid().then(|| {
+            let relation = keys::code(keys::LINK_TYPE, link::AUTHORIZED_BY);
+            let of_link = vec![relation, keys::term(self.term), election];
+            let trace = format!("{:032x}", self.election.trace_id);
+            let mirror = shared(keys::mirror(link::AUTHORIZED_BY), &trace);
+            (Link::new(span_context(self.election, true), of_link, 0), mirror)
+        });
+
+        let leadership_end = self.leadership_end.clone();
+        Stamp { attributes, link, has_returned: AtomicBool::new(false), leadership_end }
+    }
+}
+
+/// Returns the `tracing` span through which `in_current_span` passes `parent` on. If `parent` has no
+/// span, this one gets invalid ids: it is then not exported, and each span below it starts a trace.
+fn inherited_span(parent: Context) -> tracing::Span {
+    let ids = (!parent.span().span_context().is_valid()).then_some(TraceContext::NONE);
+    let span = tracing::info_span!(target: WORK_TARGET, "work");
+    if span.set_parent(parent).is_err() {
+        return tracing::Span::none();
+    }
+
+    // Asking for its context starts the span.
+    ids::with(ids, || span.context());
+    span
+}
+
+/// Returns an attribute that is cloned without an allocation.
+fn shared(key: &'static str, value: &str) -> KeyValue {
+    KeyValue::new(key, Arc::<str>::from(value))
+}
