@@ -1,7 +1,7 @@
 // Starts the attempts of jobs as the member orders, and reports how they ended.
 
 import type { Link } from "./connection.js";
-import { describe, isCausedByAbort } from "./errors.js";
+import { describe, isCausedByAbort, logFailure } from "./errors.js";
 import type { Job } from "./job.js";
 import { leadershipOf } from "./leadership.js";
 import type { Attempt, Lease } from "./lease.js";
@@ -49,7 +49,7 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
     await warningIfOverdue(attempt, () => traced(attempt, () => job.work(lead)));
   } catch (error) {
     if (!isCausedByAbort(error, attempt.signal)) {
-      console.error(`hustings: ${attempt.description} failed:`, error);
+      logFailure(attempt.description, error);
       return { id, error: describe(error) };
     }
   }

@@ -1,5 +1,10 @@
 import { inspect } from "node:util";
 
+/** The member keeps this much of an error. */
+const ERROR_BYTES_MAX = 256;
+/** The console shows this many errors of a chain. */
+const LOGGED_DEPTH = 3;
+
 /**
  * The error of this package.
  *
@@ -28,7 +33,53 @@ export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
   return error === signal.reason || error.cause === signal.reason || error.name === "AbortError";
 }
 
-/** Returns the text that the member gets for a failure. */
+/** Returns the text that the member gets for a failure: the error, and then its causes. */
 export function describe(error: unknown): string {
+  let text = headline(error);
+  let rootAt = 0;
+  for (const cause of chainOf(error).slice(1)) {
+    const message = cause instanceof Error ? cause.message : cause;
+    if (typeof message === "string" && message !== "" && text.includes(message)) {
+      rootAt = text.lastIndexOf(message);
+    } else {
+      if (!text.endsWith(": ")) text += ": ";
+      rootAt = text.length;
+      text += headline(cause);
+    }
+  }
+  return leavingRoom(text.slice(0, rootAt), text.slice(rootAt));
+}
+
+/** Logs a failure, with the causes that lie too deep for the console. */
+export function logFailure(subject: string, error: unknown): void {
+  const hidden = chainOf(error).slice(LOGGED_DEPTH).map(headline);
+  const shown = hidden.length === 0 ? "" : inspect(error);
+  const lines = hidden.filter((cause) => !shown.includes(cause)).map((cause) => `\ncaused by ${cause}`);
+  console.error(`hustings: ${subject} failed:`, error, ...lines);
+}
+
+function headline(error: unknown): string {
   return error instanceof Error ? `${error.name}: ${error.message}` : inspect(error);
+}
+
+/** Returns the error and its causes, the root cause last. */
+function chainOf(error: unknown): unknown[] {
+  const chain = [error];
+  while (error instanceof Error) {
+    // A failed connection has one error for each address, and no message of its own.
+    error = error.cause ?? (error instanceof AggregateError ? error.errors[0] : undefined);
+    if (error === undefined || chain.includes(error)) break;
+    chain.push(error);
+  }
+  return chain;
+}
+
+/** Cuts the wrapping errors, so that the root cause survives the cut for the member. */
+function leavingRoom(wrappers: string, root: string): string {
+  const room = Math.max(Math.floor(ERROR_BYTES_MAX / 3), ERROR_BYTES_MAX - Buffer.byteLength(root));
+  if (Buffer.byteLength(wrappers) <= room) return wrappers + root;
+
+  const gap = "…: ";
+  const { read } = new TextEncoder().encodeInto(wrappers, new Uint8Array(room - Buffer.byteLength(gap)));
+  return wrappers.slice(0, read) + gap + root;
 }

@@ -75,6 +75,8 @@ export class ElectionProcessor {
   constructor(
     private readonly api: typeof OpenTelemetry,
     private readonly flush: () => Promise<void>,
+    /** Whether the provider's sampler may drop spans. */
+    private readonly mayDrop: boolean,
   ) {}
 
   onStart(span: SdkSpan, context: OpenTelemetry.Context): void {
@@ -109,10 +111,12 @@ export class ElectionProcessor {
 
   onEnd(span: SdkSpan): void {
     const work = works.get(span);
+    // This tells `hustings costs` that its totals are lower bounds.
+    if (this.mayDrop && (work !== undefined || hasUsage(span))) span.attributes["raft.sampling.partial"] = true;
     if (work === undefined) return;
     work.openSpans.delete(span);
 
-    if (!this.#isFlushDue && Object.keys(span.attributes).some((key) => USAGE_KEY.test(key))) {
+    if (!this.#isFlushDue && hasUsage(span)) {
       this.#isFlushDue = true;
       setTimeout(() => void this.#flushInTurn(), FLUSH_DELAY_MS).unref();
     }
@@ -135,4 +139,8 @@ export class ElectionProcessor {
     this.#isShutDown = true;
     return this.#flushed;
   }
+}
+
+function hasUsage(span: SdkSpan): boolean {
+  return Object.keys(span.attributes).some((key) => USAGE_KEY.test(key));
 }

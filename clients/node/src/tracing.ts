@@ -2,13 +2,18 @@
 
 import type * as OpenTelemetry from "@opentelemetry/api";
 
+import { describe } from "./errors.js";
 import { Attempt, type Lease, rfc3339 } from "./lease.js";
 import { currentWork, ElectionProcessor, markDropped, spanContextOf, Work, WORK_KEY } from "./span-processor.js";
+
+/** The descriptions of the samplers that keep every trace which starts in this process. */
+const KEEPS_ALL = /^(ParentBased\{root=)?(AlwaysOnSampler|TraceIdRatioBased\{1\})/;
 
 type Api = typeof OpenTelemetry;
 
 /** A tracer provider. Since version 2, the SDK has no public way to add a processor to one. */
 interface Provider {
+  getTracer?: (name: string) => object;
   getDelegate?: () => Provider;
   getDelegateTracer?: (name: string) => unknown;
   _activeSpanProcessor?: Dispatcher;
@@ -102,7 +107,7 @@ export async function inLinkedSpan<T>(
       return await currentWork.run(work, body);
     } catch (error) {
       if (error instanceof Error) span.recordException(error);
-      const message = error instanceof Error ? `${error.name}: ${error.message}` : undefined;
+      const message = error instanceof Error ? describe(error) : undefined;
       span.setStatus({ code: api.SpanStatusCode.ERROR, message });
       throw error;
     } finally {
@@ -177,12 +182,17 @@ function install(api: Api, provider: Provider): ElectionProcessor | undefined {
 
   let processor = processorOf(provider);
   if (processor === undefined) {
-    processor = new ElectionProcessor(api, async () => dispatcher.forceFlush());
+    processor = new ElectionProcessor(api, async () => dispatcher.forceFlush(), mayDrop(provider));
     // The array may be the application's own.
     dispatcher._spanProcessors = [processor, ...dispatcher._spanProcessors];
     hasLinkedProvider = true;
   }
   return processor;
+}
+
+function mayDrop(provider: Provider): boolean {
+  const tracer: { _sampler?: { toString(): string } } | undefined = provider.getTracer?.("hustings");
+  return tracer?._sampler !== undefined && !KEEPS_ALL.test(tracer._sampler.toString());
 }
 
 function processorOf(provider: Provider): ElectionProcessor | undefined {

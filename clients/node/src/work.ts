@@ -6,7 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { runAttempts } from "./attempts.js";
 import { now } from "./clock.js";
 import { Connection, type Link, type Setback } from "./connection.js";
-import { describe, HustingsError, isCausedByAbort } from "./errors.js";
+import { describe, HustingsError, isCausedByAbort, logFailure } from "./errors.js";
 import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
@@ -170,7 +170,7 @@ async function hold<T>(
   } catch (error) {
     if (!isCausedByAbort(error, lease.signal)) {
       failure = describe(error);
-      console.error(`hustings: the work with fence ${lead.fence} failed:`, error);
+      logFailure(`the work with fence ${lead.fence}`, error);
     }
   }
   stopWatching();

@@ -6,7 +6,12 @@ import process from "node:process";
 import { test } from "node:test";
 
 import { context, ROOT_CONTEXT, SpanStatusCode, trace } from "@opentelemetry/api";
-import { BatchSpanProcessor, NodeTracerProvider } from "@opentelemetry/sdk-trace-node";
+import {
+  BatchSpanProcessor,
+  NodeTracerProvider,
+  ParentBasedSampler,
+  TraceIdRatioBasedSampler,
+} from "@opentelemetry/sdk-trace-node";
 import { Job, linkSpans, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
@@ -124,3 +129,18 @@ test("in the command of a plain run, only root spans get the link", (t) => {
   assert.deepEqual(root.links.map((link) => link.context.spanId), ["b".repeat(16)]);
   assert.deepEqual([child.links, child.attributes["raft.election.id"]], [[], "shop/mail/7"]);
 });
+
+for (const [ratio, mark] of [[undefined], [1], [0.5, true]]) {
+  test(`work and model calls are marked if the sampler may drop spans: ${ratio}`, async (t) => {
+    const sampler = ratio && new ParentBasedSampler({ root: new TraceIdRatioBasedSampler(ratio) });
+    const idGenerator = { generateTraceId: () => "1".padStart(32, "0"), generateSpanId: () => "1".repeat(16) };
+    const provider = new NodeTracerProvider({ idGenerator, ...(sampler && { sampler }) });
+    linkSpans(provider);
+
+    const { result } = await start(t, () => emit(provider));
+    const spans = [await result, emit(provider, { "gen_ai.usage.input_tokens": 5 }), emit(provider)];
+
+    const marks = spans.map((span) => span.attributes["raft.sampling.partial"]);
+    assert.deepEqual(marks, [mark, mark, undefined]);
+  });
+}

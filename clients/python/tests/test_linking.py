@@ -14,6 +14,7 @@ from opentelemetry import context, trace
 from opentelemetry.sdk.trace import ConcurrentMultiSpanProcessor, SpanLimits, TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.sdk.trace.sampling import ParentBasedTraceIdRatio
 from support import ROOT, wait_for
 from test_testing import in_thread
 
@@ -207,3 +208,24 @@ def test_the_command_of_a_plain_run_is_linked(start_member, folder):
     span = json.loads(path.read_text())
     assert span["attributes"]["raft.election.id"] == "planner/mail/1"
     assert span["links"] == [], "this member exports no election"
+
+
+@pytest.mark.parametrize(("ratio", "mark"), [(None, None), (1.0, None), (0.5, True)])
+def test_work_and_model_calls_are_marked_if_the_sampler_may_drop_spans(ratio, mark):
+    provider = TracerProvider(sampler=ratio and ParentBasedTraceIdRatio(ratio))
+    provider.id_generator.generate_trace_id = lambda: 1
+    hustings.link_spans(provider)
+    marks = []
+
+    def record(attributes):
+        with provider.get_tracer("library").start_span("call") as span:
+            span.set_attributes(attributes)
+        marks.append(span.attributes.get("raft.sampling.partial"))
+
+    with FakeMember() as member, client("scheduled", lambda lead: record({})):
+        member.grant()
+        member.advance(60)
+    record({"gen_ai.usage.input_tokens": 5})
+    record({})
+
+    assert marks == [mark, mark, None]

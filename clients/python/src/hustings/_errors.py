@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import builtins
 import logging
+from collections.abc import Iterator
 
 log = logging.getLogger("hustings")
 
 # How often a lasting fault is logged again, in seconds.
 REMINDER_INTERVAL = 60.0
+# The member keeps this much of an error.
+ERROR_BYTES_MAX = 256
 STAY_IN_WORK = (
     "Any timer, task or thread that it started runs on without leadership. Stay in the work "
     "until lead.stopping and then stop them, or use hustings.Job with a schedule"
@@ -42,18 +45,62 @@ def explain(error: Exception, cause: str) -> None:
 
 
 def describe(error: BaseException) -> str:
-    """Returns the text that the member gets for a failure."""
-    # The error of a TaskGroup only counts its causes. Python 3.11 added the class.
-    if isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
-        return describe(error.exceptions[0])  # type: ignore[attr-defined]
+    """Returns the text that the member gets for a failure: the error, and then its causes."""
+    error, *causes = _chain(error)
+    name = type(error).__name__
+    message = _message(error)
+    if message is not None and (explained := _explained_cause(error)):
+        prefix = "" if explained in message else f"{explained}. Then: "
+        return f"{name}: {prefix}{message}"
 
+    text = name if message is None else f"{name}: {message}"
+    root_at = 0
+    for cause in causes:
+        message = _message(cause)
+        if message and message in text:
+            root_at = text.rindex(message)
+        else:
+            text = text.removesuffix(": ") + ": "
+            root_at = len(text)
+            text += type(cause).__name__ + (f": {message}" if message else "")
+    return _leaving_room(text[:root_at], text[root_at:])
+
+
+def _chain(error: BaseException) -> Iterator[BaseException]:
+    """Yields the error and the causes that its traceback shows, the root cause last."""
+    seen = set()
+    while True:
+        # The error of a TaskGroup only counts its causes. Python 3.11 added the class.
+        while isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
+            error = error.exceptions[0]  # type: ignore[attr-defined]
+        if id(error) in seen:
+            return
+        seen.add(id(error))
+        yield error
+
+        # A timeout is raised from a cancellation, which explains nothing.
+        cause = error.__cause__ if error.__suppress_context__ else error.__context__
+        if not isinstance(cause, Exception):
+            return
+        error = cause
+
+
+def _message(error: BaseException) -> str | None:
     try:
-        message = str(error)
-        if (cause := _explained_cause(error)) and cause not in message:
-            message = f"{cause}. Then: {message}"
-        return f"{type(error).__name__}: {message}"
+        return str(error)
     except Exception:  # noqa: BLE001 - a broken __str__ must not lose the report
-        return type(error).__name__
+        return None
+
+
+def _leaving_room(wrappers: str, root: str) -> str:
+    """Cuts the wrapping errors, so that the root cause survives the cut for the member."""
+    room = max(ERROR_BYTES_MAX // 3, ERROR_BYTES_MAX - len(root.encode(errors="replace")))
+    encoded = wrappers.encode(errors="replace")
+    if len(encoded) <= room:
+        return wrappers + root
+
+    gap = "…: "
+    return encoded[: room - len(gap.encode())].decode(errors="ignore") + gap + root
 
 
 def _explained_cause(error: BaseException | None) -> str | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import os
+import re
 import threading
 import time
 import weakref
@@ -29,6 +30,10 @@ _USAGE_KEYS = (
     "llm.token_count.prompt",
     "llm.token_count.total",
 )
+# Tells `hustings costs` that its totals are lower bounds.
+_PARTIAL = {"raft.sampling.partial": True}
+# The descriptions of the samplers that keep every trace which starts in this process.
+_KEEPS_ALL = re.compile(r"(ParentBased\{root:)?(AlwaysOnSampler|TraceIdRatioBased\{1(\.0)?\})")
 
 # The work is stored twice. Some libraries replace OpenTelemetry's context with an empty one, and
 # others pass nothing else on to a thread.
@@ -97,6 +102,7 @@ class ElectionProcessor:
         # Under a plain `hustings run`, the whole process is the work.
         self.command: Work | None = None
         self._flusher = _Flusher(provider)
+        self._may_drop = _may_drop(provider)
 
     def on_start(self, span: Any, parent_context: Context | None = None) -> None:
         work = current_work.get()
@@ -107,6 +113,8 @@ class ElectionProcessor:
 
         span._hustings_work = work
         work.spans.add(weakref.ref(span, work.spans.discard))
+        if self._may_drop:
+            span.set_attributes(_PARTIAL)
 
         parent = span.parent
         is_root = parent is None or parent.is_remote
@@ -124,6 +132,8 @@ class ElectionProcessor:
 
     def _on_ending(self, span: Any) -> None:
         try:
+            if self._may_drop:
+                _mark_sampled_call(span._attributes)
             if span._attributes.dropped:
                 _restore_election(span._attributes)
         except AttributeError:
@@ -132,6 +142,8 @@ class ElectionProcessor:
     def on_end(self, span: Any) -> None:
         try:
             # Older SDKs do not call `_on_ending`. Their batch still holds the span.
+            if self._may_drop:
+                _mark_sampled_call(span._attributes)
             if span._attributes.dropped:
                 _restore_election(span._attributes)
             attributes = span._attributes._dict
@@ -146,6 +158,18 @@ class ElectionProcessor:
 
     def shutdown(self) -> None:
         self._flusher.stop()
+
+
+def _may_drop(provider: Any) -> bool:
+    describe = getattr(getattr(provider, "sampler", None), "get_description", None)
+    return describe is not None and not _KEEPS_ALL.match(str(describe()))
+
+
+def _mark_sampled_call(attributes: Any) -> None:
+    """Marks a model call outside the work, or one whose mark the attribute limit has evicted."""
+    if not attributes._dict.keys().isdisjoint(_USAGE_KEYS):
+        # An exporter may be reading the original.
+        attributes._dict = attributes._dict | _PARTIAL
 
 
 def _propagated_work(parent_context: Context | None) -> Work | None:

@@ -1,0 +1,39 @@
+// A failure reaches the member and the log with its causes.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { format } from "node:util";
+
+import { Job, whileLeader } from "hustings";
+import { FakeMember } from "hustings/testing";
+
+const root = new RangeError("no table");
+const wrap = (cause, message) => new Error(message, { cause });
+const cyclic = new Error("no table");
+cyclic.cause = cyclic;
+
+const CASES = {
+  wrapped: [wrap(root, "db"), /^Error: db: RangeError: no table$/],
+  quoted: [wrap(root, "db (no table)"), /^Error: db \(no table\)$/],
+  aggregated: [wrap(new AggregateError([root]), "db"), /^Error: db: AggregateError: RangeError: no table$/],
+  cyclic: [cyclic, /^Error: no table$/],
+  long: [wrap(root, "é".repeat(500)), /^Error: é{112}…: RangeError: no table$/],
+  deep: [["1", "2", "3", "4", "5"].reduce(wrap, root), /^(Error: \d: ){5}RangeError: no table$/],
+};
+
+for (const [name, [error, expected]] of Object.entries(CASES)) {
+  test(`a failure keeps its root cause: ${name}`, async (t) => {
+    const logged = t.mock.method(globalThis.console, "error", () => undefined);
+    const member = await FakeMember.start();
+    const closing = new AbortController();
+    const job = new Job("a", () => Promise.reject(error), { schedule: "1m" });
+    const result = whileLeader([job], { socket: member.socket, signal: closing.signal });
+    t.after(() => Promise.all([closing.abort(), result, member.close()]));
+
+    await member.grant();
+    await member.advance(60_000);
+
+    assert.match(member.failures[0].slice("a: ".length), expected);
+    assert.match(format(...logged.mock.calls[0].arguments), /no table/);
+  });
+}
