@@ -24,7 +24,7 @@ mod readiness;
 
 pub(crate) use addresses::AddressRule;
 pub use byte_transport::{ByteTransport, ReceiveError, Recipient};
-pub(crate) use custom::{CustomSetup, CustomTransport};
+pub(crate) use custom::{CustomSetup, CustomTransport, RuntimeWatch};
 pub(crate) use health::HealthCell;
 pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;

@@ -77,6 +77,8 @@ pub struct ElectorBuilder {
     transport: Option<Arc<dyn AnyTransport>>,
     /// The custom transport is a `MemoryTransport`, so warnings about a network do not apply.
     is_in_memory: bool,
+    /// Why the built-in transport cannot use the addresses of the settings.
+    address_error: Option<String>,
     observers: Vec<Box<dyn Observer>>,
     writes_log: bool,
     has_default_telemetry: bool,
@@ -154,6 +156,7 @@ impl ElectorBuilder {
             storage: None,
             transport: None,
             is_in_memory: false,
+            address_error: None,
             observers: Vec::new(),
             writes_log: true,
             has_default_telemetry: true,

@@ -52,6 +52,7 @@ pub struct DriverGauges {
     lag: Lag,
     observers: ObserverBacklog,
     turned_away: AtomicU64,
+    has_custom_transport: AtomicBool,
     certificate_end: AtomicU64,
     certificate_threshold_ns: AtomicU64,
     certificate_report: Mutex<CertificateReport>,
@@ -265,6 +266,14 @@ fn load_time(at: &AtomicU64) -> Option<Time> {
 impl DriverGauges {
     pub(crate) fn new(traffic: Arc<Traffic>) -> DriverGauges {
         DriverGauges { traffic, ..DriverGauges::default() }
+    }
+
+    pub(crate) fn set_custom_transport(&self, is_custom: bool) {
+        self.has_custom_transport.store(is_custom, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_custom_transport(&self) -> bool {
+        self.has_custom_transport.load(Ordering::Relaxed)
     }
 
     #[cfg(feature = "telemetry")]

@@ -1,6 +1,6 @@
 //! Turns settings into calls of the builder.
 
-use super::check::{Member, STATEFULSET_PORT};
+use super::check::{Member, STATEFULSET_PORT, TransportKind};
 use super::run::RUN_KEYS;
 use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
@@ -14,12 +14,18 @@ impl Settings {
     /// telemetry to it if you like.
     ///
     /// # Errors
-    /// Those of [`Settings::check`].
+    /// Those of [`Settings::check`], except for the peers' addresses: a custom transport may use any
+    /// text. If the builder gets no such transport, its `start` returns that error.
     pub fn builder(&self) -> Result<ElectorBuilder, SettingsError> {
         // An ignored variable may be the reason why the check finds a setting missing.
         self.warn_of_foreign_variables();
 
-        let builder = self.checked_builder()?;
+        let builder = match self.checked_builder(TransportKind::BuiltIn) {
+            Ok(builder) => builder,
+            Err(error) => self
+                .checked_builder(TransportKind::Custom)?
+                .refuse_default_transport(error.to_string()),
+        };
         if self.single && self.data.is_none() && !self.volatile {
             tracing::warn!(
                 target: "hustings::election",
@@ -66,19 +72,20 @@ impl Settings {
         })
     }
 
-    /// Checks names, addresses, timing, certificates and paths. Nothing is written or started.
+    /// Checks names, addresses, timing, certificates and paths, for the built-in transport. Nothing
+    /// is written or started.
     ///
     /// # Errors
     /// The first setting that is wrong or missing, with its source and a value that works.
     pub fn check(&self) -> Result<(), SettingsError> {
-        self.checked_builder().map(drop)
+        self.checked_builder(TransportKind::BuiltIn).map(drop)
     }
 
-    fn checked_builder(&self) -> Result<ElectorBuilder, SettingsError> {
-        let member = self.member()?;
+    fn checked_builder(&self, transport: TransportKind) -> Result<ElectorBuilder, SettingsError> {
+        let member = self.member(transport)?;
         let builder = Elector::builder().cluster(&member.cluster).node(&member.id);
         let builder = optional(builder, self.given_timing()?, ElectorBuilder::timing);
-        let builder = self.with_security(builder, &member)?;
+        let builder = self.with_security(builder, &member, transport)?;
         self.check_data(&member)?;
         self.check_journal()?;
         Ok(self.with_options(self.with_members(builder, member)))
@@ -88,6 +95,7 @@ impl Settings {
         &self,
         builder: ElectorBuilder,
         member: &Member,
+        transport: TransportKind,
     ) -> Result<ElectorBuilder, SettingsError> {
         if self.tls.is_some() && !cfg!(feature = "tls-no-provider") {
             let problem = "this program was built without TLS. Build it with the feature `tls`";
@@ -98,14 +106,14 @@ impl Settings {
             ));
         }
         #[cfg(feature = "grpc")]
-        match self.security(member)? {
+        match self.security(member, transport)? {
             #[cfg(feature = "tls-no-provider")]
             crate::transport::grpc::Security::Tls(tls) => return Ok(builder.tls(tls)),
             crate::transport::grpc::Security::Loopback
             | crate::transport::grpc::Security::Insecure
             | crate::transport::grpc::Security::InsecureLocalAdmin => {}
         }
-        let _ = member;
+        let _ = (member, transport);
         #[cfg(feature = "grpc")]
         let builder = if self.local_admin { builder.local_admin() } else { builder };
         Ok(if self.insecure { builder.insecure() } else { builder })
@@ -119,7 +127,7 @@ impl Settings {
                 builder.peers_of_statefulset(service, replicas, self.statefulset_port())
             }
             // A single member without a port.
-            (None, None, Ok(node)) => {
+            (None, None, Ok(node)) if self.single => {
                 builder.members([member.id]).transport(MemoryNetwork::new(0).transport(&node))
             }
             _ => builder.peers(member.peers),

@@ -56,10 +56,18 @@ const DEPENDENCIES: &[(&str, &str)] = &[
 pub(super) struct Member {
     pub(super) cluster: String,
     pub(super) id: String,
-    /// `None` for a single member without a port, and for a pod that listens on the set's port.
+    /// `None` for a member without a port, and for a pod that listens on the set's port.
     pub(super) listen: Option<String>,
     /// All members, sorted. Empty for a pod, and for a single member without a port.
     pub(super) peers: Vec<(String, String)>,
+}
+
+/// The transport for which addresses are checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TransportKind {
+    BuiltIn,
+    /// Only the application knows what the peers' addresses mean.
+    Custom,
 }
 
 /// Each member's name and address.
@@ -67,7 +75,7 @@ type Members = Vec<(String, String)>;
 
 impl Settings {
     /// Checks the keys, names and member list, and returns this member's identity.
-    pub(super) fn member(&self) -> Result<Member, SettingsError> {
+    pub(super) fn member(&self, transport: TransportKind) -> Result<Member, SettingsError> {
         self.check_combinations()?;
         self.check_journal_size()?;
         self.check_ranges()?;
@@ -82,7 +90,7 @@ impl Settings {
             None => self.name("id", self.id.as_deref())?,
         };
         self.name("group", self.group.as_deref().or(Some("main")))?;
-        let (listen, peers) = self.addresses(&id)?;
+        let (listen, peers) = self.addresses(&id, transport)?;
         self.check_size(peers.len())?;
         if self.data.is_none() && !self.volatile && !self.single {
             let error = self.missing("data", "a directory for this member's vote is required");
@@ -206,15 +214,22 @@ impl Settings {
     }
 
     /// The address to listen on, and the members with this one among them.
-    fn addresses(&self, id: &str) -> Result<(Option<String>, Members), SettingsError> {
+    fn addresses(
+        &self,
+        id: &str,
+        transport: TransportKind,
+    ) -> Result<(Option<String>, Members), SettingsError> {
         let invalid = |problem: String| Err(self.error("peers", problem).suggest(example("peers")));
         let own = self.peers.iter().find(|(peer, _)| peer == id).map(|(_, address)| address);
-        let listen = self.listen.as_ref().or(own).cloned();
+        let listen = match transport {
+            TransportKind::BuiltIn => self.listen.as_ref().or(own).cloned(),
+            TransportKind::Custom => self.listen.clone(),
+        };
         let mut peers = self.peers.clone();
         match (&listen, own) {
             _ if self.statefulset.service.is_some() => {}
             (Some(listen), None) => peers.push((id.to_owned(), listen.clone())),
-            (None, _) if !self.single => {
+            (None, None) if !self.single => {
                 let (id_at, peers_at) = (self.source_of("id"), self.cite("peers"));
                 let problem = format!("it is required, as id {id} ({id_at}) is not in {peers_at}");
                 return Err(self.missing("listen", &problem));
@@ -238,6 +253,10 @@ impl Settings {
             if earlier.iter().any(|(other, _)| other == peer) {
                 return invalid(format!("{peer} is listed twice"));
             }
+            if transport == TransportKind::Custom {
+                continue;
+            }
+
             if peer != id && address.ends_with(":0") {
                 return invalid(format!("{peer} cannot be reached at port 0"));
             }

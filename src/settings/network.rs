@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use super::check::{Member, STATEFULSET_PORT, example};
+use super::check::{Member, STATEFULSET_PORT, TransportKind, example};
 use super::{Settings, SettingsError};
 use crate::transport::TransportError;
 use crate::transport::grpc::Security;
@@ -15,7 +15,7 @@ impl Settings {
     /// Those of [`Settings::check`], or the address cannot be bound.
     pub fn check_port(&self) -> Result<(), SettingsError> {
         self.check()?;
-        let (key, address) = match self.member()?.listen {
+        let (key, address) = match self.member(TransportKind::BuiltIn)?.listen {
             Some(address) => (if self.listen.is_some() { "listen" } else { "peers" }, address),
             None if self.single => return Ok(()),
             None => ("statefulset.port", format!("0.0.0.0:{}", self.statefulset_port())),
@@ -44,7 +44,11 @@ impl Settings {
     }
 
     /// Checks every address, and returns how connections are protected.
-    pub(super) fn security(&self, member: &Member) -> Result<Security, SettingsError> {
+    pub(super) fn security(
+        &self,
+        member: &Member,
+        transport: TransportKind,
+    ) -> Result<Security, SettingsError> {
         let security = match self.insecure {
             true => Security::Insecure,
             false => Security::Loopback,
@@ -58,6 +62,10 @@ impl Settings {
             .chain(self.peers.iter().map(|(_, address)| ("peers", address.clone())))
             .chain(pod.map(|address| ("statefulset.service", address)));
         for (key, address) in addresses {
+            if transport == TransportKind::Custom && key != "listen" {
+                continue;
+            }
+
             match security.check_address(&address) {
                 Ok(()) => {}
                 Err(TransportError::Insecure { .. }) => {

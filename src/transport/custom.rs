@@ -3,9 +3,13 @@
 //! `AnyTransport` is the object-safe form of `Transport`. The `Inbox` is the handle through which a
 //! transport delivers requests to the driver.
 
+mod runtime_watch;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+pub(crate) use runtime_watch::RuntimeWatch;
 
 use super::{AddressRule, AnyTransport, Boxed, Inbox, PendingHeartbeat, TransportError};
 use crate::message::{CallError, Reply, Request};
@@ -16,6 +20,9 @@ pub(crate) struct CustomTransport {
     pub(crate) setup: Arc<CustomSetup>,
     /// Serves probes, the status and admin commands. No election request is sent through it.
     pub(crate) admin_port: Option<Box<dyn AnyTransport>>,
+    /// It stands in for the built-in transport, as in a test cluster.
+    pub(crate) is_simulated: bool,
+    pub(crate) watch: Option<RuntimeWatch>,
 }
 
 /// The builder's settings that a custom transport finds in its inbox.
@@ -38,6 +45,7 @@ impl CustomSetup {
 impl AnyTransport for CustomTransport {
     fn start(&self, inbox: Inbox) -> Boxed<'_, Result<(), TransportError>> {
         Box::pin(async move {
+            inbox.driver_gauges().set_custom_transport(!self.is_simulated);
             let inbox = inbox.with_setup(self.setup.clone());
             let Some(port) = &self.admin_port else { return self.transport.start(inbox).await };
 
@@ -66,7 +74,11 @@ impl AnyTransport for CustomTransport {
         context: TraceContext,
         deadline: Duration,
     ) -> Boxed<'_, Result<Reply, CallError>> {
-        self.transport.call(request, context, deadline)
+        let call = self.transport.call(request, context, deadline);
+        let Some(watch) = &self.watch else { return call };
+
+        watch.record_request();
+        Box::pin(async move { call.await.inspect(|_| watch.record_answer()) })
     }
 
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {

@@ -90,6 +90,7 @@ impl ElectorBuilder {
     /// Starts one driver for all of the member's groups, and returns an elector for each.
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
+        self.check_addresses()?;
         self.check_member_count(&configs[0])?;
         #[cfg(feature = "grpc")]
         let admin_addresses = self.checked_admin_addresses(&configs[0])?;

@@ -12,7 +12,9 @@ use crate::elector::Elector;
 #[cfg(feature = "grpc")]
 use crate::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use crate::transport::memory::MemoryTransport;
-use crate::transport::{AnyTransport, CustomSetup, CustomTransport, Transport};
+use crate::transport::{
+    AnyTransport, CustomSetup, CustomTransport, RuntimeWatch, Transport, TransportError,
+};
 
 impl ElectorBuilder {
     /// The address to listen on, such as `0.0.0.0:7300`. Required with the built-in transport.
@@ -71,6 +73,19 @@ impl ElectorBuilder {
         self
     }
 
+    /// Makes the start fail with `error`, unless the builder has a custom transport by then.
+    pub(crate) fn refuse_default_transport(mut self, error: String) -> Self {
+        self.address_error = Some(error);
+        self
+    }
+
+    pub(super) fn check_addresses(&self) -> Result<(), TransportError> {
+        match (&self.transport, &self.address_error) {
+            (None, Some(error)) => Err(TransportError::Other(error.clone())),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn custom_transport(
         &self,
         transport: Arc<dyn AnyTransport>,
@@ -89,7 +104,14 @@ impl ElectorBuilder {
             listed: self.addresses(),
             rule: self.address_rule(),
         });
-        Arc::new(CustomTransport { transport, setup, admin_port })
+
+        let is_simulated = self.is_in_memory || !self.clock.is_real();
+        let watch = if is_simulated {
+            None
+        } else {
+            RuntimeWatch::of_current(config.node.clone(), config.timing.promise)
+        };
+        Arc::new(CustomTransport { transport, setup, admin_port, is_simulated, watch })
     }
 
     /// Describes the settings that apply only to the member's own port.
