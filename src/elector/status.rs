@@ -70,7 +70,10 @@ impl Elector {
                 .map(|member| member_status(&self.shared, member))
                 .collect(),
             other_clusters: other_clusters(&self.shared, &conditions),
-            conditions: conditions.iter().map(|one| condition_status(one, now)).collect(),
+            conditions: conditions
+                .iter()
+                .map(|one| condition_status(one, now, gauges.has_custom_transport()))
+                .collect(),
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
     }
@@ -215,12 +218,26 @@ fn member_status(shared: &Shared, member: &MemberState) -> MemberStatus {
     }
 }
 
-fn condition_status(condition: &Condition, now: Time) -> ConditionStatus {
+fn condition_status(
+    condition: &Condition,
+    now: Time,
+    has_custom_transport: bool,
+) -> ConditionStatus {
+    let mut advice = condition.kind.advice();
+    if has_custom_transport
+        && matches!(condition.kind, ConditionKind::NoQuorum | ConditionKind::TooFar)
+    {
+        advice = format!(
+            "The transport is the application's own: first check its broker or server, and whether the \
+             application blocks its runtime. {advice}"
+        );
+    }
+
     ConditionStatus {
         kind: condition.kind.code().to_owned(),
         for_ms: millis(now.since(condition.since)),
         message: condition.to_string(),
-        advice: condition.kind.advice(),
+        advice,
     }
 }
 

@@ -40,6 +40,7 @@
 //! | `vote` | its vote in the term | the leader |
 //! | `exclusive`, `working` | whether it holds the exclusive lease, and whether work runs | true if it leads |
 //! | `idle` | why it would run no work as leader: `drained`, `witness` or `finished` | no such reason |
+//! | `custom_transport` | whether the application supplies the transport | false |
 //! | `interval_s` | the next sign of life is due within this time | 5 |
 //! | `timeout_ms` | the smallest election timeout in force | |
 //! | `stall_ms` | the longest delay of its timers since the previous sign of life | |

@@ -194,6 +194,7 @@ pub struct SignOfLife {
     /// The conditions that hold.
     pub conditions: Vec<ConditionKind>,
     pub(crate) progress: Progress,
+    pub(crate) has_custom_transport: bool,
 }
 
 /// The state of a member's contact with a peer.

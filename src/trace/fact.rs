@@ -106,6 +106,7 @@ pub struct SignOfLife {
     pub stall: Duration,
     /// The codes of the conditions that hold now.
     pub conditions: Box<[Name]>,
+    pub(super) has_custom_transport: bool,
     /// The progress of the work that runs under its leadership.
     pub(super) progress: Progress,
 }

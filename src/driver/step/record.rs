@@ -199,7 +199,9 @@ impl GroupMut<'_> {
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
             let progress = heartbeats.gauges().running_work().progress(now);
-            io.observers.push_report(diagnosis.reports.sign_of_life(now, node, contacts, progress));
+            let is_custom = io.gauges.has_custom_transport();
+            let sign = diagnosis.reports.sign_of_life(now, node, contacts, progress, is_custom);
+            io.observers.push_report(sign);
         }
 
         for update in updates {

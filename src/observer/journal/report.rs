@@ -97,6 +97,8 @@ enum Body<'a> {
         peers: String,
         #[serde(skip_serializing_if = "String::is_empty")]
         conditions: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        custom_transport: Option<bool>,
     },
     PeerLost {
         peer_lost: &'a NodeId,
@@ -321,6 +323,7 @@ fn alive_body<'a>(report: &MemberReport, sign: &SignOfLife) -> Body<'a> {
         stall_ms: millis(sign.stall),
         peers: peers_text(peers),
         conditions: conditions_text(&sign.conditions),
+        custom_transport: sign.has_custom_transport.then_some(true),
     }
 }
 

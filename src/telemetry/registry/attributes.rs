@@ -422,6 +422,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
          report",
     ),
     seconds("raft.alive.interval", "the next `raft.alive` is due within this time"),
+    flag("raft.transport.custom", "present if the application supplies the transport"),
     flag("raft.alive.exclusive", "whether the node leads and holds the exclusive lease"),
     text("raft.conditions", "the codes of the active conditions, separated by spaces"),
     text("raft.condition.kind", "the code of the condition"),

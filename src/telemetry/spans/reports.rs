@@ -165,5 +165,6 @@ fn alive_attributes(sign: &SignOfLife) -> Vec<KeyValue> {
     ]
     .into_iter()
     .chain(sign.idle.map(|why| keys::code("raft.work.idle", why)))
+    .chain(sign.has_custom_transport.then(|| keys::flag("raft.transport.custom", true)))
     .collect()
 }

@@ -121,6 +121,7 @@ impl Reports {
         node: &Node,
         peers: Vec<PeerContact>,
         progress: Progress,
+        has_custom_transport: bool,
     ) -> MemberReport {
         let is_working = node.role() == Role::Leader && node.working() == Some(node.term());
         let mut sign = SignOfLife {
@@ -134,6 +135,7 @@ impl Reports {
                 _ => self.has_finished.then_some("finished"),
             },
             peers,
+            has_custom_transport,
             election_timeout: whole_millis(node.timing().election_timeout_min),
             stall: whole_millis(std::mem::take(&mut self.stall)),
             conditions: self.conditions.iter().map(|condition| condition.kind).collect(),

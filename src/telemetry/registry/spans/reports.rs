@@ -24,6 +24,7 @@ pub(super) const ALIVE: Span = span(
         "raft.alive.exclusive",
         "raft.work.running",
         "raft.work.idle",
+        "raft.transport.custom",
         "raft.work.first_progress.age",
         "raft.work.last_progress.age",
         "raft.work.renewal.age",

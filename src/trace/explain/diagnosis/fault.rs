@@ -72,6 +72,7 @@ pub(crate) enum Remedy {
     RestoreNoBackup(Name),
     CheckHost(Name),
     CheckAddresses,
+    CheckTransport,
     RecoverDisks,
     AlreadyRemoved,
     InspectWork(Loss),

@@ -151,6 +151,8 @@ impl Verdict {
                 && fault.members.iter().all(|node| !voters.contains(node));
             if fault.cause == Cause::Unknown && is_removed {
                 fault.remedy = Remedy::AlreadyRemoved;
+            } else if history.members.has_custom_transport && may_be_cut(fault) {
+                fault.remedy = Remedy::CheckTransport;
             }
 
             // Only the main cause can be ongoing. A past fault's remedy is advice for next time.
@@ -165,6 +167,12 @@ impl Verdict {
             self.causes[0].remedy = Remedy::RecoverDisks;
         }
     }
+}
+
+fn may_be_cut(fault: &Fault) -> bool {
+    let links = [Cause::Cut, Cause::OneWayCut, Cause::FlappingLink];
+    let has_candidate = fault.candidates().iter().any(|cause| links.contains(cause));
+    is_cut(fault) || (fault.cause == Cause::Unknown && has_candidate)
 }
 
 fn is_cut(fault: &Fault) -> bool {

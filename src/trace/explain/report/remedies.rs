@@ -175,6 +175,10 @@ impl Fault {
                 "check the peer addresses and ports of {members}, and any firewall that rejects \
                  connections."
             ),
+            Remedy::CheckTransport => format!(
+                "the transport is the application's own: check its broker or server, and whether \
+                 the application on {members} was down or blocked its runtime. Then check the network."
+            ),
             Remedy::RecoverDisks => RECOVERY.to_owned(),
             Remedy::AlreadyRemoved => format!(
                 "check the host of {members} if you need to know why it went: it has been \

@@ -71,6 +71,7 @@ pub(crate) struct Members {
     idle: BTreeMap<Name, Vec<(Moment, bool)>>,
     /// The ranges in which a journal has omitted the middle of a long repetition.
     pub(crate) thinned: Vec<ThinnedLoop>,
+    pub(crate) has_custom_transport: bool,
 }
 
 impl Members {
@@ -241,6 +242,7 @@ impl Members {
     }
 
     fn apply_sign_of_life(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
+        self.has_custom_transport |= sign.has_custom_transport;
         sign.idle.iter().for_each(|idle| self.apply_standby(me, at, idle));
         change(&mut self.timeouts, at, sign.election_timeout);
         if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {

@@ -418,6 +418,7 @@ mod tests {
             is_exclusive: true,
             is_working,
             idle: None,
+            has_custom_transport: false,
             peers: Box::default(),
             election_timeout: SECOND,
             stall: Duration::ZERO,
