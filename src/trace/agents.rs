@@ -26,6 +26,7 @@ mod marks;
 mod notes;
 mod repeated;
 mod request;
+mod sampling;
 mod shares;
 mod stats;
 
@@ -84,7 +85,7 @@ pub struct Act {
     /// `planner/main/7`.
     pub election: Option<Name>,
     /// Links to the spans in other traces that caused it. Entries with the trace id 0 are no span
-    /// links: they hold the results of [`Act::job`] and [`Act::shows_loss`].
+    /// links: they hold the results of [`Act::job`], [`Act::shows_loss`] and [`Act::is_sampled`].
     pub links: Box<[Link]>,
 }
 

@@ -188,3 +188,65 @@ fn a_vercel_trace_without_elections_is_summed_and_drawn() {
     assert_eq!(on(&spans, &["render", "-o", page.to_str().unwrap()]).0, 0);
     assert!(std::fs::read_to_string(page).unwrap().contains("calls the tool lookup"));
 }
+
+#[test]
+fn each_sign_of_sampling_makes_the_totals_a_lower_bound() {
+    let call = || chat(5, [1, 1, 0], 1, 8).led(1);
+    let marked = |span: Span| span.with("raft.sampling.partial", true);
+    let with_state = |state: &str| {
+        let mut call = call();
+        call.0["traceState"] = state.into();
+        call
+    };
+    let other = || span("item", [2, 1, 0], 1, 8);
+
+    for (spans, is_sampled) in [
+        (vec![call()], false),
+        (vec![marked(call())], true),
+        (vec![with_state("a=b, ot=rv:6e6d1a75832a2f;th:e666")], true),
+        (vec![with_state("ot=th:0,not=th:8")], false),
+        (vec![call().with("w3c.tracestate", "ot=th:8")], true),
+        (vec![call(), marked(other().led(1))], true),
+        (vec![call(), marked(other().with("raft.election.id", "other/g/1"))], false),
+    ] {
+        assert_eq!(costs(&spans, "leader"), json!([["c/g/1", 5, is_sampled]]));
+
+        // A request is judged by its own spans.
+        let request = (spans.len() == 1).then_some(("request", "/total"));
+        let totals = [("costs", "/total"), ("graph", ""), ("stats", "/tasks")];
+        for (command, path) in totals.into_iter().chain(request) {
+            let text = on(&spans, &[command]).1;
+            assert_eq!(text.contains("traces are sampled"), is_sampled, "{text}");
+            assert!(!text.contains("killed"), "{text}");
+
+            let json: Value = serde_json::from_str(&on(&spans, &[command, "--json"]).1).unwrap();
+            let total = json.pointer(path).unwrap();
+            assert!(total["sampled"] == is_sampled && total["lower_bound"] == is_sampled, "{json}");
+        }
+    }
+
+    assert!(on(&[marked(other().led(1))], &["costs"]).1.contains("may have dropped every call"));
+}
+
+#[test]
+fn repeated_gaps_in_a_members_spans_show_sampling() {
+    for (seconds, stall, is_sampled) in [
+        ([5, 10, 15], 0, false),
+        ([5, 10, 60], 0, false),
+        ([5, 15, 60], 0, true),
+        ([25, 45, 65], 15, false),
+    ] {
+        let alive = |second: u64| {
+            span("raft.alive", [second, 1, 0], second * 1000, second * 1000)
+                .led(1)
+                .with("raft.group.id", "g")
+                .with("raft.node.start", "1f")
+                .with("raft.alive.interval", 5)
+                .with("raft.driver.lag", stall)
+        };
+        let spans = [&seconds.map(alive)[..], &[chat(5, [1, 1, 0], 1, 8).led(1)]].concat();
+
+        let text = on(&spans, &["costs"]).1;
+        assert_eq!(text.contains("at least 5"), is_sampled, "{seconds:?}: {text}");
+    }
+}

@@ -9,8 +9,7 @@ use std::io::{self, Write};
 
 use clap::{Args, Subcommand, ValueEnum};
 use hustings::trace::agents::{
-    self, Act, Cascades, Cost, Costs, Graph, Kind, Loss, Notes, RequestDetails, Row, Shares,
-    requests,
+    self, Act, Cascades, Cost, Costs, Graph, Kind, Notes, RequestDetails, Row, Shares, requests,
 };
 use hustings::trace::{Name, printable};
 use serde_json::json;
@@ -23,6 +22,7 @@ mod json;
 
 const LOSS_NOTE: &str =
     "Calls may be missing: some work was killed or cancelled, or has not ended yet.";
+const SAMPLING_NOTE: &str = "Calls may be missing: the traces are sampled. For exact totals, keep every trace with a model call.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -118,6 +118,9 @@ fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdic
         writeln!(out, "{}", json::details(&found[at], &details))?;
     } else {
         writeln!(out, "{details}")?;
+        if found[at].acts.iter().any(Act::is_sampled) {
+            writeln!(out, "{SAMPLING_NOTE}")?;
+        }
         writeln!(out, "Trace: {}", arguments.input.trace_link(found[at].trace))?;
     }
     Ok(Verdict::Success)
@@ -172,6 +175,8 @@ struct CallTotals {
     without_usage: u64,
     /// Whether lost work may have made more calls.
     has_loss: bool,
+    /// Whether a sampler may have dropped calls.
+    is_sampled: bool,
 }
 
 impl CallTotals {
@@ -180,26 +185,28 @@ impl CallTotals {
         Costs::of(acts).rows.iter().for_each(|row| sum.cost.merge(&row.cost));
         sum.without_usage = acts.iter().filter(|act| act.lacks_usage()).count() as u64;
         sum.has_loss = acts.iter().any(Act::shows_loss);
+        sum.is_sampled = acts.iter().any(Act::is_sampled);
         sum
     }
 
     /// Returns a row of the `costs` table.
     fn cells(&self, name: &str) -> Vec<String> {
-        let CallTotals { cost, without_usage, has_loss } = self;
-        let bound = if *has_loss { "at least " } else { "" };
+        let CallTotals { cost, without_usage, has_loss, is_sampled } = self;
+        let lacks_calls = *has_loss || *is_sampled;
+        let bound = if lacks_calls { "at least " } else { "" };
 
         // Index 0 has the input tokens, and index 1 the output tokens.
         let tokens = |at: usize| match (cost.tokens, without_usage) {
             // The row uses no tokens, as for a tool. After a loss, only a successful call shows
             // that.
-            ([0, 0], 0) if cost.calls > cost.failed || !has_loss => "-".to_owned(),
-            (tokens, _) if *has_loss => format!("{bound}{}", tokens[at]),
+            ([0, 0], 0) if cost.calls > cost.failed || !lacks_calls => "-".to_owned(),
+            (tokens, _) if lacks_calls => format!("{bound}{}", tokens[at]),
             (tokens, 0) => tokens[at].to_string(),
             (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
             (tokens, _) => format!("{} + unknown", tokens[at]),
         };
 
-        let bound = if *has_loss || *without_usage > 0 { "at least " } else { "" };
+        let bound = if lacks_calls || *without_usage > 0 { "at least " } else { "" };
         let money =
             cost.money.iter().map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
         vec![
@@ -218,7 +225,7 @@ impl CallTotals {
 type Totals = BTreeMap<Option<Name>, CallTotals>;
 
 /// Returns the totals for each agent, model, leader or job, and the grand total.
-fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals) {
+fn totals_by(acts: &[Act], notes: &Notes, by: GroupBy) -> (Totals, CallTotals) {
     let mut sums = match by {
         GroupBy::Agent => totals_of_rows(acts, |row| row.agent.clone()),
         GroupBy::Model => totals_of_rows(acts, |row| Some(row.of.clone())),
@@ -239,7 +246,7 @@ fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals)
     for act in acts.iter().filter(|act| act.kind != Kind::Resumed && act.shows_loss()) {
         affected.insert(if by == GroupBy::Job { act.job() } else { act.election.as_deref() });
     }
-    for loss in losses {
+    for loss in &notes.losses {
         let row = if by == GroupBy::Job { &loss.job } else { &loss.election };
         affects_all |= row.is_none();
         affected.insert(row.as_deref());
@@ -253,7 +260,15 @@ fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals)
             sums.entry(name.map(Name::from)).or_default().has_loss = true;
         }
     }
+
+    // A dropped call may belong to any row.
+    all.is_sampled = is_sampled(acts, notes);
+    sums.values_mut().for_each(|sum| sum.is_sampled = all.is_sampled);
     (sums, all)
+}
+
+fn is_sampled(acts: &[Act], notes: &Notes) -> bool {
+    !notes.sampled.is_empty() || acts.iter().any(Act::is_sampled)
 }
 
 fn totals_of_rows(acts: &[Act], key: fn(&Row) -> Option<Name>) -> Totals {
@@ -280,7 +295,7 @@ fn totals_of_jobs(acts: &[Act]) -> Totals {
 
 fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let (acts, notes) = arguments.input.acts().map_err(io::Error::other)?;
-    let (sums, all) = totals_by(&acts, &notes.losses, arguments.by);
+    let (sums, all) = totals_by(&acts, &notes, arguments.by);
     if all.cost.calls == 0 {
         return reject_input(out, &not_found("model or tool calls", &acts));
     }
@@ -328,6 +343,9 @@ fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     if all.has_loss {
         writeln!(out, "{LOSS_NOTE}")?;
     }
+    if all.is_sampled {
+        writeln!(out, "{SAMPLING_NOTE}")?;
+    }
     if all.without_usage > 0 {
         writeln!(out, "No usage is recorded for {}.", pluralize(all.without_usage, "model call"))?;
     }
@@ -342,7 +360,8 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let (acts, notes) = arguments.input.acts().map_err(io::Error::other)?;
     let mut graph = Graph::of(&acts);
     let has_loss = !notes.losses.is_empty() || acts.iter().any(Act::shows_loss);
-    if has_loss {
+    let is_sampled = is_sampled(&acts, &notes);
+    if has_loss || is_sampled {
         graph.mark_lower_bound();
     }
 
@@ -351,7 +370,7 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
             return reject_input(out, &not_found("agents, models or tools", &acts));
         }
         _ if arguments.json => {
-            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss))?;
+            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss, is_sampled))?;
         }
         GraphFormat::Mermaid => write!(out, "{}", graph.mermaid())?,
         GraphFormat::Dot => write!(out, "{}", graph.dot())?,
@@ -373,6 +392,9 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
             }
             if has_loss {
                 writeln!(out, "{LOSS_NOTE}")?;
+            }
+            if is_sampled {
+                writeln!(out, "{SAMPLING_NOTE}")?;
             }
             graph.findings().iter().try_for_each(|finding| writeln!(out, "{finding}"))?;
             // Name the agents in which errors and slowdowns began.

@@ -13,6 +13,7 @@ use std::mem::{replace, take};
 
 use super::ancestry::Ancestry;
 use super::losses::Losses;
+use super::sampling::{Sampling, is_sampled};
 use super::{Act, DEPTH_MAX, Kind, Link, Notes, conventions, lost_steps, marks};
 use crate::trace::explain::Moment;
 use crate::trace::name::Names;
@@ -34,6 +35,7 @@ pub(in crate::trace) struct Collector {
     lost_attempts: Vec<lost_steps::Report>,
     /// The work that was killed or cancelled.
     losses: Losses,
+    sampling: Sampling,
     /// The end of the newest span.
     until: u64,
     /// Whether the limit was reported for other spans, for acts, and for notes.
@@ -50,6 +52,7 @@ impl Collector {
         names: &mut Names,
     ) -> Option<String> {
         self.until = self.until.max(span.end);
+        self.sampling.add(span, names);
         if span.name.starts_with("raft.") {
             self.losses.add(span, names);
             self.lost_attempts.extend(lost_steps::Report::of(span, names));
@@ -84,7 +87,10 @@ impl Collector {
         }
 
         self.ancestry.add(span, fields, names);
-        if let Some(act) = act {
+        if let Some(mut act) = act {
+            if is_sampled(span, fields) {
+                act.mark(names.get(marks::SAMPLED));
+            }
             self.acts.push(act);
         } else if let Some(work) = conventions::unfinished(span, fields, names) {
             if work.is_cut_short() {
@@ -104,6 +110,7 @@ impl Collector {
             unfinished,
             lost_attempts,
             losses,
+            sampling,
             until,
             notes,
             ..
@@ -156,6 +163,7 @@ impl Collector {
         lost_steps::mark(&mut acts);
         notes.events.extend(lost_steps::mark_reported(&mut acts, lost_attempts));
         notes.losses = losses.finish(&acts);
+        notes.sampled = sampling.finish(&acts);
         notes.until = Moment(until);
         (acts, notes)
     }

@@ -14,6 +14,8 @@ pub(super) const LEADER: &str = "leader:";
 pub(super) const ORPHAN: &str = "orphan";
 /// Spans below the act, or of the step that it assigns, were not exported.
 pub(super) const LOST: &str = "lost";
+/// The sampler that kept the act's span drops others.
+pub(super) const SAMPLED: &str = "sampled";
 
 impl Act {
     /// Returns the name of the job in which this operation ran.
@@ -27,6 +29,13 @@ impl Act {
     #[must_use]
     pub fn shows_loss(&self) -> bool {
         self.is_orphan() || self.marked(LOST).is_some() || self.is_cut_short()
+    }
+
+    /// Whether the sampler that kept this operation may have dropped others. A total that includes
+    /// it is a lower bound.
+    #[must_use]
+    pub fn is_sampled(&self) -> bool {
+        self.marked(SAMPLED).is_some()
     }
 
     pub(super) fn leader(&self) -> Option<&str> {

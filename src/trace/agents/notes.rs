@@ -25,6 +25,9 @@ pub struct Notes {
     pub workers: WorkerStates,
     /// The work that was killed or cancelled. [`Act::shows_loss`](super::Act::shows_loss) finds more.
     pub losses: Vec<Loss>,
+    /// The times at which a sampler may have dropped spans of a group.
+    /// [`Act::is_sampled`](super::Act::is_sampled) finds more.
+    pub sampled: Vec<Loss>,
     /// The end of the newest span of any kind.
     pub until: Moment,
     pub(super) events: Vec<Note>,

@@ -145,7 +145,10 @@ pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
 
 /// Returns the usage of `acts` as a suffix such as `, at least 1910 tokens`.
 pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
-    let is_lower_bound = acts.clone().into_iter().any(|act| act.lacks_usage() || act.shows_loss());
+    let is_lower_bound = acts
+        .clone()
+        .into_iter()
+        .any(|act| act.lacks_usage() || act.shows_loss() || act.is_sampled());
     usage(&Cost::of(acts), is_lower_bound)
 }
 

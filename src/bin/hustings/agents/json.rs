@@ -21,7 +21,7 @@ pub(super) fn row(name: Option<&Name>, totals: &CallTotals) -> Value {
     row
 }
 
-pub(super) fn sum(CallTotals { cost, without_usage, has_loss }: &CallTotals) -> Value {
+pub(super) fn sum(CallTotals { cost, without_usage, has_loss, is_sampled }: &CallTotals) -> Value {
     let [input, output] = known_tokens(cost.tokens);
     let money = cost.money.iter().map(|(currency, amount)| (&**currency, amount));
     json!({
@@ -30,7 +30,8 @@ pub(super) fn sum(CallTotals { cost, without_usage, has_loss }: &CallTotals) -> 
         "input_tokens": input,
         "output_tokens": output,
         "calls_without_usage": without_usage,
-        "lower_bound": *has_loss || *without_usage > 0,
+        "lower_bound": *has_loss || *is_sampled || *without_usage > 0,
+        "sampled": is_sampled,
         "took_s": cost.took.as_secs_f64(),
         "cost": money.collect::<BTreeMap<_, _>>(),
     })
@@ -118,7 +119,7 @@ fn act(act: &Act, from: u64) -> Value {
 }
 
 /// Returns who calls whom. `cascades` adds the agents in which errors and slowdowns began.
-pub(super) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool) -> Value {
+pub(super) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool, is_sampled: bool) -> Value {
     let node = |(name, node): (&Name, &Node)| {
         json!({
             "name": &**name,
@@ -143,7 +144,8 @@ pub(super) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool) -> Value
     let bottleneck = graph.bottleneck();
     let graph = json!({
         "requests": graph.requests,
-        "lower_bound": has_loss,
+        "lower_bound": has_loss || is_sampled,
+        "sampled": is_sampled,
         "leader": graph.leader.as_deref(),
         "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),
         "edges": graph.edges.iter().map(edge).collect::<Vec<_>>(),

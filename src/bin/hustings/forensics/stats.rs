@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use hustings::trace::Name;
-use hustings::trace::agents::{Loss, Request, TaskStats, requests};
+use hustings::trace::agents::{Act, Loss, Request, TaskStats, requests};
 use hustings::trace::explain::{self as trace, Histories, Objective, ObjectiveVerdict, Stats};
 
 use super::{StatsArgs, finish_histories, group_name};
@@ -21,13 +21,19 @@ use crate::table::table;
 const SLO_FILE_BYTES_MAX: u64 = 1_000_000;
 const HEADS: [&str; 5] = ["", "count", "median", "p99", "max"];
 
+struct Measured {
+    stats: Stats,
+    /// Whether a sampler may have dropped tasks or their calls.
+    is_sampled: bool,
+}
+
 pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let input = &arguments.asked.input;
     let objectives = read_objectives(arguments.slo.as_deref()).map_err(io::Error::other)?;
     let groups = measure(input).map_err(io::Error::other)?;
 
     let mut verdict = Verdict::Success;
-    for (at, stats) in groups.iter().enumerate() {
+    for (at, Measured { stats, is_sampled }) in groups.iter().enumerate() {
         // Statistics from agents' spans alone have no cluster name.
         let has_elections = !stats.cluster.is_empty();
         let group = has_elections.then_some((&*stats.cluster, &*stats.group));
@@ -48,6 +54,8 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
 
         if arguments.asked.json {
             let mut json = stats.to_json();
+            json["tasks"]["sampled"] = (*is_sampled).into();
+            json["tasks"]["lower_bound"] = (*is_sampled || stats.tasks.is_lower_bound()).into();
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
             writeln!(out, "{}", input.with_missing(group, json))?;
             continue;
@@ -61,6 +69,12 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         } else {
             print_without_elections(stats, out)?;
         }
+        if *is_sampled {
+            writeln!(
+                out,
+                "  the traces are sampled: task counts, tokens and costs are lower bounds"
+            )?;
+        }
         judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
         input.note_missing(group, out)?;
     }
@@ -68,7 +82,7 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
 }
 
 /// Returns the statistics of each group, or those of the agents if there are no elections.
-fn measure(input: &Input) -> Result<Vec<Stats>, String> {
+fn measure(input: &Input) -> Result<Vec<Measured>, String> {
     // Collects a timeline for each group. `lean` drops records that the statistics do not need.
     let mut histories = Histories::lean();
     let (acts, notes) = input.records_and_acts(&mut histories, Histories::add)?;
@@ -78,7 +92,8 @@ fn measure(input: &Input) -> Result<Vec<Stats>, String> {
             let requests = Vec::from_iter(&requests);
             let mut stats = Stats::of_requests(&requests);
             stats.tasks.add_losses(&requests, &Vec::from_iter(&notes.losses));
-            return Ok(vec![stats]);
+            let is_sampled = !notes.sampled.is_empty() || acts.iter().any(Act::is_sampled);
+            return Ok(vec![Measured { stats, is_sampled }]);
         }
         histories => histories?,
     };
@@ -93,10 +108,12 @@ fn measure(input: &Input) -> Result<Vec<Stats>, String> {
 
         let mut stats = trace::stats(history);
         stats.tasks = TaskStats::during(&requests, history);
+        let mut is_sampled = requests.iter().flat_map(|it| &it.acts).any(Act::is_sampled);
         if !requests.is_empty() {
             stats.tasks.add_losses(&requests, &losses);
+            is_sampled |= notes.sampled.iter().any(|it| is_own(group_of(it)));
         }
-        groups.push(stats);
+        groups.push(Measured { stats, is_sampled });
     }
     Ok(groups)
 }

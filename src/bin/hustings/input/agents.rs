@@ -68,6 +68,10 @@ impl Input {
             Some(id) if had_acts => {
                 Some(scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"))
             }
+            _ if !notes.sampled.is_empty() => {
+                let error = no_agent_spans_error(&scan);
+                Some(format!("{error}. The traces are sampled, which may have dropped every call"))
+            }
             _ => Some(no_agent_spans_error(&scan)),
         };
         // Prints the flaws as warnings, and fails with `not_found` if that is set.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use hustings::trace::agents::{Act, Notes};
+use hustings::trace::agents::{Act, Loss, Notes};
 use hustings::trace::explain::Moment;
 use hustings::trace::{Fact, Name, Record, printable};
 
@@ -96,12 +96,15 @@ impl<'s> Selection<'s> {
     /// Filters the reports of killed or cancelled work, and caps the input's end time at `--until`.
     pub(super) fn retain_notes(&self, notes: &mut Notes) {
         notes.until = self.window.until.map_or(notes.until, |until| until.min(notes.until));
-        notes.losses.retain(|loss| {
-            let election = loss.election.as_ref().and_then(|id| id.rsplit_once('/'));
-            let names = election.and_then(|(names, _term)| names.split_once('/'));
-            self.window.overlaps(loss.at.0, loss.at.0)
-                && names.is_none_or(|(cluster, group)| self.is_group(cluster, group))
-        });
+        notes.losses.retain(|loss| self.accepts_loss(loss));
+        notes.sampled.retain(|loss| self.accepts_loss(loss));
+    }
+
+    fn accepts_loss(&self, loss: &Loss) -> bool {
+        let election = loss.election.as_ref().and_then(|id| id.rsplit_once('/'));
+        let names = election.and_then(|(names, _term)| names.split_once('/'));
+        self.window.overlaps(loss.at.0, loss.at.0)
+            && names.is_none_or(|(cluster, group)| self.is_group(cluster, group))
     }
 
     /// Explains an empty result. `None` if the filters rejected nothing.
