@@ -157,7 +157,10 @@ impl Stub {
     /// The newest traces with a span that starts in the range and meets all other conditions.
     fn search(&self, query: &Query<'_>, depth: usize) -> BTreeSet<&str> {
         assert_eq!(query["query.raw_traces"], "true");
-        assert!(!query.contains_key("query.attributes"), "Cassandra would lose older traces");
+        let tags = query.get("query.attributes").map_or("{}", |tags| tags);
+        let tags: BTreeMap<String, Value> = serde_json::from_str(tags).expect("an object");
+        let is_of_members = tags.keys().any(|key| key.starts_with("raft."));
+        assert!(!is_of_members, "Cassandra would lose older traces");
         let [from, until] = ["query.start_time_min", "query.start_time_max"].map(|name| {
             let time: jiff::Timestamp = query[name].parse().expect("RFC 3339");
             u64::try_from(time.as_nanosecond()).expect("after 1970")
@@ -174,6 +177,7 @@ impl Stub {
             is_in_range(span.start)
                 && u128::from(span.end - span.start) >= lasting
                 && span.service == *service
+                && tags.iter().all(|(key, value)| span.attribute(key) == Some(value))
                 && operation.is_none_or(|operation| span.name == *operation)
         });
         let is_cut = self.limits.is_cassandra && lasting == 0;

@@ -22,6 +22,22 @@ const ALIVE_SPAN: &str = "raft.alive";
 const HEARTBEAT: &str = "raft.heartbeat";
 /// The state that a worker has published.
 const WORKER_STATE: &str = "agent.state";
+/// A span with any of these attributes is an agent's, whatever its name is.
+const AGENT_ATTRIBUTES: [&str; 13] = [
+    "gen_ai.operation.name",
+    "gen_ai.system",
+    "gen_ai.request.model",
+    "gen_ai.usage.input_tokens",
+    "gen_ai.usage.prompt_tokens",
+    "agent.task.id",
+    "traceloop.span.kind",
+    "openinference.span.kind",
+    "ai.operationId",
+    "llm.request.type",
+    "llm.request.model",
+    "llm.token_count.prompt",
+    "llm.usage.prompt_tokens",
+];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Range {

@@ -4,6 +4,8 @@
 //! *page* is the response to one search. `Pager` repeats a search in shorter ranges until no page
 //! is full.
 
+mod agents;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
@@ -28,20 +30,6 @@ const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
 /// The name prefixes of spans with zero duration.
 const INSTANTS: [&str; 5] =
     [ALIVE_SPAN, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
-/// The name prefixes of agent spans. The suffixes are those of OpenLLMetry and OpenInference.
-const AGENT_PREFIXES: [&str; 10] = [
-    "task.",
-    "invoke_agent",
-    "execute_tool",
-    "chat ",
-    "generate_content",
-    "call_llm",
-    "agent run",
-    "ai.",
-    "Chat",
-    "embeddings ",
-];
-const AGENT_SUFFIXES: [&str; 5] = [".agent", ".chat", ".tool", ".workflow", "ChatCompletion"];
 /// The members' spans that show lost work, with those whose names start with `raft.leadership`.
 const LOSS_SPANS: [&str; 4] =
     ["raft.election.won", "raft.work.failed", "raft.work.dropped", "raft.job.failed"];
@@ -84,11 +72,11 @@ struct Batches<'a> {
 
 /// Spans of one trace: a `resourceSpans` of v3, one of its scopes, or a trace of v1.
 #[derive(Deserialize)]
-struct Batch {
-    #[serde(default)]
-    spans: Vec<Span>,
-    #[serde(default, rename = "scopeSpans")]
-    scopes: Vec<Batch>,
+struct Batch<S> {
+    #[serde(default = "Vec::new")]
+    spans: Vec<S>,
+    #[serde(default = "Vec::new", rename = "scopeSpans")]
+    scopes: Vec<Batch<S>>,
 }
 
 #[derive(Deserialize)]
@@ -149,9 +137,19 @@ pub(super) fn search(
     let (api, services) = services(backend)?;
     let mut pager = Pager::new(RANGE_MIN);
     let mut pages = Pages { api, from: range.from, known: HashSet::new(), each };
+    let from = subject.overlapping(range).last().map_or(range.from, |oldest| oldest.range.from);
     for service in services {
         let operations = names(&backend.fetch(&api.operations(&service))?)?;
-        for search in searches(subject, range, &operations) {
+        let has_agents = matches!(subject, TraceKind::Agents)
+            && agents::has_agent_spans(
+                backend,
+                api,
+                &service,
+                &operations,
+                Range { from, ..range },
+            )?;
+
+        for search in searches(subject, range, &operations, has_agents) {
             pager.run(vec![search.starts.range], |range, limit| {
                 let search = Search { starts: StartFilter { range, ..search.starts }, ..search };
                 pages.read(backend.fetch(&api.search(&service, search, limit))?, search, limit)
@@ -200,13 +198,10 @@ fn searches<'o>(
     subject: TraceKind<'_>,
     range: Range,
     operations: &'o BTreeSet<String>,
+    has_agents: bool,
 ) -> Vec<Search<'o>> {
     let names = operations.iter().map(String::as_str);
     let has_only_member_spans = names.clone().all(|name| name.starts_with("raft."));
-    let is_of_agent = |name: &str| {
-        AGENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-            || AGENT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
-    };
     let is_of_election = |name: &&str| {
         name.starts_with("raft.") && *name != HEARTBEAT && !WITHOUT_RECORDS.contains(name)
     };
@@ -216,7 +211,7 @@ fn searches<'o>(
         TraceKind::Elections(_) => names.filter(is_of_election).map(Some).collect(),
         TraceKind::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
         TraceKind::WorkerStates => names.filter(|name| *name == WORKER_STATE).map(Some).collect(),
-        TraceKind::Agents if names.clone().any(is_of_agent) => vec![None],
+        TraceKind::Agents if has_agents => vec![None],
         TraceKind::Agents => names.filter(shows_loss).map(Some).collect(),
     };
 
@@ -244,8 +239,7 @@ impl Pages<'_> {
     /// tells `Pager` what remains to search: `Since` means that traces before that time may be
     /// missing, and `TooLarge` that Jaeger refuses this `limit`.
     fn read(&mut self, reply: Reply, search: Search<'_>, limit: usize) -> Result<Page, String> {
-        // v3 reports an empty result as 404 with a JSON body. A proxy's 404 is an error.
-        if reply.status == 404 && reply.error_contains("\"httpCode\"") {
+        if is_empty_result(&reply) {
             return Ok(Page::Complete);
         }
         let is_too_deep = reply.error_contains(SEARCH_DEPTH_ERROR);
@@ -258,10 +252,10 @@ impl Pages<'_> {
         let (mut batches, mut matches) = (Vec::new(), Vec::new());
         let mut traces: BTreeMap<String, Extent> = BTreeMap::new();
         for text in self.api.batches(&reply)? {
-            let batch: Batch =
+            let batch: Batch<Span> =
                 serde_json::from_str(text.get()).map_err(|it| reply.parse_error(&it))?;
             let mut ids = Vec::new();
-            for span in batch.scopes.into_iter().flat_map(|scope| scope.spans).chain(batch.spans) {
+            for span in batch.into_spans() {
                 let [start, end] = [span.start_time_unix_nano, span.end_time_unix_nano]
                     .map(|time| time.and_then(|time| time.parse().ok()));
                 let matched = start.filter(|start| search.matches(span.name.as_deref(), *start));
@@ -293,6 +287,17 @@ impl Pages<'_> {
             (self.each)(format!("{{\"{list}\":[{}]}}", new.join(",")).as_bytes());
         }
         Ok(cut.map_or(Page::Complete, Page::Since))
+    }
+}
+
+/// v3 reports an empty result as 404 with a JSON body. A proxy's 404 is an error.
+fn is_empty_result(reply: &Reply) -> bool {
+    reply.status == 404 && reply.error_contains("\"httpCode\"")
+}
+
+impl<S> Batch<S> {
+    fn into_spans(self) -> impl Iterator<Item = S> {
+        self.scopes.into_iter().flat_map(|scope| scope.spans).chain(self.spans)
     }
 }
 

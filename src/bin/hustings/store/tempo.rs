@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::address::percent_encoded;
 use super::client::Backend;
 use super::paging::{Page, Pager};
-use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
+use super::{AGENT_ATTRIBUTES, ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
 /// The shortest range to search: Tempo counts in seconds.
 const RANGE_MIN: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 const CUTOFF: Duration = Duration::from_secs(30);
 
 /// The attributes read from `raft.alive` spans. A test compares them with the span definitions.
-pub(super) const SELECTED: [&str; 22] = [
+pub(super) const SELECTED: [&str; 23] = [
     "raft.cluster.id",
     "raft.cluster.hash",
     "raft.group.id",
@@ -43,17 +43,15 @@ pub(super) const SELECTED: [&str; 22] = [
     "raft.timeout.min",
     "raft.driver.lag",
     "raft.conditions",
+    "raft.transport.custom",
     "raft.work.first_progress.age",
     "raft.work.last_progress.age",
     "raft.work.renewal.age",
 ];
 
-/// The spans of agents, and those that show lost work.
-const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id != nil \
-    || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
-    || span.openinference.span.kind != nil || span.ai.operationId != nil \
-    || span.raft.time_to_election != nil || span.raft.leadership.end != nil \
-    || span.raft.term.work != nil || span.raft.job.outcome != nil)";
+/// The attributes of the members' spans that show lost work.
+const LOSS_ATTRIBUTES: [&str; 4] =
+    ["raft.time_to_election", "raft.leadership.end", "raft.term.work", "raft.job.outcome"];
 
 #[derive(Deserialize)]
 struct Found {
@@ -136,7 +134,11 @@ pub(super) fn search(
         TraceKind::WorkerStates => {
             return fetch(backend, &format!("name = \"{WORKER_STATE}\""), subject, range, each);
         }
-        TraceKind::Agents => return fetch(backend, AGENTS, subject, range, each),
+        TraceKind::Agents => {
+            let keys = AGENT_ATTRIBUTES.iter().chain(&LOSS_ATTRIBUTES);
+            let tests: Vec<String> = keys.map(|key| format!("span.{key} != nil")).collect();
+            return fetch(backend, &format!("({})", tests.join(" || ")), subject, range, each);
+        }
     };
 
     // Fetch whole traces, except for `raft.alive` spans and routine heartbeats. A heartbeat with a
