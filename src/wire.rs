@@ -10,7 +10,7 @@ use prost::Message as _;
 use crate::codes::codes;
 use crate::message::{Identity, Reply, Request, RequestId};
 use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
-use crate::types::{NAME_LEN_MAX, NameError, NodeId, Term};
+use crate::types::{NAME_LEN_MAX, NameError, NodeId, Term, TraceContext};
 
 mod convert;
 mod envelope;
@@ -46,6 +46,15 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
     check(bytes, limits::REQUEST)?;
     let request = proto::Request::decode(bytes).map_err(malformed)?;
     convert::read_request(request).map_err(|error| error.within("request"))
+}
+
+/// Reads the trace context from a request that a [`ByteTransport`](crate::transport::ByteTransport)
+/// sends. It is [`TraceContext::NONE`] if the request is not traced.
+///
+/// # Errors
+/// As for [`decode_request`].
+pub fn decode_context(bytes: &[u8]) -> Result<TraceContext, WireError> {
+    Envelope::decode(bytes).map(|envelope| envelope.context)
 }
 
 /// Decodes a reply.

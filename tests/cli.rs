@@ -4,7 +4,9 @@ mod support;
 
 mod cli {
     mod advice;
+    mod agent_search;
     mod agents;
+    mod broker;
     mod commands;
     mod drain;
     mod files;

@@ -10,11 +10,11 @@ use bytes::Bytes;
 
 use super::{Boxed, HandleError, Inbox, Transport, TransportError};
 use crate::message::{CallError, Reply, Request};
-use crate::types::{NodeId, Time, TraceContext};
+use crate::types::{NodeId, Time, TraceContext, error_text};
 use crate::wire::{self, Envelope, WireError};
 
 /// The longest error text, which is bounded because it goes into logs, journals and the status.
-const ERROR_CHARS_MAX: usize = 256;
+const ERROR_LEN_MAX: usize = 256;
 /// Failures for less than this are taken for a restart of the recipient.
 const WARN_AFTER: Duration = Duration::from_secs(5);
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -81,6 +81,7 @@ impl ByteTransport {
     }
 
     /// Passes the bytes of a request to this member, and returns those of its answer.
+    /// Call it concurrently: an answer may wait for the disk, and must not delay heartbeats.
     ///
     /// `sender` is the member that you have authenticated. `None` is refused unless the builder has
     /// [`insecure`](crate::ElectorBuilder::insecure), since one forged request can depose a leader.
@@ -232,7 +233,6 @@ fn check_address(address: &str) -> Result<(), TransportError> {
 fn classify(error: &(dyn Error + 'static)) -> CallError {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
 
-    let mut texts = Vec::new();
     for cause in std::iter::successors(Some(error), |&error| error.source()) {
         if let Some(chosen) = cause.downcast_ref::<CallError>() {
             return chosen.clone();
@@ -241,10 +241,10 @@ fn classify(error: &(dyn Error + 'static)) -> CallError {
             Some(ConnectionRefused) => return CallError::Refused,
             Some(ConnectionReset | BrokenPipe | UnexpectedEof) => return CallError::Closed,
             Some(TimedOut) => return CallError::Timeout,
-            _ => texts.push(cause.to_string()),
+            _ => {}
         }
     }
 
-    let text = texts.join(": ").replace(char::is_control, " ");
-    CallError::Unreachable(text.chars().take(ERROR_CHARS_MAX).collect())
+    let text = error_text::with_causes(error).replace(char::is_control, " ");
+    CallError::Unreachable(error_text::shortened(&text, ERROR_LEN_MAX))
 }

@@ -133,7 +133,9 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
     assert_eq!(result.await, Err(CallError::Timeout), "a call that nobody answers times out");
 
     b.hold(false);
-    a.call(&b, 9).await.expect("a call after the one that timed out");
+    a.call(&b, 9).await.expect(
+        "a request waited behind an unanswered one: receive requests concurrently, each in its own task",
+    );
 
     stop([a, b]).await;
 }

@@ -82,6 +82,10 @@ async fn earlier_and_later_encodings_are_answered() {
 #[tokio::test]
 async fn the_released_decoder_reads_an_envelope() {
     let transport = ByteTransport::new(async |_, bytes| {
+        assert_eq!(
+            wire::decode_context(&bytes)?,
+            TraceContext { trace_id: 1, span_id: 2, flags: 1 }
+        );
         let mut answer = Vec::new();
         wire::encode_reply(&reply_to(&wire::decode_request(&bytes)?, ReplyBody::None), &mut answer);
         Ok(answer.into())
