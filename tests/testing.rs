@@ -5,6 +5,8 @@ mod support;
 mod testing {
     #[cfg(feature = "trace")]
     mod advice;
+    #[cfg(feature = "jobs")]
+    mod causes;
     mod failures;
     mod faults;
     mod jobs;

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::completion::Completion;
 use crate::elector::gate::admission::sleep;
 use crate::elector::{BoxError, Fence};
+use crate::types::error_text;
 
 type Saving = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 
@@ -54,7 +55,7 @@ impl Store {
             match saving.await {
                 Ok(()) => *saved = Some(fence),
                 Err(error) => tracing::warn!(
-                    target: "hustings::election", %fence, %error,
+                    target: "hustings::election", %fence, error = %error_text::with_causes(&*error),
                     "fence {fence} could not be stored, so its request gets 503"
                 ),
             }
