@@ -22,6 +22,7 @@ FAILOVER = 4
 HANG_TOLERATED = JOB_TIMEOUT + DRAIN_LIMIT
 # Then its holder is killed after 2 s.
 HANDOVER_AFTER_HANG = 2
+STARTS_TO_FULL_BACKOFF = 7
 # Every replica serves this soon after the database is back.
 RECOVERY_LIMIT = 15
 STALL_LIMIT = 180
@@ -98,9 +99,16 @@ def database_restart(site: Deployment) -> None:
 
 
 def database_stall(site: Deployment) -> None:
+    logged_before = {node: len(site.log(node)) for node in NODES}
+
+    def has_backed_off(node: str) -> bool:
+        # On a busy host, a start can take so long to fail that it resets the backoff.
+        log = site.log(node)[logged_before[node] :]
+        return "starts again in 5s" in log or log.count("starts again") >= STARTS_TO_FULL_BACKOFF
+
     def have_victims_backed_off() -> bool:
         assert any(map(site.serves, NODES)), "no replica serves during the stall"
-        return sum("starts again in 5s" in site.log(node) for node in NODES) == len(NODES) - 1
+        return sum(map(has_backed_off, NODES)) == len(NODES) - 1
 
     # The stall lasts until the backoff is at its longest.
     began = time.time() - PERIOD
