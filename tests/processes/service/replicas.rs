@@ -17,7 +17,7 @@ pub(super) const ALL: [usize; 3] = [0, 1, 2];
 
 pub(super) struct Replicas {
     processes: [Option<ChildProcess>; 3],
-    addresses: [String; 3],
+    pub(super) addresses: [String; 3],
     settings: Vec<(&'static str, &'static str)>,
     folder: tempfile::TempDir,
 }

@@ -125,6 +125,9 @@ pub(super) fn problems(group: &Group) -> Vec<String> {
                 Some(format!("{node} does not vote: its disk is {}", printable(&member.disk)))
             }
             (Contact::Recent, _) if !member.voter => Some(format!("{node} is not a voter yet")),
+            (Contact::Recent, _) if member.willingness.as_deref() == Some("work_running") => {
+                Some(format!("{node} still runs work of an earlier term: restart it if that lasts"))
+            }
             (Contact::Recent, _) => application_fault(member),
             (Contact::Unknown, _) => None,
         }
