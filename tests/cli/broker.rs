@@ -106,8 +106,12 @@ async fn a_stopped_broker_and_a_blocked_runtime_are_named() {
     }
 
     let journals = ["a", "b", "c"].map(|id| format!("{}/{id}.journal", directory.path().display()));
-    let (_, out, err) = ask(&["why", &journals[0], &journals[1], &journals[2]]).await;
-    assert!(out.contains("broker") && !out.contains("firewall"), "{out}{err}");
+    // The journals are written by other threads.
+    until_told("why suspects the broker", async || {
+        let (_, out, _) = ask(&["why", &journals[0], &journals[1], &journals[2]]).await;
+        out.contains("its broker") && !out.contains("firewall")
+    })
+    .await;
 
     // This wait blocks the runtime.
     wait_for("the warning", || log::all().contains("tokio runtime has been blocked"));
