@@ -37,7 +37,7 @@ mod autopilot;
 mod builder;
 mod campaign;
 pub(crate) mod carrier;
-mod current_work;
+pub(crate) mod current_work;
 mod drain;
 mod fence;
 pub(crate) mod gate;
@@ -302,6 +302,19 @@ impl Elector {
             return Err(HandleError::Unauthenticated);
         }
         self.shared.handle.inbox.handle(request, context, peer).await
+    }
+}
+
+#[cfg(feature = "service")]
+impl Elector {
+    pub(crate) fn mark_as_service(&self) {
+        self.shared.handle.gauges.running_work().mark_as_service();
+        self.report_application(ApplicationEvent::ServiceStarted);
+    }
+
+    /// Whether `shutdown` was called.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.shared.is_leaving()
     }
 }
 

@@ -7,6 +7,7 @@ mod maintenance;
 mod membership;
 mod record;
 mod steady;
+mod stuck;
 mod transfer;
 mod work;
 
@@ -223,12 +224,11 @@ impl GroupMut<'_> {
             let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
             let contexts = if is_unsampled {
                 None
-            } else if let Some(reserved) = io.observers.reserved(group.index, &request, &out.events)
-            {
+            } else if let Some(reserved) = io.observers.reserved(group.index, request.id) {
                 Some(reserved)
             } else {
                 let begins_trace = begins_trace(&request, &out.events);
-                io.observers.query_contexts(group.index, request.id, begins_trace)
+                io.observers.query_contexts(group.index, &request, begins_trace)
             };
 
             // Other calls may wait for a disk, so a shortened heartbeat must not cut their timeout.
@@ -252,6 +252,7 @@ impl GroupMut<'_> {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
+            self.answer_stuck_member(&mut reply);
 
             // The leader then prefers other successors, but can still choose this member.
             if self.group.diagnosis.has_slow_disk(&self.group.node)
