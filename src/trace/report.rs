@@ -120,20 +120,7 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     let attributes = &span.attributes;
     let mut name = |key| Some(names.get(attributes.text(key)?));
     Some(match span.name {
-        "raft.alive" => Fact::Alive(Box::new(SignOfLife {
-            interval: attributes.seconds("raft.alive.interval")?,
-            role: Role::of(attributes.text("raft.role")?)?,
-            leader: name("raft.leader.id"),
-            is_exclusive: attributes.flag("raft.alive.exclusive")?,
-            is_working: attributes.flag("raft.work.running")?,
-            has_custom_transport: attributes.flag("raft.transport.custom").unwrap_or(false),
-            idle: name("raft.work.idle"),
-            peers: peers(attributes.text("raft.peers").unwrap_or_default(), names).into(),
-            election_timeout: attributes.seconds("raft.timeout.min")?,
-            stall: attributes.seconds("raft.driver.lag")?,
-            conditions: attributes.names("raft.conditions", names),
-            progress: progress_of_span(span),
-        })),
+        "raft.alive" => Fact::Alive(Box::new(sign_of_span(span, names)?)),
         "raft.peer.lost" => Fact::PeerLost {
             peer: name("raft.peer.id")?,
             cause: name("raft.peer.cause")?,
@@ -186,6 +173,25 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             condition(code, attributes.flag(holds)?, peers, text, names)?
         }
         _ => return None,
+    })
+}
+
+fn sign_of_span(span: &Span<'_>, names: &mut Names) -> Option<SignOfLife> {
+    let attributes = &span.attributes;
+    let mut name = |key| Some(names.get(attributes.text(key)?));
+    Some(SignOfLife {
+        interval: attributes.seconds("raft.alive.interval")?,
+        role: Role::of(attributes.text("raft.role")?)?,
+        leader: name("raft.leader.id"),
+        is_exclusive: attributes.flag("raft.alive.exclusive")?,
+        is_working: attributes.flag("raft.work.running")?,
+        has_custom_transport: attributes.flag("raft.transport.custom").unwrap_or(false),
+        idle: name("raft.work.idle"),
+        peers: peers(attributes.text("raft.peers").unwrap_or_default(), names).into(),
+        election_timeout: attributes.seconds("raft.timeout.min")?,
+        stall: attributes.seconds("raft.driver.lag")?,
+        conditions: attributes.names("raft.conditions", names),
+        progress: progress_of_span(span),
     })
 }
 

@@ -43,8 +43,9 @@ async fn failure_of(
 ) -> String {
     let work = move |lead| std::future::ready(Err(work(lead)));
     let cluster = TestCluster::builder(1).start(work).await.unwrap();
+    let elector = cluster.elector("node-0");
     sleep(10 * SECOND).await;
-    cluster.elector("node-0").status().await.work.unwrap().last_failure.unwrap().message
+    elector.status().await.work.unwrap().last_failure.unwrap().message
 }
 
 fn assert_kept(shown: &str, messages: &[String]) {

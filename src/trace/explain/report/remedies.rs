@@ -29,6 +29,8 @@ const USE_SCHEDULE: &str = "read the work's log if it should keep running, or el
     as a scheduled job.";
 const ADD_EVIDENCE: &str = "add journals or spans of that time, or check the time: it is read \
     as UTC.";
+const CHECK_TRANSPORT: &str = "the transport is the application's own: check its broker or \
+    server, and the members' logs for a blocked runtime. Then check the network.";
 const WAIT_UNTIL_READY: &str = "wait until a restarted member is ready before you stop the \
     next.";
 
@@ -175,10 +177,7 @@ impl Fault {
                 "check the peer addresses and ports of {members}, and any firewall that rejects \
                  connections."
             ),
-            Remedy::CheckTransport => format!(
-                "the transport is the application's own: check its broker or server, and whether \
-                 the application on {members} was down or blocked its runtime. Then check the network."
-            ),
+            Remedy::CheckTransport => CHECK_TRANSPORT.to_owned(),
             Remedy::RecoverDisks => RECOVERY.to_owned(),
             Remedy::AlreadyRemoved => format!(
                 "check the host of {members} if you need to know why it went: it has been \
