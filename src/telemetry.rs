@@ -109,7 +109,7 @@ pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
 #[cfg(feature = "otel-sdk")]
 pub(crate) use stamp::StampedWork;
 #[cfg(feature = "otlp")]
-#[allow(unused_imports)]
+#[cfg_attr(not(feature = "service"), allow(unused_imports))]
 pub(crate) use {otlp::init_if_needed, provider::flush_own_providers};
 
 /// The `opentelemetry` release that this crate uses. Each release has its own global providers, so

@@ -12,6 +12,7 @@ mod metrics;
 mod outage;
 mod receiver;
 mod reserved;
+mod service;
 mod usage;
 mod variables;
 

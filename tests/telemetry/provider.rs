@@ -1,11 +1,15 @@
 //! `tracer_provider`: reserved ids, prompt export, and the mark of sampling.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use hustings::elector::{Cause, Elector};
+use hustings::message::{CallError, Reply, Request, RequestKind};
 use hustings::telemetry::{Spans, tracer_provider};
-use hustings::transport::memory::MemoryNetwork;
+use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::{NodeId, Term, TraceContext};
 use opentelemetry::trace::{Span, SpanKind, Tracer, TracerProvider};
 use opentelemetry::{KeyValue, global};
 use opentelemetry_sdk::Resource;
@@ -96,21 +100,22 @@ async fn resent_votes_and_elections_beyond_the_rate_limit_keep_their_ids() {
     let exported = Exported::default();
     let provider = tracer_provider(exported.clone(), Sampler::AlwaysOff).build();
     let network = MemoryNetwork::new(1);
-    let members = virtual_time::members_with(&network, 3, |_, builder| {
+    let members = virtual_time::members_with(&network, 3, |at, builder| {
+        let builder = builder.transport(Flaky(network.transport(&node(at)), Mutex::default()));
         let spans = Spans::builder().provider(provider.clone()).elections_per_minute(2);
         builder.telemetry(spans.without_metrics().build())
     })
     .await;
 
-    // The outages end at various points of a round.
     let nodes = [0, 1, 2].map(node);
-    for outage in (0..20).map(|step| Duration::from_millis(700 + step * step * 23)) {
+    for outage in [1, 20, 20].map(Duration::from_secs) {
         leader_among(&members, &[0, 1, 2]).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         nodes.iter().for_each(|node| network.isolate(node, &nodes));
         tokio::time::sleep(outage).await;
         network.heal_all();
     }
+    leader_among(&members, &[0, 1, 2]).await;
     stop(&members).await;
     provider.shutdown().unwrap();
 
@@ -201,6 +206,32 @@ fn sampling_is_marked_on_elections_and_model_calls_from_the_first_span() {
             |(name, _)| attribute(&exported.one(name), "raft.sampling.partial").is_some();
         assert_eq!(spans.map(is_marked), [is_partial, is_partial, false]);
         assert_eq!(exported.resource(), resource);
+    }
+}
+
+/// A transport on which each term's first vote request to a peer fails.
+struct Flaky(MemoryTransport, Mutex<BTreeSet<(Term, NodeId)>>);
+
+impl Transport for Flaky {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        let is_vote = request.body.kind() == RequestKind::RequestVote;
+        if is_vote && self.1.lock().unwrap().insert((request.term, request.to.clone())) {
+            return Err(CallError::Timeout);
+        }
+        self.0.call(request, context, deadline).await
+    }
+
+    async fn stop(&self) {
+        self.0.stop().await;
     }
 }
 

@@ -226,7 +226,7 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
 
 /// Sets up those parts of [`init`] that the application has not. Only a signal with an endpoint in
 /// the environment is exported.
-#[allow(dead_code)]
+#[cfg_attr(not(feature = "service"), allow(dead_code))]
 pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, InitError> {
     let is_set_up =
         Live::exists() || provider::has_own_provider() || setup_check::has_global_provider();

@@ -60,7 +60,7 @@ struct State {
 
 /// Exports the queued spans of every provider from `tracer_provider`. Blocks for at most 3 s.
 #[cfg(feature = "otlp")]
-#[allow(dead_code)]
+#[cfg_attr(not(feature = "service"), allow(dead_code))]
 pub(crate) fn flush_own_providers() {
     let until = Instant::now() + FLUSH_LIMIT;
     let queues = lock(&QUEUES).clone();

@@ -1,0 +1,98 @@
+//! `Service` sets up only those parts of the telemetry that the application has not.
+
+use hustings::status::TelemetryStatus;
+use hustings::telemetry::tracer_provider;
+use hustings::transport::memory::MemoryNetwork;
+use hustings::{Leadership, Service};
+use opentelemetry::global;
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::propagation::BaggagePropagator;
+use opentelemetry_sdk::trace::Sampler;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use super::receiver::Receiver;
+use crate::support::{electors, process};
+use crate::telemetry::stage::Exported;
+
+const NO_LAYER: &str = "the application's spans are not exported";
+
+#[test]
+fn without_an_endpoint_the_status_says_how_to_export() {
+    if !process::passed_in_child() {
+        let status = serve();
+        assert_eq!((status.exported, status.state.as_str()), (Some(false), "off"));
+        assert!(status.message.contains("OTEL_EXPORTER_OTLP_ENDPOINT"), "{status:?}");
+    }
+}
+
+#[test]
+fn an_endpoint_gets_the_election_and_the_stamped_spans_of_the_work() {
+    if process::is_child() {
+        return drop(serve());
+    }
+    let (receiver, log) = run_child();
+    let spans = receiver.whole_spans();
+    let named = |name| spans.iter().find(|span| span.name == name).expect(name);
+    assert_eq!(named("item").links[0].span_id, named("raft.election.won").span_id);
+    assert!(!receiver.metrics().is_empty() && !log.contains(NO_LAYER), "{log}");
+}
+
+#[test]
+fn the_applications_provider_is_kept_and_flushed() {
+    if process::is_child() {
+        let exported = Exported::default();
+        global::set_tracer_provider(tracer_provider(exported.clone(), Sampler::AlwaysOn).build());
+        serve();
+        return assert!(exported.all().iter().any(|it| it.name.starts_with("raft.leadership.")));
+    }
+    assert!(run_child().0.posts().is_empty());
+}
+
+#[test]
+fn the_applications_subscriber_meters_and_propagator_are_kept() {
+    if process::is_child() {
+        tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+        global::set_meter_provider(SdkMeterProvider::builder().build());
+        global::set_text_map_propagator(BaggagePropagator::new());
+        serve();
+        return assert!(global::get_text_map_propagator(|it| it.fields().eq(["baggage"])));
+    }
+    let (receiver, log) = run_child();
+    assert!(!receiver.spans().is_empty() && receiver.metrics().is_empty());
+    assert_eq!(
+        log.lines().filter(|it| it.contains("WARN") && it.contains(NO_LAYER)).count(),
+        1,
+        "{log}"
+    );
+}
+
+/// Runs the current test in a child that has a collector. Returns that, and the child's log.
+fn run_child() -> (Receiver, String) {
+    let receiver = Receiver::grpc(None);
+    let endpoint = format!("http://{}", receiver.address());
+    let output = process::child().env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    (receiver, String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+/// Runs a service until a task of its work has recorded the span `item`.
+#[tokio::main(flavor = "current_thread")]
+async fn serve() -> TelemetryStatus {
+    let service = Service::start(electors::builder(&MemoryNetwork::new(1), 1, 0)).await.unwrap();
+    let elector = service.elector().clone();
+    let stop = CancellationToken::new();
+    let service = service.until(stop.clone().cancelled_owned());
+
+    let work = move |lead: Leadership| {
+        let stop = stop.clone();
+        async move {
+            tokio::spawn(async { drop(tracing::info_span!("item")) }.in_current_span()).await?;
+            stop.cancel();
+            lead.lost().await;
+            Ok(())
+        }
+    };
+    service.run(work).await.unwrap();
+    elector.status().await.telemetry.unwrap()
+}
