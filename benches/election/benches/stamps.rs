@@ -92,7 +92,7 @@ async fn compare(provider: &SdkTracerProvider, rounds: u32) -> Result<(), BoxErr
         }
 
         let [sdk, outside, stamped] =
-            times.map(|it| percentile(it.into_iter(), 50).unwrap_or_default().as_nanos() as f64);
+            times.map(|it| percentile(it, 50).unwrap_or_default().as_nanos() as f64);
         println!(
             "| {name} | {sdk} | {outside} | {stamped} | {:.2} | {:.2} |",
             stamped / outside,
