@@ -25,7 +25,7 @@ import scenario
 from deployment import Deployment, Safeguards
 from harness import Lab
 from judge import JOBS, Row, Violation, judge_conversation, judge_rows
-from releases import DJANGO, EXPRESS, FASTAPI, WORKERS, Service
+from releases import AXUM, DJANGO, EXPRESS, FASTAPI, WORKERS, Service
 
 
 class Run(NamedTuple):
@@ -37,17 +37,15 @@ class Run(NamedTuple):
 
 
 STALE_WRITE = ["repeated", "fence went back"]
+STOPPED_BY_HANGS = ["gap", "hung_calls: waited 20 s until a successor repeats"]
 RUNS = {
+    "axum": Run(AXUM, [*scenario.PHASES, scenario.database_stall]),
     "django": Run(DJANGO),
     "fastapi": Run(FASTAPI),
     "express": Run(EXPRESS),
     "stall": Run(WORKERS, [scenario.database_stall]),
-    "no-kill": Run(
-        EXPRESS,
-        [scenario.hung_calls],
-        Safeguards(kill_holder=False),
-        ["gap", "hung_calls: waited 20 s until a successor repeats"],
-    ),
+    "no-kill": Run(EXPRESS, [scenario.hung_calls], Safeguards(kill_holder=False), STOPPED_BY_HANGS),
+    "no-liveness": Run(AXUM, [scenario.hung_calls], Safeguards(liveness=False), STOPPED_BY_HANGS),
     "ready-gate": Run(
         EXPRESS,
         [scenario.bad_release],

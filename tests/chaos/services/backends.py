@@ -116,8 +116,15 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         _, job, due, node, pid = self.path.split("/")
         self.server.receive(Call(job, int(due), node, int(pid), threading.Event()))
+        self._answer(204)
 
+    def do_POST(self) -> None:
+        """Discards an OTLP export."""
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self._answer(200)
+
+    def _answer(self, status: int) -> None:
         # The caller may have been killed meanwhile.
         with contextlib.suppress(ConnectionError):
-            self.send_response_only(204)
+            self.send_response_only(status)
             self.end_headers()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from pathlib import Path
 from typing import NamedTuple
 from urllib.request import urlopen
@@ -24,6 +25,7 @@ class Safeguards(NamedTuple):
     fence: bool = True
     probe: str = "/ready/work"
     kill_holder: bool = True
+    liveness: bool = True
 
 
 class Deployment:
@@ -50,16 +52,20 @@ class Deployment:
 
         if old := self.processes.get(node):
             old.terminate()
-            assert old.wait(SHUTDOWN_LIMIT) == 0, f"{node} exited with {old.returncode}"
+            code = old.wait(SHUTDOWN_LIMIT)
+            may_crash = self.service.embeds_member and self.releases[node] == "bad"
+            assert code == 0 or may_crash, f"{node} exited with {code}"
 
-        member = ["env", "--chdir", folder, PROGRAM, "run", *self.members[node].arguments]
+        parent = ["env", "--chdir", folder, *self._supervisor(node)]
         command = self.service.command.format(port=self._ports[node]).split()
         environment = {
             "DATABASE_URL": self.database.url,
             "UPSTREAM_URL": self.upstream.url,
             "RELEASE": release,
         }
-        self.processes[node] = self.lab.spawn(node, [*member, "--", *command], environment)
+        if self.service.embeds_member:
+            environment |= self._settings(node)
+        self.processes[node] = self.lab.spawn(node, [*parent, "--", *command], environment)
         self.releases[node] = release
 
     def gate(self, node: str, timeout: float | None = None) -> bool:
@@ -88,6 +94,26 @@ class Deployment:
 
     def log(self, node: str) -> str:
         return Path(self.lab.directory, f"{node}.log").read_text(errors="replace")
+
+    def _supervisor(self, node: str) -> list[str]:
+        if not self.service.embeds_member:
+            return [PROGRAM, "run", *self.members[node].arguments]
+
+        command = [sys.executable, str(HERE / "supervisor.py")]
+        if self.safeguards.liveness:
+            command.append(f"--liveness=http://{self._address(node)}/live")
+        return command
+
+    def _settings(self, node: str) -> dict[str, str]:
+        return {
+            "HUSTINGS_CLUSTER": "shop",
+            "HUSTINGS_ID": node,
+            "HUSTINGS_PEERS": ",".join(f"{it}={self._address(it)}" for it in NODES),
+            "HUSTINGS_DATA": str(self.lab.directory / node),
+            "HUSTINGS_DRAIN_LIMIT": f"{DRAIN_LIMIT}s",
+            "OTEL_EXPORTER_OTLP_ENDPOINT": self.upstream.url,
+            "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+        }
 
     def _address(self, node: str) -> str:
         return f"127.0.0.1:{self.members[node].port}"

@@ -11,8 +11,10 @@ SLOW_START = 5
 FIRST_LINES = {
     ("slow", ".py"): f"import time; time.sleep({SLOW_START})\n",
     ("slow", ".mjs"): f"await new Promise((resolve) => setTimeout(resolve, {SLOW_START}000));\n",
+    ("slow", ".sql"): f"SELECT pg_sleep({SLOW_START});\n",
     ("bad", ".py"): "import forgotten_dependency\n",
     ("bad", ".mjs"): 'import "forgotten_dependency";\n',
+    ("bad", ".sql"): "SELECT FROM forgotten_dependency;\n",
 }
 
 
@@ -22,6 +24,7 @@ class Service(NamedTuple):
     workers: int
     # The replacements in its sources that take the fence out of its writes.
     unfenced: dict[str, str]
+    embeds_member: bool = False
 
     def build(self, release: str, folder: Path, is_fenced: bool) -> None:
         shutil.copytree(HERE / f"{self.name}_service", folder)
@@ -56,4 +59,7 @@ EXPRESS = Service(
     "node app.mjs {port}",
     workers=1,
     unfenced={"transaction(pool, job, lead, (client) => client.query": "(pool.query"},
+)
+AXUM = Service(
+    "axum", "hustings-rust-service shop {port}", workers=1, unfenced={}, embeds_member=True
 )

@@ -25,6 +25,8 @@ HANDOVER_AFTER_HANG = 2
 # Every replica serves this soon after the database is back.
 RECOVERY_LIMIT = 15
 STALL_LIMIT = 180
+# The errors of pg, psycopg and sqlx for a database that is down.
+REFUSALS = ("ECONNREFUSED", "connection failed", "database: Connection refused")
 
 
 def first_release(site: Deployment) -> None:
@@ -66,11 +68,17 @@ def bad_release(site: Deployment) -> None:
     assert "forgotten_dependency" in site.log(first), "the bad release did not crash"
     assert site.releases[second] == previous, "the bad release passed the gate"
 
+    symptom = f"keeps exiting on {first}"
+    if site.service.embeds_member:
+        # Its member exits too, so the others know only that it is down until the next start.
+        symptom = f"missing: {first}"
+        wait_for_longest_backoff(site, first)
+
     # The operator need not know which member to ask.
     status = site.hustings("status", second)
     assert status.returncode == 1, f"status missed the bad release: {status}"
     why = site.hustings("why", second)
-    assert f"keeps exiting on {first}" in why.stdout, f"why missed it: {why}"
+    assert symptom in why.stdout, f"why missed it: {why}"
 
     site.deploy(first, previous)
     assert site.gate(first) and site.serves(first), "the rollback failed"
@@ -80,7 +88,7 @@ def bad_release(site: Deployment) -> None:
 def database_restart(site: Deployment) -> None:
     def refusals() -> int:
         logs = "".join(map(site.log, NODES))
-        return logs.count("ECONNREFUSED") + logs.count("connection failed")
+        return sum(map(logs.count, REFUSALS))
 
     # One run loses its connection between its read and its write.
     before = refusals()
@@ -118,11 +126,11 @@ def database_stall(site: Deployment) -> None:
 
 
 def frozen_holder(site: Deployment) -> None:
-    # The member freezes too, as on a paused host. Otherwise it would kill the holder.
+    # `hustings run` or the platform freezes too, as on a paused host, or it would end the holder.
     call = site.upstream.hold("chat")
-    member = site.processes[call.node].pid
-    application = descendants(member)
-    for pid in (member, *application):
+    supervisor = site.processes[call.node].pid
+    application = descendants(supervisor)
+    for pid in (supervisor, *application):
         os.kill(pid, signal.SIGSTOP)
     wait_until(lambda: is_stopped(call.pid), "every thread of the holder has stopped")
     call.answer.set()
@@ -132,11 +140,11 @@ def frozen_holder(site: Deployment) -> None:
     ended = f"ended {call.job} {call.due} in {call.pid}"
     assert ended not in site.log(call.node), "the run ended before the freeze"
 
-    # The member wakes last, so that it cannot warn the holder.
+    # The supervisor wakes last, so that it cannot warn the holder.
     for pid in application:
         os.kill(pid, signal.SIGCONT)
     wait_until(lambda: ended in site.log(call.node), "the woken holder ends its run")
-    os.kill(member, signal.SIGCONT)
+    os.kill(supervisor, signal.SIGCONT)
     wait_for_replicas(site)
 
 
@@ -192,6 +200,11 @@ def wait_for_replicas(site: Deployment) -> None:
         return all(site.passes(node, "/ready/work") and site.serves(node) for node in NODES)
 
     wait_until(are_all_up, "every replica is ready and answers HTTP", START_LIMIT)
+
+
+def wait_for_longest_backoff(site: Deployment, node: str) -> None:
+    logged = len(site.log(node))
+    wait_until(lambda: "starts again in 5s" in site.log(node)[logged:], f"{node} exits again")
 
 
 def is_stopped(pid: int) -> bool:
