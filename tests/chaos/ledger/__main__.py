@@ -1,4 +1,4 @@
-"""Runs agents of four libraries through handovers and kills, and compares what `hustings` reads
+"""Runs agents of five libraries through handovers and kills, and compares what `hustings` reads
 from Jaeger with the ledger of their model.
 
 Start it with .ci/ledger.
@@ -25,7 +25,7 @@ from deployment import Deployment
 from harness import Lab
 from judge import Call, Judge
 
-LIBRARIES = ("pydantic-ai", "langgraph", "openai", "vercel-6", "vercel-7")
+LIBRARIES = ("pydantic-ai", "langgraph", "openai", "vercel-6", "vercel-7", "rig")
 RUNS = [f"{library}-{work}" for work in ("jobs", "loop") for library in LIBRARIES]
 
 
@@ -78,7 +78,7 @@ def check(lab: Lab, name: str) -> bool:
 
 
 def read_back(site: Deployment, judge: Judge, held: list[Call]) -> Iterator[str]:
-    has_agent = site.library != "openai"
+    has_agent = site.library not in ("openai", "rig")
     yield from judge.exports(records_tools=has_agent)
     for by in ("model", "leader", "job"):
         yield from judge.costs(site.read("costs", f"--by={by}"))

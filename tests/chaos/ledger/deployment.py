@@ -1,4 +1,4 @@
-"""Three replicas of a service, each with its member as a sidecar."""
+"""Three replicas of a service, each with its member: embedded in Rust, or else as a sidecar."""
 
 from __future__ import annotations
 
@@ -18,6 +18,8 @@ from model import Model
 
 # In seconds. Up to twelve replicas load their libraries at once.
 START_LIMIT = 60
+JOBS = ("consume", "report")
+RUST_JOBS = ("consume", "items", "tasks", "report", "render")
 
 # Importing the libraries takes seconds, so one process does it, and the replicas are its forks.
 FORKS = multiprocessing.get_context("forkserver")
@@ -29,12 +31,15 @@ class Deployment:
         self.lab = lab
         self.library = library
         self.name = f"{library}-{work}"
-        self.jobs: list[str | None] = [None] if work == "loop" else ["consume", "report"]
+        self.embeds_member = library == "rig"
+        jobs = RUST_JOBS if self.embeds_member else JOBS
+        self.jobs: list[str | None] = [None] if work == "loop" else [*jobs]
         self.model = Model()
         self.jaeger = Jaeger(lab, f"{self.name}-jaeger")
 
         members = lab.cluster(f"--cluster={CLUSTER}", prefix=f"{self.name}-")
         self.members = {member.name: member for member in members}
+        self._sidecars = [] if self.embeds_member else members
         self._services: dict[str, subprocess.Popen[bytes] | BaseProcess] = {}
         self._ports = {node: lab.port() for node in self.members}
 
@@ -43,7 +48,7 @@ class Deployment:
             "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
             "OTEL_METRICS_EXPORTER": "none",
         }
-        for member in members:
+        for member in self._sidecars:
             member.environment = export
         self._environment = export | {
             "OTEL_SERVICE_NAME": SERVICE,
@@ -54,12 +59,17 @@ class Deployment:
         }
 
     def start(self) -> None:
-        for node, member in self.members.items():
+        for node in self.members:
             self.start_service(node)
+        for member in self._sidecars:
             member.start()
         self.wait_until_ready()
 
     def start_service(self, node: str) -> None:
+        if self.embeds_member:
+            self._services[node] = self._spawn_rust_service(node)
+            return
+
         environment = self._environment | {
             "HUSTINGS_SOCKET": self.members[node].socket,
             "PORT": str(self._ports[node]),
@@ -87,15 +97,16 @@ class Deployment:
             service.terminate()
         wait_until(lambda: not any(map(is_running, self._services.values())), "the services exit")
 
-        for member in self.members.values():
+        for member in self._sidecars:
             member.signal(signal.SIGTERM)
-        for member in self.members.values():
+        for member in self._sidecars:
             member.process.wait(TIMEOUT)
 
     def close(self) -> None:
-        for node, service in self._services.items():
+        for service in self._services.values():
             service.kill()
-            self.members[node].process.kill()
+        for member in self._sidecars:
+            member.process.kill()
         self.jaeger.process.kill()
 
     def kill_service(self, node: str) -> None:
@@ -115,6 +126,18 @@ class Deployment:
         )
         assert result.returncode == 0, f"{' '.join(arguments)} failed: {result.stderr}"
         return json.loads(result.stdout)
+
+    def _spawn_rust_service(self, node: str) -> subprocess.Popen[bytes]:
+        peers = [f"{it.name}=127.0.0.1:{it.port}" for it in self.members.values()]
+        environment = self._environment | {
+            "HUSTINGS_CLUSTER": CLUSTER,
+            "HUSTINGS_ID": node,
+            "HUSTINGS_PEERS": ",".join(peers),
+            "HUSTINGS_DATA": str(self.lab.directory / node),
+        }
+        command = ["hustings-rust-service", "support", str(self._ports[node])]
+        process: subprocess.Popen[bytes] = self.lab.spawn(f"{node}-service", command, environment)
+        return process
 
 
 def serve(environment: dict[str, str], log: Path) -> None:

@@ -15,6 +15,10 @@ def handovers(site: Deployment) -> list[Call]:
 
 def kills(site: Deployment) -> list[Call]:
     interrupted = [kill(site, job, holder=True) for job in site.jobs]
+    if site.embeds_member:
+        # Each of these kills has also ended a member.
+        return interrupted
+
     interrupted.append(kill(site, site.jobs[0], member=True))
     interrupted.append(kill(site, site.jobs[-1], holder=True, member=True))
     return interrupted
