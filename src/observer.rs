@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
-use crate::types::{GroupId, TraceContext};
+use crate::types::{GroupId, Time, TraceContext};
 
 mod collective;
 mod command;
@@ -74,6 +74,12 @@ pub trait Observer: Send + 'static {
             Notice::Collective(state) => self.collective(state),
             Notice::Condition(_) | Notice::Report(_) | Notice::Routine(_) => {}
         }
+    }
+
+    /// Exports what a kill would lose with the open spans. Returns when to call it again.
+    #[doc(hidden)]
+    fn export_open_spans(&mut self, _now: Time) -> Time {
+        Time::NEVER
     }
 
     /// Receives [`Notice::Gauges`], unless `notice` is implemented.

@@ -49,6 +49,7 @@ mod place;
 mod processes;
 pub mod render;
 mod report;
+mod snapshots;
 mod sorting;
 mod span;
 mod span_reader;

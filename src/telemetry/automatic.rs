@@ -12,7 +12,7 @@ use super::spans::{Spans, SpansBuilder};
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
 use crate::observer::{Notice, Observer, Propagator, Reservation};
-use crate::types::{GroupId, TraceContext};
+use crate::types::{GroupId, Time, TraceContext};
 
 /// The default observer and propagator. It must run last: it checks what the other observers did
 /// with an event, and so also finds a `Spans` inside a closure or a wrapper.
@@ -89,6 +89,10 @@ impl Observer for Automatic {
         if let Some(spans) = &state.spans {
             spans.record(event);
         }
+    }
+
+    fn export_open_spans(&mut self, now: Time) -> Time {
+        self.state().spans.as_mut().map_or(Time::NEVER, |spans| spans.export_open_spans(now))
     }
 
     fn notice(&mut self, notice: &Notice) {

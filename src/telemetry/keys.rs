@@ -21,6 +21,8 @@ pub(super) mod span {
     pub(in crate::telemetry) const LEADERSHIP: &str = "raft.leadership";
     pub(in crate::telemetry) const TRANSFER: &str = "raft.transfer";
     pub(in crate::telemetry) const TRANSITION: &str = "raft.transition";
+    pub(in crate::telemetry) const SNAPSHOT: &str = "raft.snapshot";
+    pub(in crate::telemetry) const LINKS: &str = "raft.links";
     pub(in crate::telemetry) const HEARTBEAT: &str = "raft.heartbeat";
     pub(in crate::telemetry) const HEARTBEAT_REQUEST: &str = "raft.heartbeat.request";
     pub(in crate::telemetry) const ALIVE: &str = "raft.alive";
@@ -70,6 +72,19 @@ pub(super) const REASON: &str = "raft.vote.reason";
 pub(super) const GRANTED: &str = "raft.vote.granted";
 pub(super) const TERM: &str = "raft.term";
 pub(super) const ERROR_TYPE: &str = "error.type";
+
+/// Whether the span event of this name reports a change of role, term or leader, or a quorum.
+pub(super) fn changes_state(event: &str) -> bool {
+    matches!(
+        event,
+        "raft.role.changed"
+            | "raft.term.advanced"
+            | "raft.leader.changed"
+            | "raft.leader.lost"
+            | "raft.quorum.reached"
+            | "raft.elected"
+    )
+}
 
 /// An integer attribute. Always `i64`, because a `u64` would be exported as a string.
 pub(super) fn count(key: &'static str, value: u64) -> KeyValue {

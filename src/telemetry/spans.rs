@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::observer::{Notice, Observer, Propagator, Reservation};
 use crate::telemetry::Metrics;
 use crate::telemetry::last_event::{self, WeakSpans};
 use crate::telemetry::setup_check::{Origin, SetupCheck};
-use crate::types::{GroupId, NodeId, TraceContext};
+use crate::types::{GroupId, NodeId, Time, TraceContext};
 
 mod application;
 mod budget;
@@ -98,6 +98,8 @@ struct Shared {
     setup: Arc<Setup>,
     clocks: ClocksDebug,
     groups: Mutex<HashMap<GroupId, Box<Group>>>,
+    /// The earliest `Time` at which a group may have open spans to export.
+    export_due: AtomicU64,
     setup_check: Arc<SetupCheck>,
     gets_notices: AtomicBool,
     /// Whether it is an elector's default, which the application did not ask for.
@@ -181,6 +183,7 @@ impl Spans {
             .or_insert_with(|| Box::new(self.shared.group(&event.who.group)));
         let context = group.record_event(event);
         let root = group.take_newest_root();
+        self.shared.schedule_export(group);
         drop(groups);
 
         let Shared { setup_check, metrics, is_implicit, writes_log, .. } = &*self.shared;
@@ -216,6 +219,7 @@ impl Spans {
     fn with_group(&self, id: &GroupId, action: impl FnOnce(&mut Group)) {
         if let Some(group) = self.groups().get_mut(id) {
             action(group);
+            self.shared.schedule_export(group);
             group
                 .take_newest_root()
                 .into_iter()
@@ -242,6 +246,10 @@ impl Spans {
 }
 
 impl Shared {
+    fn schedule_export(&self, group: &Group) {
+        self.export_due.fetch_min(group.export_due().0, Ordering::Relaxed);
+    }
+
     fn group(&self, id: &GroupId) -> Group {
         let drops = self.metrics.as_ref().map(|metrics| metrics.drops(id)).unwrap_or_default();
         Group::new(
@@ -262,6 +270,20 @@ impl Drop for Shared {
 impl Observer for Spans {
     fn observe(&mut self, event: &Event) {
         self.record(event);
+    }
+
+    fn export_open_spans(&mut self, now: Time) -> Time {
+        let due = &self.shared.export_due;
+        if due.load(Ordering::Relaxed) <= now.0 {
+            due.store(Time::NEVER.0, Ordering::Relaxed);
+            for group in self.groups().values_mut() {
+                if group.export_due() <= now {
+                    group.export_open(now);
+                }
+                self.shared.schedule_export(group);
+            }
+        }
+        Time(due.load(Ordering::Relaxed))
     }
 
     fn notice(&mut self, notice: &Notice) {
@@ -373,7 +395,7 @@ impl SpansBuilder {
 
     /// Limits how many of this node's elections are traced per minute and group, since an isolated
     /// node campaigns several times a second. Bursts may reach twice the limit. The default is
-    /// [`ELECTIONS_PER_MINUTE`]; 0 means no limit.
+    /// [`ELECTIONS_PER_MINUTE`]; 0 means no limit. Each new leader resets the count.
     ///
     /// An election over the limit is still exported if it is won, fails in a way not seen since the
     /// last leader, or gets past the pre-vote. The last exception has its own limit of the same
@@ -438,6 +460,7 @@ impl SpansBuilder {
                 setup: Arc::new(setup),
                 clocks: ClocksDebug(self.clocks),
                 groups: Mutex::default(),
+                export_due: AtomicU64::new(Time::NEVER.0),
                 setup_check: Arc::new(SetupCheck::new(origin)),
                 gets_notices: AtomicBool::new(false),
                 is_implicit: self.is_implicit,

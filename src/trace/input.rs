@@ -139,6 +139,7 @@ impl Reader {
 
         // Flush the unfinished lines of a container's log.
         (0..2).for_each(|stream| self.append_log_part(&place, stream, b"", true, each));
+        self.span_reader.snapshots.end(&mut self.processes, each);
         self.processes.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));

@@ -13,6 +13,7 @@ use super::fact::{Ballot, Fact, Role, Timeout};
 use super::name::{Name, Names};
 use super::place::Place;
 use super::processes::{Processes, Resource};
+use super::snapshots::{Snapshot, Snapshots};
 use super::span::{Attributes, Span, SpanEvent};
 use super::value::Fields;
 use super::{Each, Record, Who, report};
@@ -23,6 +24,7 @@ pub(super) struct SpanReader {
     resource: Resource,
     /// Collects the operations of AI agents from the same spans, if the caller wants them.
     pub(super) acts: Option<Collector>,
+    pub(super) snapshots: Snapshots,
 }
 
 impl SpanReader {
@@ -47,65 +49,93 @@ impl SpanReader {
         fields: &Fields<'_>,
         each: Each<'_>,
     ) {
-        let Some(span) = Span::of(fields) else { return };
+        let Some(mut span) = Span::of(fields) else { return };
         if let Some(warning) = self.acts.as_mut().and_then(|acts| acts.add(&span, fields, names)) {
             each(Err(place.flaw(warning)));
         }
         let Some((who, hash)) = who(names, &span) else { return };
+
+        // A snapshot is read like the span that it copies.
+        let mut snapshot = None;
+        if span.name == "raft.snapshot" {
+            span.name = span.attributes.text("raft.snapshot.of").unwrap_or_default();
+            let process = (who.clone(), hash, self.resource.clone());
+            snapshot = Some(Snapshot { process, records: Vec::new() });
+        } else if span.attributes.flag("raft.span.has_snapshot") == Some(true) {
+            self.snapshots.add_original((span.trace, span.id));
+        }
         processes.select(who, hash, self.resource.clone(), each);
 
         // A span has the monotonic time of its start. Later ones follow from the wall time elapsed.
         let source = place.source(Some((span.trace, span.id)));
         let monotonic = span.attributes.seconds("raft.clock.monotonic").map(super::time::nanos);
-        let mut emit = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
+        read_facts(&span, snapshot.is_none(), names, |wall, sequence, term, fact| {
             let record = processes.record(Some(wall), fact, source.clone());
             let local =
                 monotonic.and_then(|start| start.checked_add(wall)?.checked_sub(span.start));
-            processes.emit(Record { local, sequence, term, ..record }, each);
-        };
-
-        // A report, such as a sign of life or a job's attempt, is a single fact.
-        if let Some(report) = report::of_span(&span, names) {
-            let at = if span.name == "raft.job" { span.end } else { span.start };
-            return emit(at, None, span.attributes.number(TERM), report);
-        }
-
-        // The span's start.
-        let sequence = span.attributes.number(SEQUENCE);
-        if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {
-            // On other spans the term may be a requested one, and not the node's own.
-            let is_write = matches!(start_fact, Fact::PersistStarted { .. });
-            let term = span.attributes.number(TERM).filter(|_| is_write);
-            emit(span.start, sequence, term, start_fact);
-        }
-
-        // Its events. `raft.vote.cast` only supplies the sequence number and term for the span's
-        // end.
-        let mut answered = None;
-        for event in &span.events {
-            let sequence = event.attributes.number(SEQUENCE);
-            let term = event.attributes.number(TERM);
-            if event.name == "raft.vote.cast" {
-                answered = Some((sequence, term));
-                continue;
+            let record = Record { local, sequence, term, ..record };
+            match &mut snapshot {
+                Some(snapshot) => snapshot.records.push(record),
+                None => processes.emit(record, each),
             }
-            if let Some(fact) = FactReader::of(&span, &event.attributes, names).event(event.name) {
-                let term = term.or_else(|| implied_term(&span, event));
-                emit(event.at, sequence, term, fact);
-            }
+        });
+        if let Some(snapshot) = snapshot {
+            self.snapshots.add((span.trace, span.parent), snapshot);
         }
+    }
+}
 
-        // Its end.
-        let mut reader = FactReader::of(&span, &span.attributes, names);
-        for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
-            let (sequence, term) = answered.unwrap_or_default();
-            let is_in_term = matches!(
-                end_fact,
-                Fact::Established { .. } | Fact::RoundEnded { ballot: Ballot::Vote, .. }
-            );
-            let own = span.attributes.number(TERM).filter(|_| is_in_term);
-            emit(span.end, sequence, term.or(own), end_fact);
+/// Calls `emit` with the wall time, sequence number and term of each of the span's facts.
+fn read_facts(
+    span: &Span<'_>,
+    has_ended: bool,
+    names: &mut Names,
+    mut emit: impl FnMut(u64, Option<u64>, Option<u64>, Fact),
+) {
+    // A report, such as a sign of life or a job's attempt, is a single fact.
+    if let Some(report) = report::of_span(span, names) {
+        let at = if span.name == "raft.job" { span.end } else { span.start };
+        return emit(at, None, span.attributes.number(TERM), report);
+    }
+
+    // The span's start.
+    let sequence = span.attributes.number(SEQUENCE);
+    if let Some(start_fact) = FactReader::of(span, &span.attributes, names).start_fact() {
+        // On other spans the term may be a requested one, and not the node's own.
+        let is_write = matches!(start_fact, Fact::PersistStarted { .. });
+        let term = span.attributes.number(TERM).filter(|_| is_write);
+        emit(span.start, sequence, term, start_fact);
+    }
+
+    // Its events. `raft.vote.cast` only supplies the sequence number and term for the span's
+    // end.
+    let mut answered = None;
+    for event in &span.events {
+        let sequence = event.attributes.number(SEQUENCE);
+        let term = event.attributes.number(TERM);
+        if event.name == "raft.vote.cast" {
+            answered = Some((sequence, term));
+            continue;
         }
+        if let Some(fact) = FactReader::of(span, &event.attributes, names).event(event.name) {
+            let term = term.or_else(|| implied_term(span, event));
+            emit(event.at, sequence, term, fact);
+        }
+    }
+
+    // Its end.
+    if !has_ended {
+        return;
+    }
+    let mut reader = FactReader::of(span, &span.attributes, names);
+    for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
+        let (sequence, term) = answered.unwrap_or_default();
+        let is_in_term = matches!(
+            end_fact,
+            Fact::Established { .. } | Fact::RoundEnded { ballot: Ballot::Vote, .. }
+        );
+        let own = span.attributes.number(TERM).filter(|_| is_in_term);
+        emit(span.end, sequence, term.or(own), end_fact);
     }
 }
 

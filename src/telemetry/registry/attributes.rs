@@ -455,6 +455,8 @@ pub const ATTRIBUTES: &[Attribute] = &[
          node is gone",
     ),
     int("raft.events.dropped", "{event}", "the number of events dropped at the span's limit"),
+    flag("raft.span.has_snapshot", "set if a `raft.snapshot` repeats part of this span"),
+    text("raft.snapshot.of", "the name of the copied span, without an outcome"),
     // Jobs.
     text("raft.job.name", "the name of the job"),
     text("raft.job.due", "the run's due time in RFC 3339; absent for a continuous job"),

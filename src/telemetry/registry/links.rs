@@ -9,7 +9,8 @@ pub const LINKS: &[Link] = &[
         name: "previous_election",
         mirror: "raft.link.previous_election",
         attributes: &[],
-        when: "from an election or a handover to the election of the previous leader",
+        when: "from an election, a handover or a leaderless transition to the election of the \
+               previous leader",
     },
     Link {
         name: "previous_attempt",
@@ -24,13 +25,14 @@ pub const LINKS: &[Link] = &[
         attributes: &[],
         when: "from an election or a handover to its trigger: a handover request, the \
                application's calling span, or the transition in which the leader was lost or \
-               appeared to crash",
+               appeared to crash; from a transition or a leadership to the message that \
+               revealed a later term",
     },
     Link {
         name: "elected_by",
         mirror: "raft.link.elected_by",
         attributes: &[],
-        when: "from an operation under a leader to the election of that leader",
+        when: "from an operation under a leader, or one that learns of it, to its election",
     },
     Link {
         name: "leaderless",

@@ -86,7 +86,7 @@ fn spans(page: &mut String) {
         );
     }
     let every = format!(
-        "Every span also has {}. An incomplete span can have {}. A span with links repeats each \
+        "Every span also has {}. A long or incomplete span can have {}. A span with links repeats each \
          link as an attribute.",
         names(SPAN_ATTRIBUTES),
         names(ANY_SPAN_ATTRIBUTES)

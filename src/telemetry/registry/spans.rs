@@ -19,8 +19,10 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attribute keys of a span that was closed without its final event, or that dropped events.
-pub const ANY_SPAN_ATTRIBUTES: &[&str] = &["raft.span.abandoned", "raft.events.dropped"];
+/// The attribute keys of a span that was closed without its final event, dropped events, or was
+/// copied while it was open.
+pub const ANY_SPAN_ATTRIBUTES: &[&str] =
+    &["raft.span.abandoned", "raft.events.dropped", "raft.span.has_snapshot"];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
 pub const LINKED_SPAN_ATTRIBUTES: &[&str] = &["raft.node.id", "raft.fence", "raft.election.id"];
@@ -194,7 +196,9 @@ pub const SPANS: &[Span] = {
                 "raft.election",
                 Internal,
                 "",
-                "an election, from the decision to campaign to the outcome",
+                "an election, from the decision to campaign to the outcome; named `timed_out` in \
+                 place of `quorum_unreachable` until voters fail or stay silent for an election \
+                 timeout",
                 &[
                     "raft.summary",
                     "raft.term.asked",
@@ -221,7 +225,13 @@ pub const SPANS: &[Span] = {
                     "raft.time_to_leadership",
                     "raft.leaderless.duration",
                 ],
-                &["previous_election", "previous_attempt", "triggered_by", "leaderless"],
+                &[
+                    "previous_election",
+                    "previous_attempt",
+                    "triggered_by",
+                    "leaderless",
+                    "elected_by",
+                ],
             ),
         ),
         span(
@@ -312,7 +322,7 @@ pub const SPANS: &[Span] = {
             CALLER,
             "a member receives a membership record, including the disk write",
             SERVED,
-            &[],
+            &["elected_by"],
         ),
         span(
             "raft.hard_state.persist",
@@ -391,7 +401,7 @@ pub const SPANS: &[Span] = {
                     "raft.workless.duration",
                     "raft.exclusive.after",
                 ],
-                &["elected_by"],
+                &["elected_by", "triggered_by"],
             ),
         ),
         verdict(
@@ -465,10 +475,26 @@ pub const SPANS: &[Span] = {
         span(
             "raft.transition",
             Internal,
-            "",
+            "none, or an operation that is full or already exported",
             "a zero-length span for events that belong to no other operation",
             &["raft.election.id", "raft.role"],
-            &["elected_by"],
+            &["elected_by", "previous_election", "triggered_by"],
+        ),
+        span(
+            "raft.links",
+            Internal,
+            "a span with a change of role, term or leader",
+            "carries its parent's links, if no other child does",
+            &[],
+            &[],
+        ),
+        span(
+            "raft.snapshot",
+            Internal,
+            "the span that it copies, which is missing after a kill",
+            "the attributes and events of a span that is still open 100 ms after a change",
+            &["raft.snapshot.of"],
+            &[],
         ),
         reports::ALIVE,
         reports::PEER_LOST,

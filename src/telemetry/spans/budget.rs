@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::{NodeId, Time};
+use crate::types::{NodeId, Term, Time};
 
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
 
@@ -22,6 +22,10 @@ pub(super) struct Budgets {
     candidates: BTreeMap<NodeId, Budget>,
     /// The budget that the candidates beyond `CANDIDATES_MAX` share.
     others: Budget,
+    /// Other nodes' elections that reach a vote after their candidate's budget is spent.
+    pub(super) others_votes: Budget,
+    /// The newest term with a known leader.
+    led: Term,
 }
 
 /// A token bucket: each new trace takes a token. It holds two minutes' worth.
@@ -42,6 +46,15 @@ impl Budgets {
             votes: budget(),
             candidates: BTreeMap::new(),
             others: budget(),
+            others_votes: budget(),
+            led: Term(0),
+        }
+    }
+
+    /// Refills all budgets for each new leadership: they limit only campaigns that elect nobody.
+    pub(super) fn record_leader(&mut self, term: Term) {
+        if term > self.led {
+            *self = Budgets { led: term, ..Budgets::new(self.per_minute) };
         }
     }
 

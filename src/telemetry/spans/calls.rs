@@ -11,7 +11,7 @@ use opentelemetry::trace::SpanKind;
 use super::requests::verdict_of;
 use super::trace::{Trace, unanswered};
 use super::tree::Key;
-use crate::event::{CallId, Event};
+use crate::event::{CallId, Event, EventKind};
 use crate::message::{Instance, Reason, RequestId, RequestKind, Verdict};
 use crate::record::RecordId;
 use crate::telemetry::keys;
@@ -97,13 +97,16 @@ impl Calls {
 
         // `suppress` opens a placeholder, under which nothing is exported. `serve` opens a child of
         // the sender's span.
-        let key = match is_vote_request && !is_traced(trace, &from.node, context, event.at) {
+        let key = match is_vote_request && !is_traced(trace, request, event.at) {
             true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
         };
         self.open.insert(call, Call { key, from: from.node.clone(), id, kind });
         // The other events of this instant attach to this span.
         trace.open.call = Some((event.at, key));
+        if term > event.term && kind != RequestKind::PreVote {
+            trace.later_term = Some((event.at, trace.tree.context(key)));
+        }
         trace.tree.log_context(key)
     }
 
@@ -116,6 +119,7 @@ impl Calls {
         answer: Answer<'_>,
     ) -> Option<TraceContext> {
         let Answer { kind, verdict, remainder, durable } = answer;
+        self.end_superseded(trace, event);
         let Call { key, .. } = self.open.remove(&call)?;
         let log_context = trace.tree.log_context(key);
 
@@ -158,6 +162,20 @@ impl Calls {
         }
     }
 
+    /// Ends the sender's earlier calls once a later one is granted. That one may have no span, as
+    /// in a routine commit, and then `settle` does not see it.
+    pub(super) fn end_superseded(&mut self, trace: &mut Trace, answer: &Event) {
+        let EventKind::RequestAnswered { call, to, kind, verdict: Verdict::Granted, .. } =
+            &answer.kind
+        else {
+            return;
+        };
+        let earlier = self.open.range(..call).filter(|(_, it)| it.from == *to && it.kind == *kind);
+        for call in Vec::from_iter(earlier.map(|(call, _)| *call)) {
+            self.end_unanswered(trace, call, answer.at);
+        }
+    }
+
     pub(super) fn drop_all(&mut self, trace: &mut Trace, at: Time) {
         for call in self.open.keys().copied().collect::<Vec<_>>() {
             self.end_unanswered(trace, call, at);
@@ -180,11 +198,14 @@ impl Calls {
 /// Whether the voter records its part of an election. It follows the candidate's sampling, so that
 /// traces are complete. New traces are rate-limited per candidate (`budget.rs`), so that endless
 /// campaigning cannot flood the backend.
-fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: Time) -> bool {
+fn is_traced(trace: &mut Trace, request: Received<'_>, now: Time) -> bool {
+    let Received { from, kind, context, .. } = request;
     if context.is_valid() && !context.is_sampled() {
         return false;
     }
-    trace.tree.is_recent_trace(context) || trace.budgets.take_for(candidate, now)
+    trace.tree.is_recent_trace(context)
+        || trace.budgets.take_for(&from.node, now)
+        || kind == RequestKind::RequestVote && trace.budgets.others_votes.take(now)
 }
 
 /// Adds the candidate or leader because of which the voter refused.

@@ -13,7 +13,7 @@ use opentelemetry::trace::SpanKind;
 
 use super::requests::verdict_of;
 use super::trace::{Leadership, Trace};
-use crate::event::{Ballot, Event, Outcome, TimeoutWait};
+use crate::event::{Ballot, Event, EventKind, Outcome, TimeoutWait};
 use crate::message::{RequestKind, Verdict};
 use crate::observer::Reservation;
 use crate::telemetry::ids;
@@ -45,6 +45,8 @@ struct Election {
     /// The time of the outcome. The span of a lost election stays open through that instant, so
     /// that it also records the change back to follower.
     ended: Option<Time>,
+    /// Whether another node's message ended it. The span then also takes the new term and leader.
+    is_overtaken: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -103,7 +105,8 @@ impl Elections {
         };
         trace.newest_election = trace.tree.context(root);
         trace.open.election = Some(root);
-        self.current = Some(Election { terms, votes: None, refusal: None, ended: None });
+        self.current =
+            Some(Election { terms, votes: None, refusal: None, ended: None, is_overtaken: false });
 
         if let Some(waited) = fired {
             let mut attributes = vec![trace.sequence()];
@@ -123,6 +126,13 @@ impl Elections {
         }
     }
 
+    /// Exports a held election that changes the term, while the budget for votes lasts.
+    pub(super) fn enter_term(&self, trace: &mut Trace, now: Time) {
+        if self.are_held(trace) && trace.budgets.votes.take(now) {
+            self.export_held(trace);
+        }
+    }
+
     pub(super) fn start_round(
         &mut self,
         trace: &mut Trace,
@@ -130,8 +140,8 @@ impl Elections {
         asked_term: Term,
         ballot: Ballot,
     ) -> TraceContext {
-        if ballot == Ballot::Vote && self.are_held(trace) && trace.budgets.votes.take(event.at) {
-            self.export_held(trace);
+        if ballot == Ballot::Vote {
+            self.enter_term(trace, event.at);
         }
         let (Some(election), Some(root)) = (&mut self.current, trace.open.election) else {
             return trace.add_event(event);
@@ -230,17 +240,19 @@ impl Elections {
         trace.tree.log_context(root)
     }
 
-    /// Records the outcome, with `more` attributes. Only a won election's span ends here.
+    /// Records the outcome, with `more` attributes, and appends `suffix` to the span's name. Only a
+    /// won election's span ends here.
     pub(super) fn end(
         &mut self,
         trace: &mut Trace,
         event: &Event,
         outcome: Outcome,
+        suffix: &'static str,
         more: impl IntoIterator<Item = KeyValue>,
     ) -> TraceContext {
         // The first election with each outcome is exported even beyond the budget.
         let refusal = self.current.as_ref().and_then(|election| election.refusal);
-        if self.seen_outcomes.insert((outcome.code(), refusal)) {
+        if self.seen_outcomes.insert((suffix, refusal)) {
             self.export_held(trace);
         }
 
@@ -250,13 +262,16 @@ impl Elections {
             return trace.add_event(event);
         };
         election.ended = Some(event.at);
+        election.is_overtaken =
+            matches!(outcome, Outcome::Superseded | Outcome::HigherTerm | Outcome::Lost)
+                && matches!(event.kind, EventKind::ElectionEnded { retry_in: None, .. });
         if is_exported && self.suppressed > 0 {
             let suppressed = std::mem::take(&mut self.suppressed);
             trace.tree.set(root, keys::count("raft.elections.suppressed", suppressed));
         }
         let log_context = trace.tree.log_context(root);
 
-        trace.tree.rename(root, keys::outcome_name(span::ELECTION, outcome.code()));
+        trace.tree.rename(root, keys::outcome_name(span::ELECTION, suffix));
         let terms = election.terms.clone();
         let outcome_code = keys::code("raft.election.outcome", outcome.code());
         let votes = election.votes.into_iter().flat_map(Votes::attributes);
@@ -278,10 +293,11 @@ impl Elections {
         self.seen_outcomes.clear();
     }
 
-    /// Ends a lost election at the role change, its last event. The next event may be days away.
-    pub(super) fn end_candidacy(&mut self, trace: &mut Trace, now: Time) {
-        if self.current.as_ref().is_some_and(|election| election.ended == Some(now)) {
-            self.supersede(trace, now);
+    /// Ends a lost election at its last event: the role change, or the new leader that overtook it.
+    pub(super) fn end_candidacy(&mut self, trace: &mut Trace, event: &Event) {
+        let Some(election) = &self.current else { return };
+        if election.ended == Some(event.at) && (!election.is_overtaken || event.leader.is_some()) {
+            self.supersede(trace, event.at);
         }
     }
 

@@ -29,7 +29,7 @@ use super::writes::Writes;
 use crate::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::message::{RequestId, RequestKind};
 use crate::observer::{
-    CollectiveState, HeartbeatSample, MemberReport, UserCommand, UserCommandKind,
+    CollectiveState, HeartbeatSample, MemberReport, ReportKind, UserCommand, UserCommandKind,
 };
 use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys::{self, link};
@@ -139,25 +139,33 @@ impl Group {
             E::Elected { .. } => elections.elect(trace, event),
             E::Established { .. } => self.establish(event),
             E::ElectionEnded { outcome, rounds, retry_in, evidence, .. } => {
-                self.leaderless.end_attempt(*outcome);
+                let suffix = self.leaderless.end_attempt(event.at, *outcome, &evidence.votes);
                 let rounds = keys::count("raft.election.rounds", *rounds);
                 let retry = retry_in.map(|wait| keys::seconds("raft.election.retry_in", wait));
                 let winner = evidence.lost_to.as_ref();
                 let lost_to = winner.map(|winner| keys::node("raft.election.lost_to", winner));
                 let more =
                     [Some(rounds), retry, lost_to, keys::summary(event)].into_iter().flatten();
-                elections.end(trace, event, *outcome, more)
+                elections.end(trace, event, *outcome, suffix, more)
             }
             E::LeaderChanged { leader, election, leaderless_since, .. } => {
-                let log_context = trace.add_event(event);
                 elections.clear_seen_outcomes();
+                trace.budgets.record_leader(event.term);
                 // This node's own leadership counts once it is established.
-                if *leader != event.who.node {
-                    trace.leaders_election = *election;
-                    self.leaderless.end(trace, event, leader, *leaderless_since);
-                    self.transfer.link(trace, *election);
+                if *leader == event.who.node {
+                    return trace.add_event(event);
                 }
+
+                trace.leaders_election = *election;
+                let log_context = trace.add_event(event);
+                elections.end_candidacy(trace, event);
+                self.leaderless.end(trace, event, leader, *leaderless_since);
+                self.transfer.link(trace, *election);
                 log_context
+            }
+            E::TermAdvanced { .. } => {
+                elections.enter_term(trace, event.at);
+                trace.add_event(event)
             }
             E::BecameExclusive { after } => leaderless::end_lease_wait(trace, event, *after),
             E::WorkStarted => {
@@ -170,6 +178,7 @@ impl Group {
                 self.heartbeats.end_round(trace, event.at);
                 let log_context = handover::end_leadership(trace, event);
                 self.replication.end(trace, event.at);
+                self.requests.end_catching_up(trace, event.at, |_| true);
                 log_context
             }
             E::TransferStarted { to, cause } => {
@@ -220,7 +229,7 @@ impl Group {
             }
             E::RoleChanged { .. } => {
                 let log_context = trace.add_event(event);
-                elections.end_candidacy(trace, event.at);
+                elections.end_candidacy(trace, event);
                 log_context
             }
             E::Started { record, .. } => {
@@ -348,6 +357,9 @@ impl Group {
                 let more = more.into_iter().flatten();
                 let log_context =
                     self.requests.answer(trace, *id, at, verdict_of(*kind, verdict), more);
+                if *reply_term > event.term && !verdict.is_granted() {
+                    trace.later_term = log_context.map(|request| (at, request));
+                }
                 // Record every counted vote, even if its request's span has already ended.
                 if keys::is_vote_request(*kind) && *counted == Counted::Yes {
                     self.elections.receive_vote(trace, event, from, *kind, verdict);
@@ -386,11 +398,24 @@ impl Group {
     /// because the process may be killed before the next event.
     pub(super) fn record_report(&mut self, report: &MemberReport) {
         if self.trace.is_of(&report.who) && !self.trace.tree.stays_dormant() {
-            if report.at > self.newest {
-                self.settle_instant(report.at);
+            if let ReportKind::Alive(sign) = &report.kind {
+                self.leaderless.election_timeout = sign.election_timeout;
             }
+            self.export_open(report.at);
             reports::record(&mut self.trace, report);
         }
+    }
+
+    pub(super) fn export_due(&self) -> Time {
+        self.trace.tree.export_due()
+    }
+
+    /// Ends the spans of past instants, and exports the content of those that stay open.
+    pub(super) fn export_open(&mut self, now: Time) {
+        if now > self.newest {
+            self.settle_instant(now);
+        }
+        self.trace.tree.export_open(now);
     }
 
     /// Advances to the event's time: resets after a restart, and ends finished and stale spans.

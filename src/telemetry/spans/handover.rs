@@ -173,6 +173,7 @@ pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
     let mut plan = trace.plan(event, span::LEADERSHIP, SpanKind::Internal);
     plan.at = since.max(event.at.before(BACK_DATED_MAX)).min(event.at);
     plan.links.extend(trace.elected_by());
+    plan.links.extend(trace.triggered_by(event.at));
 
     let leadership = trace.leadership.take();
     let term = leadership.map_or(event.term, |leadership| leadership.term);

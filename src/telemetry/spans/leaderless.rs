@@ -13,7 +13,7 @@ use opentelemetry::{Array, KeyValue, Value};
 
 use super::BACK_DATED_MAX;
 use super::trace::Trace;
-use crate::event::{Counted, Event, EventKind, Outcome, TimeoutWait, Trigger};
+use crate::event::{Counted, Event, EventKind, Outcome, TimeoutWait, Trigger, Vote, VoterAnswer};
 use crate::telemetry::keys::{self, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
@@ -24,6 +24,8 @@ pub(super) struct Leaderless {
     started: Option<Time>,
     detection: Option<Detection>,
     campaigns: Campaigns,
+    /// From the newest sign of life. A voter that is silent for this long counts as unreachable.
+    pub(super) election_timeout: Duration,
 }
 
 /// A summary of this node's campaigns, so that one span covers an outage with thousands of them.
@@ -36,6 +38,8 @@ struct Campaigns {
     /// How often each voter refused, by reason.
     refused: BTreeMap<(NodeId, &'static str), u64>,
     unreachable: BTreeSet<NodeId>,
+    /// The time of each voter's newest reply, even if it was too late to count.
+    replied: BTreeMap<NodeId, Time>,
 }
 
 /// The wait that ended in the decision to campaign.
@@ -74,14 +78,46 @@ impl Leaderless {
         self.campaigns = Campaigns { lost: Some((leader.clone(), term)), ..Campaigns::default() };
     }
 
-    pub(super) fn end_attempt(&mut self, outcome: Outcome) {
+    /// Counts a campaign, and returns the suffix for its span's name. A first round lasts only
+    /// tens of milliseconds, so its timeout does not show that a quorum is unreachable.
+    pub(super) fn end_attempt(
+        &mut self,
+        at: Time,
+        outcome: Outcome,
+        votes: &[Vote],
+    ) -> &'static str {
         self.campaigns.attempts += 1;
-        self.campaigns.lacked_quorum |= outcome == Outcome::QuorumUnreachable;
+        if outcome != Outcome::QuorumUnreachable {
+            return outcome.code();
+        }
+
+        // `votes` omits this node, so half of them complete a quorum.
+        let reachable = votes.iter().filter(|vote| self.may_be_reachable(vote, at)).count();
+        if reachable > 0 && reachable * 2 >= votes.len() {
+            return "timed_out";
+        }
+        self.campaigns.lacked_quorum = true;
+        outcome.code()
+    }
+
+    fn may_be_reachable(&self, vote: &Vote, now: Time) -> bool {
+        let first_asked = self.detection.as_ref().map(|detection| detection.until);
+        let silent_since = self.campaigns.replied.get(&vote.voter).copied().max(first_asked);
+        match vote.answer {
+            VoterAnswer::Failed { .. } => false,
+            VoterAnswer::Missing => {
+                silent_since.is_some_and(|since| now.since(since) < self.election_timeout)
+            }
+            _ => true,
+        }
     }
 
     /// Records a voter that has refused a vote request, or could not be reached.
     pub(super) fn record_reply(&mut self, event: &Event) {
-        let Campaigns { refused, unreachable, .. } = &mut self.campaigns;
+        let Campaigns { refused, unreachable, replied, .. } = &mut self.campaigns;
+        if let EventKind::ReplyReceived { from, .. } = &event.kind {
+            replied.insert(from.clone(), event.at);
+        }
         match &event.kind {
             EventKind::ReplyReceived { from, kind, verdict, counted: Counted::Yes, .. }
                 if keys::is_vote_request(*kind) && !verdict.is_granted() =>

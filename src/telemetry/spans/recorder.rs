@@ -17,6 +17,8 @@ pub(super) enum Recorder {
     Noop,
     Provider(BoxedSpan),
     Memory(Draft),
+    /// The span was exported ahead of its children (`tree/snapshots.rs`).
+    Released,
 }
 
 /// A span in memory, which can still be exported or discarded.
@@ -80,7 +82,7 @@ pub(super) fn start(
 impl Recorder {
     pub(super) fn set(&mut self, attribute: KeyValue) {
         match self {
-            Recorder::Noop => {}
+            Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.set_attribute(attribute),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.attributes.get_or_insert_default().push(attribute);
@@ -90,7 +92,7 @@ impl Recorder {
 
     pub(super) fn rename(&mut self, name: String) {
         match self {
-            Recorder::Noop => {}
+            Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.update_name(name),
             Recorder::Memory(draft) => draft.builder.name = name.into(),
         }
@@ -98,7 +100,7 @@ impl Recorder {
 
     pub(super) fn event(&mut self, name: &'static str, at: SystemTime, attributes: Vec<KeyValue>) {
         match self {
-            Recorder::Noop => {}
+            Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.add_event_with_timestamp(name, at, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.events.get_or_insert_default().push(Event::new(name, at, attributes, 0));
@@ -109,7 +111,7 @@ impl Recorder {
     pub(super) fn link(&mut self, to: TraceContext, attributes: Vec<KeyValue>) {
         let to = span_context(to, true);
         match self {
-            Recorder::Noop => {}
+            Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.add_link(to, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.links.get_or_insert_default().push(Link::new(to, attributes, 0));
@@ -119,7 +121,7 @@ impl Recorder {
 
     pub(super) fn fail(&mut self, description: String) {
         match self {
-            Recorder::Noop => {}
+            Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.set_status(Status::error(description)),
             Recorder::Memory(draft) => draft.failure = Some(description),
         }

@@ -166,6 +166,18 @@ impl Requests {
         Some(if log_context.is_valid() { log_context } else { context })
     }
 
+    /// Ends the requests to these lagging followers, whose replies no event will report.
+    pub(super) fn end_catching_up(
+        &self,
+        trace: &mut Trace,
+        at: Time,
+        is_over: impl Fn(&NodeId) -> bool,
+    ) {
+        for (_, key) in self.catching_up.iter().filter(|(peer, _)| is_over(peer)) {
+            trace.tree.end_early(*key, at);
+        }
+    }
+
     pub(super) fn are_too_many(&self) -> bool {
         self.sent.len() > REQUESTS_MAX
     }

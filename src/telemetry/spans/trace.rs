@@ -14,8 +14,8 @@ use opentelemetry::trace::SpanKind;
 
 use super::Setup;
 use super::budget::Budgets;
-use super::tree::{EarlyEnd, Key, Plan, Tree};
-use crate::event::{Event, EventKind};
+use super::tree::{Key, Plan, Tree};
+use crate::event::{Event, EventKind, Role};
 use crate::message::{Identity, RequestKind};
 use crate::observer::Reservation;
 use crate::telemetry::keys::{self, link, span};
@@ -30,6 +30,8 @@ pub(super) struct Trace {
     /// The election of the most recently known leader.
     pub(super) leaders_election: TraceContext,
     pub(super) leadership: Option<Leadership>,
+    /// The newest message with a later term than this node's: its instant, and its span.
+    pub(super) later_term: Option<(Time, TraceContext)>,
     /// The ids that were reserved for the newest election.
     pub(super) reserved: Option<Reservation>,
     /// The ids reserved for the next election. With them, the driver can send vote requests before
@@ -109,6 +111,7 @@ impl Trace {
             newest_election: TraceContext::NONE,
             leaders_election: TraceContext::NONE,
             leadership: None,
+            later_term: None,
             reserved: None,
             next_reserved: None,
             election_started: 0,
@@ -162,7 +165,7 @@ impl Trace {
     /// Adds the event to the operation that it belongs to, or to a transition of its own, so that
     /// none is orphaned. Returns the context for its log line.
     pub(super) fn add_event(&mut self, event: &Event) -> TraceContext {
-        if let Some(key) = self.operation(event.at) {
+        if let Some(key) = self.operation(event.at).filter(|key| self.takes(*key, event)) {
             return self.add_event_to(key, event);
         }
         let key = self.transition(event);
@@ -173,8 +176,30 @@ impl Trace {
         log_context
     }
 
+    /// Whether the event goes into this operation. One beyond the rate limit takes only what each
+    /// campaign repeats, because it may never be exported.
+    fn takes(&self, operation: Key, event: &Event) -> bool {
+        let is_of_campaign = event.role == Role::Leader
+            || matches!(event.kind, EventKind::RoleChanged { .. } | EventKind::TermAdvanced { .. });
+        let is_exported = self.tree.log_context(operation).is_valid() || !self.tree.has_contexts();
+        is_exported
+            || is_of_campaign && self.tree.is_held(operation)
+            || matches!(event.kind, EventKind::Alarmed { .. })
+    }
+
     /// Adds the event to the span `key`, and returns the context for its log line.
     pub(super) fn add_event_to(&mut self, key: Key, event: &Event) -> TraceContext {
+        if self.tree.lacks_room(key, event.kind.name()) {
+            let child = self.tree.child(key, self.transition_plan(event));
+            let log_context = self.add_event_to(child, event);
+            self.tree.end(child, event.at);
+            return log_context;
+        }
+
+        // A heartbeat has no trace as a rule, but names the election of its sender.
+        if let EventKind::LeaderChanged { election, .. } = event.kind {
+            self.tree.link(key, link::ELECTED_BY, election);
+        }
         let mut attributes = keys::attributes(event);
         attributes.push(keys::count(keys::SEQUENCE, event.sequence));
         self.tree.event(key, event.kind.name(), event.at, attributes);
@@ -201,13 +226,21 @@ impl Trace {
         if let Some((_, key)) = self.transition.filter(|(at, _)| *at == event.at) {
             return key;
         }
-        let mut plan = self.plan(event, span::TRANSITION, SpanKind::Internal);
-        plan.attributes.extend(keys::in_term(&event.who, event.term));
-        plan.attributes.push(keys::code("raft.role", event.role.code()));
-        plan.links.extend(self.elected_by());
+        let mut plan = self.transition_plan(event);
+        let relation =
+            if event.leader.is_some() { link::ELECTED_BY } else { link::PREVIOUS_ELECTION };
+        plan.links.extend(self.leader_elected_by().map(|(_, election)| (relation, election)));
+        plan.links.extend(self.triggered_by(event.at));
         let key = self.tree.root(plan);
         self.transition = Some((event.at, key));
         key
+    }
+
+    fn transition_plan(&self, event: &Event) -> Plan {
+        let mut plan = self.plan(event, span::TRANSITION, SpanKind::Internal);
+        plan.attributes.extend(keys::in_term(&event.who, event.term));
+        plan.attributes.push(keys::code("raft.role", event.role.code()));
+        plan
     }
 
     pub(super) fn current_transition(&self, now: Time) -> Option<Key> {
@@ -270,7 +303,7 @@ impl Trace {
     ) -> Plan {
         let mut attributes = keys::process(who);
         attributes.push(self.sequence());
-        Plan { name, kind, at, attributes, links: Vec::new(), early_end: EarlyEnd::default() }
+        Plan::new(name, kind, at, attributes)
     }
 
     pub(super) fn sequence(&self) -> KeyValue {
@@ -305,6 +338,12 @@ impl Trace {
     pub(super) fn elected_by(&self) -> Option<(&'static str, TraceContext)> {
         let election = self.leadership.map(|leadership| leadership.election);
         Some((link::ELECTED_BY, election.filter(TraceContext::is_valid)?))
+    }
+
+    /// A link to the message that has revealed a later term in this instant.
+    pub(super) fn triggered_by(&self, now: Time) -> Option<(&'static str, TraceContext)> {
+        let (at, message) = self.later_term?;
+        (at == now && message.is_sampled()).then_some((link::TRIGGERED_BY, message))
     }
 
     /// A link to the election of the current leader, which may be another node.

@@ -6,6 +6,9 @@
 //! (`ByIdentity`). Each span's `Recorder` sends its data to that provider, to memory while the
 //! trace is held, or nowhere.
 
+mod links;
+mod snapshots;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use opentelemetry::KeyValue;
 use opentelemetry::global::BoxedTracer;
 use opentelemetry::trace::noop::NoopTracer;
-use opentelemetry::trace::{Link, SpanBuilder, SpanKind};
+use opentelemetry::trace::{Event, Link, SpanBuilder, SpanKind};
 
 use super::recorder::{self, Draft, Recorder};
 use super::source::Source;
@@ -24,11 +27,15 @@ use crate::telemetry::context::span_context;
 use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
 use crate::types::{Time, TraceContext};
+use links::mirror_links;
+use snapshots::Content;
 
 /// The most events per span; further ones are counted. The SDK would silently drop those past 128.
 const EVENTS_MAX: usize = 60;
 /// The most open spans. Beyond it the oldest is abandoned, which bounds memory.
 const OPEN_MAX: usize = 1024;
+/// Jaeger warns of a duration of zero as negative.
+const DURATION_MIN: Duration = Duration::from_nanos(1);
 const STALE_AFTER: Duration = Duration::from_secs(600);
 /// The number of recent traces whose anchor is kept, so that all spans of a trace share one.
 const ANCHORS_MAX: usize = 16;
@@ -52,6 +59,17 @@ pub(super) struct Plan {
     pub(super) attributes: Vec<KeyValue>,
     pub(super) links: Links,
     pub(super) early_end: EarlyEnd,
+}
+
+impl Plan {
+    pub(super) fn new(
+        name: &'static str,
+        kind: SpanKind,
+        at: Time,
+        attributes: Vec<KeyValue>,
+    ) -> Plan {
+        Plan { name, kind, at, attributes, links: Vec::new(), early_end: EarlyEnd::default() }
+    }
 }
 
 /// The way a span ends if its normal end, such as a reply, never comes.
@@ -106,7 +124,7 @@ struct OpenSpan {
     /// A root's links, until it has a child to carry them.
     links: Links,
     early_end: EarlyEnd,
-    events: usize,
+    content: Content,
     events_dropped: u64,
 }
 
@@ -129,7 +147,7 @@ impl OpenSpan {
             parent,
             links: Vec::new(),
             early_end: EarlyEnd::default(),
-            events: 0,
+            content: Content::default(),
             events_dropped: 0,
         }
     }
@@ -256,11 +274,12 @@ impl Tree {
         anchor: Anchor,
     ) -> Key {
         let (at, early_end) = (plan.at, plan.early_end.clone());
+        let content = Content::of(&plan);
         let recorder = Recorder::Memory(Draft::new(builder(plan, anchor)));
         let context = TraceContext { trace_id, span_id: rand::random(), flags: 0 };
         self.has_contexts = true;
         let unrecorded = OpenSpan::unrecorded(at, parent, TraceContext::NONE, tracer, anchor);
-        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
+        self.insert(OpenSpan { recorder, context, early_end, content, ..unrecorded })
     }
 
     pub(super) fn is_held(&self, key: Key) -> bool {
@@ -320,7 +339,9 @@ impl Tree {
         let (tracer, anchor) = (Arc::clone(&parent_span.tracer), parent_span.anchor);
         let (context, log_context) = (parent_span.context, parent_span.log_context);
         match parent_span.recorder {
-            Recorder::Provider(_) => self.start(plan, Some(parent), context, tracer, anchor),
+            Recorder::Provider(_) | Recorder::Released => {
+                self.start(plan, Some(parent), context, tracer, anchor)
+            }
             Recorder::Memory(_) => self.draft(plan, Some(parent), context.trace_id, tracer, anchor),
             Recorder::Noop => self.insert(OpenSpan::unrecorded(
                 plan.at,
@@ -342,6 +363,7 @@ impl Tree {
         anchor: Anchor,
     ) -> Key {
         let (at, early_end) = (plan.at, plan.early_end.clone());
+        let content = Content::of(&plan);
         let builder = builder(plan, anchor);
         let (recorder, context) = recorder::start(&tracer, builder, parent_span, parent.is_none());
         self.has_contexts = context.is_valid();
@@ -350,7 +372,7 @@ impl Tree {
         }
         let log_context = if context.is_valid() { context } else { parent_span };
         let unrecorded = OpenSpan::unrecorded(at, parent, log_context, tracer, anchor);
-        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
+        self.insert(OpenSpan { recorder, context, early_end, content, ..unrecorded })
     }
 
     fn insert(&mut self, open: OpenSpan) -> Key {
@@ -402,6 +424,7 @@ impl Tree {
     /// Adds an attribute. Set each key only once: a repeated key is exported twice.
     pub(super) fn set(&mut self, key: Key, attribute: KeyValue) {
         if let Some(open) = self.open.get_mut(&key) {
+            open.content.set(&attribute, open.last);
             open.recorder.set(attribute);
         }
     }
@@ -422,32 +445,23 @@ impl Tree {
         let Some(open) = self.open.get_mut(&key) else { return };
         let at = open.last.max(at);
         open.last = at;
-        if open.events >= EVENTS_MAX {
+        if open.content.events.len() >= EVENTS_MAX {
             open.events_dropped += 1;
             Drops::count(&self.drops.events);
             return;
         }
-        open.events += 1;
-        open.recorder.event(name, open.anchor.wall(at), attributes);
+        let wall = open.anchor.wall(at);
+        open.content.add(Event::new(name, wall, attributes.clone(), 0), at);
+        open.recorder.event(name, wall, attributes);
     }
 
-    /// Adds a link to an open span. A root's link goes on a child, as in [`Tree::root`].
-    pub(super) fn link(&mut self, key: Key, relation: &'static str, to: TraceContext) {
-        let Some(open) = self.open.get_mut(&key).filter(|_| to.is_valid()) else { return };
-        open.recorder.set(mirror(relation, to));
-        let is_root = open.parent.is_none();
-        let holder = match self.open.values_mut().find(|open| open.parent == Some(key)) {
-            Some(child) if is_root => Some(child),
-            _ => self.open.get_mut(&key),
-        };
-        let Some(holder) = holder else { return };
-
-        // A root without an open child keeps the link for its next child.
-        if holder.parent.is_none() {
-            holder.links.push((relation, to));
-        } else {
-            holder.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
-        }
+    /// Whether an event of this name needs a span of its own: `key` is exported already, or it is
+    /// full and the event must not be dropped.
+    pub(super) fn lacks_room(&self, key: Key, name: &str) -> bool {
+        self.open.get(&key).is_some_and(|open| {
+            matches!(open.recorder, Recorder::Released)
+                || open.content.events.len() >= EVENTS_MAX && keys::changes_state(name)
+        })
     }
 
     /// Sets an error status. Not for a lost election, which is a normal outcome.
@@ -461,14 +475,17 @@ impl Tree {
     /// Ends the span. Its open children are ended early first.
     pub(super) fn end(&mut self, key: Key, at: Time) {
         self.end_children(key, at);
+        self.carry_links(key);
         let Some(mut open) = self.open.remove(&key) else { return };
-        // A span lasts at least a nanosecond, because Jaeger warns of zero as a negative duration.
-        let at = open.last.max(at).max(open.start + Duration::from_nanos(1));
+        let at = open.last.max(at).max(open.start + DURATION_MIN);
         if let Some(parent_span) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
             parent_span.last = parent_span.last.max(at);
         }
         if open.events_dropped > 0 {
             open.recorder.set(keys::count("raft.events.dropped", open.events_dropped));
+        }
+        if open.content.has_snapshot {
+            open.recorder.set(keys::flag("raft.span.has_snapshot", true));
         }
         let at = open.anchor.wall(at);
         match open.recorder {
@@ -501,6 +518,7 @@ impl Tree {
 
     pub(super) fn set_early_end(&mut self, key: Key, early_end: EarlyEnd) {
         if let Some(open) = self.open.get_mut(&key) {
+            open.content.set_early_end(&early_end, open.last);
             open.early_end = early_end;
         }
     }
@@ -555,10 +573,6 @@ impl fmt::Debug for Tree {
     }
 }
 
-fn mirror_links(plan: &mut Plan) {
-    plan.attributes.extend(plan.links.iter().map(|(relation, to)| mirror(relation, *to)));
-}
-
 fn builder(mut plan: Plan, anchor: Anchor) -> SpanBuilder {
     plan.attributes.push(keys::seconds("raft.clock.monotonic", plan.at.since(Time::ZERO)));
     let link = |(relation, to)| {
@@ -571,11 +585,6 @@ fn builder(mut plan: Plan, anchor: Anchor) -> SpanBuilder {
         .with_links(plan.links.into_iter().map(link).collect())
 }
 
-/// Returns the attribute that repeats a link: its type in the key, its trace id as the value.
-fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
-    KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -585,14 +594,7 @@ mod tests {
     fn an_unrecorded_span_has_no_context_of_its_own() {
         let clocks: Clocks = Arc::new(|| Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO });
         let mut tree = Tree::new(Source::Nowhere, clocks, Arc::default());
-        let plan = || Plan {
-            name: "raft.vote",
-            kind: SpanKind::Server,
-            at: Time(1),
-            attributes: Vec::new(),
-            links: Vec::new(),
-            early_end: EarlyEnd::default(),
-        };
+        let plan = || Plan::new("raft.vote", SpanKind::Server, Time(1), Vec::new());
         let remote = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
         let served = tree.serve(remote, plan());
         assert_eq!(tree.context(served), TraceContext::NONE);

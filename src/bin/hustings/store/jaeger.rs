@@ -24,7 +24,7 @@ const RANGE_MIN: Duration = Duration::from_millis(1);
 const ENTRIES_PER_TRACE: usize = 3;
 
 /// The names of spans that hold no election event, and are not searched for.
-const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
+const WITHOUT_RECORDS: [&str; 3] = ["raft.heartbeat.request", "raft.detect", "raft.links"];
 /// The name prefixes of spans with zero duration.
 const INSTANTS: [&str; 5] =
     [ALIVE_SPAN, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];

@@ -47,7 +47,9 @@ impl Group {
             }
             E::ElectionStarted { .. } => self.leaderless.detect(event),
             E::ReplyReceived { .. } | E::CallFailed { .. } => self.leaderless.record_reply(event),
-            E::ElectionEnded { outcome, .. } => self.leaderless.end_attempt(*outcome),
+            E::ElectionEnded { outcome, evidence, .. } => {
+                self.leaderless.end_attempt(event.at, *outcome, &evidence.votes);
+            }
             E::LeaderChanged { leader, election, .. } if *leader != event.who.node => {
                 self.trace.leaders_election = *election;
                 self.leaderless.reset();

@@ -45,6 +45,10 @@ impl Group {
                 // The write has a span if another event came while it was in progress.
                 return self.observe(event);
             }
+            EventKind::RequestAnswered { .. } => self.calls.end_superseded(&mut self.trace, event),
+            EventKind::ReplyReceived { ref from, .. } => {
+                self.requests.end_catching_up(&mut self.trace, event.at, |peer| peer == from);
+            }
             _ => {}
         }
         TraceContext::NONE
