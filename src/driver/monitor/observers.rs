@@ -179,8 +179,9 @@ impl Observers {
 
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
+        let thread_clock = clock.clone();
         let body = async move {
-            thread.run(queue).await;
+            thread.run(queue, &thread_clock).await;
             let _ = end.send(());
         };
         clock.thread("hustings-observers", body)?;

@@ -10,8 +10,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 
 use super::{ContextQuery, Contexts, Item};
+use crate::clock::Clock;
 use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
-use crate::types::{GroupId, TraceContext};
+use crate::types::{GroupId, Time, TraceContext};
 
 /// The propagator's last reported state for a group.
 #[derive(Debug, Clone, Copy, Default)]
@@ -43,9 +44,13 @@ struct Drops {
 
 impl ObserverThread {
     /// Handles items until the driver has stopped, and then drops the observers.
-    pub(super) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Vec<Item>>) {
+    pub(super) async fn run(
+        mut self,
+        mut queue: mpsc::UnboundedReceiver<Vec<Item>>,
+        clock: &Clock,
+    ) {
         let mut logged = Drops::default();
-        while let Some(items) = queue.recv().await {
+        while let Some(items) = self.next_items(&mut queue, clock).await {
             for item in items {
                 self.handle(item);
                 self.driver_gauges.observers().count_delivered();
@@ -58,6 +63,27 @@ impl ObserverThread {
             let _ = catch_unwind(AssertUnwindSafe(|| drop(observer)));
         }
         let _ = catch_unwind(AssertUnwindSafe(|| drop(self.propagator.take())));
+    }
+
+    /// Waits for items, and meanwhile has open spans exported on time. Queued items come first,
+    /// because they may end those spans.
+    async fn next_items(
+        &mut self,
+        queue: &mut mpsc::UnboundedReceiver<Vec<Item>>,
+        clock: &Clock,
+    ) -> Option<Vec<Item>> {
+        while queue.is_empty() {
+            let now = clock.now();
+            let mut due = Time::NEVER;
+            self.notify_all(|observer| due = due.min(observer.export_open_spans(now)));
+            if due == Time::NEVER {
+                break;
+            }
+            if let Some(items) = clock.timeout_on_thread(due.since(now), queue.recv()).await {
+                return items;
+            }
+        }
+        queue.recv().await
     }
 
     fn handle(&mut self, item: Item) {
@@ -75,7 +101,7 @@ impl ObserverThread {
         }
     }
 
-    fn notify_all(&mut self, notify: impl Fn(&mut dyn Observer)) {
+    fn notify_all(&mut self, mut notify: impl FnMut(&mut dyn Observer)) {
         self.observers.retain_mut(|observer| {
             let result = catch_unwind(AssertUnwindSafe(|| notify(&mut **observer)));
             if result.is_err() {
