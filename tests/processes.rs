@@ -21,6 +21,7 @@ mod processes {
     mod stalls;
     #[cfg(feature = "_sqlite")]
     mod task;
+    mod trace_audit;
     mod upgrade;
     mod worker;
 }

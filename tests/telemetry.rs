@@ -21,6 +21,7 @@ mod telemetry {
     mod incidents;
     mod jobs;
     mod leaderships;
+    mod linking;
     mod live;
     mod logs;
     mod metrics;

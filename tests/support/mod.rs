@@ -23,5 +23,7 @@ pub(crate) mod proxy;
 pub(crate) mod samples;
 #[cfg(feature = "grpc")]
 pub(crate) mod site;
+#[cfg(feature = "_test-deps")]
+pub(crate) mod trace_audit;
 pub(crate) mod virtual_time;
 pub(crate) mod waiting;

@@ -1,4 +1,4 @@
-//! TCP proxies on the links between members, which restart or lose large packets.
+//! TCP proxies on the links between members, which restart, stall or lose large packets.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::ports;
@@ -28,9 +29,15 @@ pub(crate) struct Proxies {
 struct Link {
     address: String,
     upstream: String,
-    loses_large_packets: Arc<AtomicBool>,
+    faults: Arc<Faults>,
     accepted_at: Arc<Mutex<Option<Instant>>>,
     task: Option<JoinHandle<()>>,
+}
+
+#[derive(Default)]
+struct Faults {
+    loses_large_packets: AtomicBool,
+    is_cut: watch::Sender<bool>,
 }
 
 impl Proxies {
@@ -45,7 +52,7 @@ impl Proxies {
                 let mut link = Link {
                     address: ports::free(),
                     upstream: upstream.clone(),
-                    loses_large_packets: Arc::default(),
+                    faults: Arc::default(),
                     accepted_at: Arc::default(),
                     task: None,
                 };
@@ -85,9 +92,16 @@ impl Proxies {
         })
     }
 
+    /// Holds back all data to and from `node`, and releases that of all other links.
+    pub(crate) fn cut_off(&self, node: Option<&str>) {
+        for ((from, to), link) in &self.links {
+            link.faults.is_cut.send_replace(node.is_some_and(|node| from == node || to == node));
+        }
+    }
+
     pub(crate) fn lose_large_packets_of(&self, node: &str) {
         for ((from, to), link) in &self.links {
-            link.loses_large_packets.store(from == node || to == node, Ordering::Relaxed);
+            link.faults.loses_large_packets.store(from == node || to == node, Ordering::Relaxed);
         }
     }
 }
@@ -96,7 +110,7 @@ impl Link {
     fn start(&mut self, runtime: &Runtime) {
         let listener = runtime.block_on(TcpListener::bind(&self.address)).expect("its own port");
         let upstream = self.upstream.clone();
-        let is_lossy = self.loses_large_packets.clone();
+        let faults = self.faults.clone();
         self.accepted_at = Arc::default();
         let accepted_at = self.accepted_at.clone();
 
@@ -104,13 +118,13 @@ impl Link {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
                 *accepted_at.lock().unwrap() = Some(Instant::now());
-                connections.spawn(relay(client, upstream.clone(), is_lossy.clone()));
+                connections.spawn(relay(client, upstream.clone(), faults.clone()));
             }
         }));
     }
 }
 
-async fn relay(mut client: TcpStream, to: String, is_lossy: Arc<AtomicBool>) -> io::Result<()> {
+async fn relay(mut client: TcpStream, to: String, faults: Arc<Faults>) -> io::Result<()> {
     let mut server = TcpStream::connect(to).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -118,26 +132,23 @@ async fn relay(mut client: TcpStream, to: String, is_lossy: Arc<AtomicBool>) -> 
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
     tokio::select! {
-        ended = copy(from_client, to_server, &is_lossy) => ended,
-        ended = copy(from_server, to_client, &is_lossy) => ended,
+        ended = copy(from_client, to_server, &faults) => ended,
+        ended = copy(from_server, to_client, &faults) => ended,
     }
 }
 
 /// As with TCP, nothing arrives behind a packet that is always lost.
-async fn copy(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
-    is_lossy: &AtomicBool,
-) -> io::Result<()> {
+async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, faults: &Faults) -> io::Result<()> {
     let mut buffer = vec![0; 1 << 16];
     let mut is_blocked = false;
     loop {
         let length = from.read(&mut buffer).await?;
+        faults.is_cut.subscribe().wait_for(|is_cut| !is_cut).await.map(drop).expect("a sender");
         if length == 0 {
             return Ok(());
         }
 
-        is_blocked |= length > PACKET_MAX && is_lossy.load(Ordering::Relaxed);
+        is_blocked |= length > PACKET_MAX && faults.loses_large_packets.load(Ordering::Relaxed);
         if !is_blocked {
             to.write_all(&buffer[..length]).await?;
         }

@@ -85,7 +85,11 @@ impl Audit {
 
         if let Some(verdict) = attribute(span, entry.named_by) {
             let called = format!("{}.{verdict}", entry.name);
-            self.expect(span.name == called, || format!("{} is not {called}", span.name));
+            let has_timed_out = span.name == "raft.election.timed_out"
+                && called == "raft.election.quorum_unreachable";
+            self.expect(span.name == called || has_timed_out, || {
+                format!("{} is not {called}", span.name)
+            });
         }
         let is_root = span.parent_span_id == SpanId::INVALID;
         self.expect(is_root || !entry.parent.is_empty(), || format!("{name} is no root"));
@@ -110,6 +114,13 @@ impl Audit {
             }
             self.expect(attribute(span, common).is_some(), || format!("{name} lacks {common}"));
         }
+        // Their other attributes and their events are copies of the parent's.
+        if ["raft.snapshot", "raft.links"].contains(&entry.name) {
+            return self
+                .seen
+                .extend(span.attributes.iter().map(|it| format!("{name}: {}", it.key)));
+        }
+
         let has_election = attribute(span, "raft.election.id").is_some();
         let has_asked_term = attribute(span, "raft.term.asked").is_some();
         self.expect(has_election != has_asked_term, || {

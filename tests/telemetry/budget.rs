@@ -153,5 +153,12 @@ pub(crate) fn the_rate_limit_of_a_voter_is_per_candidate() {
     ask(&a, 200, 1_000);
     let served = exported.named("raft.pre_vote.grant");
     assert_eq!((served.len(), text(&served[2], "raft.candidate.id")), (3, "a".to_owned()));
+
+    // A vote may elect a leader, so the candidate's pre-votes do not count against it.
+    let id = hustings::message::RequestId(250);
+    let context = TraceContext { trace_id: 2_000, span_id: 1, flags: 1 };
+    let call = b.receive_with(250, &q, id, RequestKind::RequestVote, 5, context);
+    b.send_reply(250, call, id, "q", RequestKind::RequestVote, Verdict::Granted);
+    assert_eq!(exported.named("raft.vote.grant").len(), 1);
     stop(&mut b, 300);
 }

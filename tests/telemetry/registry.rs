@@ -15,8 +15,8 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, dropped, elections, evidence, jobs, leaderships, live,
-    outcomes, plays, rollout, sampling, traps,
+    application, budget, collective, dropped, elections, evidence, jobs, leaderships, linking,
+    live, outcomes, plays, rollout, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -38,6 +38,9 @@ const PLAYS: &[fn()] = &[
     leaderships::replicating_a_record_is_one_transition_until_the_commit,
     leaderships::a_campaign_links_to_the_loss_of_the_leader,
     leaderships::an_election_after_a_restart_has_no_link_to_earlier_ones,
+    linking::a_snapshot_is_read_only_in_place_of_a_lost_span,
+    linking::a_superseded_append_ends_and_links_to_its_leaders_election,
+    linking::a_deposed_leader_links_to_the_reply_with_the_later_term,
     live::every_event_of_a_cold_start_is_in_a_span,
     live::the_election_after_a_kill_names_the_previous_leader,
     live::a_transfer_links_to_the_election_that_it_caused,

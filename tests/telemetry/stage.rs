@@ -223,8 +223,10 @@ fn assert_nested(span: &SpanData, parent: Option<&SpanData>) {
     assert_eq!(parent.span_context.trace_id(), span.span_context.trace_id());
     assert!(parent.start_time <= span.start_time, "{} starts before {}", span.name, parent.name);
 
-    // A server span or a disk write may outlast its parent.
-    if span.span_kind != SpanKind::Server && span.name != "raft.hard_state.persist" {
+    // A server span or a disk write may outlast its parent. A span without an outcome is exported
+    // ahead of slow children.
+    let has_outcome = !["raft.transition", "raft.heartbeat"].contains(&&*parent.name);
+    if has_outcome && span.span_kind != SpanKind::Server && span.name != "raft.hard_state.persist" {
         assert!(parent.end_time >= span.end_time, "{} ends after {}", span.name, parent.name);
     }
 }

@@ -1,0 +1,136 @@
+//! Stages over 100 elections of real processes, and looks in Jaeger for each of their events.
+
+mod cluster;
+mod member;
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use serde_json::Value;
+
+use crate::support::backends::program::{escaped, get_json};
+use crate::support::backends::servers::jaeger;
+use crate::support::process;
+use crate::support::trace_audit::{Span, elections_won, faults};
+use cluster::{Cluster, MEMBERS};
+
+mod long {
+    use super::member::Provider;
+
+    #[test]
+    #[ignore = "needs jaeger"]
+    fn every_event_is_traced_under_init() {
+        super::audit(Provider::Init);
+    }
+
+    #[test]
+    #[ignore = "needs jaeger"]
+    fn every_event_is_traced_under_an_own_provider() {
+        super::audit(Provider::Own);
+    }
+}
+
+fn audit(provider: member::Provider) {
+    if process::is_child() {
+        return member::run(provider).expect("the member runs");
+    }
+    let (_jaeger, query, [_, endpoint]) = jaeger();
+    let mut cluster = Cluster::new(endpoint);
+    let mut random = StdRng::seed_from_u64(0);
+
+    // The recommended tolerance makes rounds last seconds. A short one makes many elections.
+    for (tolerance_ms, rounds) in [(2_000, 1), (300, 9)] {
+        cluster.tolerance = Duration::from_millis(tolerance_ms);
+        MEMBERS.into_iter().for_each(|node| cluster.start(node));
+        (0..rounds).for_each(|_| stage_faults(&mut cluster, &mut random));
+        MEMBERS.into_iter().for_each(|node| cluster.stop(node));
+    }
+
+    let processes = cluster.processes();
+    let spans = download(&query);
+    let faults = faults(&processes, &spans);
+    let won = elections_won(&processes);
+    assert!(faults.is_empty(), "{} faults in {won} elections\n{}", faults.len(), faults.join("\n"));
+    assert!(won > 100, "only {won} elections");
+
+    let mut check = Command::new(env!("CARGO_BIN_EXE_hustings"));
+    let output = check.args(["check", "--jaeger", &format!("http://{query}")]).output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("S1") && !report.contains("violated"), "{output:?}");
+}
+
+/// Causes at least 11 elections. The sleeps only choose the moment of the next fault.
+fn stage_faults(cluster: &mut Cluster, random: &mut StdRng) {
+    let mut wait_up_to = |limit| sleep(random.random_range(Duration::ZERO..limit));
+
+    // A crash loop.
+    for _ in 0..5 {
+        wait_up_to(Duration::from_millis(700));
+        cluster.depose(Cluster::crash);
+    }
+
+    let frozen = cluster.depose(Cluster::freeze);
+    cluster.thaw(frozen);
+    cluster.depose(Cluster::restart);
+
+    cluster.depose(|cluster, leader| cluster.proxies.cut_off(Some(leader)));
+    cluster.proxies.cut_off(None);
+    cluster.depose(Cluster::restart);
+
+    // A member dies in a campaign that nobody answers, and a leader whose follower is silent.
+    let isolated = cluster.depose(|cluster, leader| cluster.proxies.cut_off(Some(leader)));
+    sleep(cluster.tolerance * 2);
+    wait_up_to(cluster.tolerance * 2);
+    cluster.depose(|cluster, leader| {
+        cluster.crash(isolated);
+        cluster.crash(leader);
+        cluster.proxies.cut_off(None);
+    });
+}
+
+/// Returns every span in Jaeger, once.
+fn download(query: &str) -> Vec<Span> {
+    let mut spans = BTreeMap::new();
+    for service in list(&get_json(query, "/api/services").expect("services")["data"]) {
+        let path = format!("/api/traces?limit=50000&service={}", escaped(&text(service)));
+        for trace in list(&get_json(query, &path).expect("traces")["data"]) {
+            spans.extend(list(&trace["spans"]).map(convert).map(|span| (span.id, span)));
+        }
+    }
+    spans.into_values().filter(|span| span.name.starts_with("raft.")).collect()
+}
+
+fn convert(span: &Value) -> Span {
+    let id = |hex: &Value| u128::from_str_radix(&text(hex), 16).expect("an id");
+    let pairs = |tags: &Value| {
+        BTreeMap::from_iter(list(tags).map(|tag| (text(&tag["key"]), text(&tag["value"]))))
+    };
+    let event = |log: &Value| {
+        let fields = pairs(&log["fields"]);
+        Some((fields.get("event")?.clone(), fields.get("raft.event.sequence")?.parse().ok()?))
+    };
+
+    let (parents, links): (Vec<_>, Vec<_>) =
+        list(&span["references"]).partition(|it| it["refType"] == "CHILD_OF");
+    Span {
+        name: text(&span["operationName"]),
+        trace: id(&span["traceID"]),
+        id: id(&span["spanID"]) as u64,
+        parent: parents.first().map_or(0, |parent| id(&parent["spanID"]) as u64),
+        attributes: pairs(&span["tags"]),
+        events: list(&span["logs"]).filter_map(event).collect(),
+        links: links.iter().map(|link| id(&link["traceID"])).collect(),
+    }
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
