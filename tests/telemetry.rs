@@ -27,6 +27,7 @@ mod telemetry {
     mod metrics;
     mod outcomes;
     mod plays;
+    mod provider;
     mod registry;
     mod rollout;
     mod sampling;
@@ -34,6 +35,7 @@ mod telemetry {
     #[cfg(feature = "otlp")]
     mod silent_collector;
     mod stage;
+    mod stamps;
     #[cfg(feature = "otlp")]
     mod stderr;
     mod traps;

@@ -19,10 +19,14 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attribute keys of a span that was closed without its final event, dropped events, or was
-/// copied while it was open.
-pub const ANY_SPAN_ATTRIBUTES: &[&str] =
-    &["raft.span.abandoned", "raft.events.dropped", "raft.span.has_snapshot"];
+/// The attribute keys of a span that was closed without its final event, that dropped events, that
+/// has a snapshot, or whose process samples its spans.
+pub const ANY_SPAN_ATTRIBUTES: &[&str] = &[
+    "raft.span.abandoned",
+    "raft.events.dropped",
+    "raft.span.has_snapshot",
+    "raft.sampling.partial",
+];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
 pub const LINKED_SPAN_ATTRIBUTES: &[&str] = &["raft.node.id", "raft.fence", "raft.election.id"];
