@@ -142,7 +142,7 @@ impl<'a> Member<'a> {
             E::RequestAnswered { call, .. } => drop(self.calls.remove(call)),
             E::CallFailed { to, kind: RequestVote, .. } => drop(self.failed.insert(to)),
             E::RequestSent { to, .. } => drop(self.failed.remove(to)),
-            E::LeaderChanged { .. } if event.term > self.led => {
+            E::LeaderChanged { .. } | E::Elected { .. } if event.term > self.led => {
                 self.led = event.term;
                 self.campaigns.clear();
             }

@@ -476,6 +476,9 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
 
     let transfer = exported.one("raft.transfer");
     let pair = exported.below(&transfer);
+    let (carriers, pair): (Vec<_>, Vec<_>) =
+        pair.into_iter().partition(|it| it.name == "raft.links");
+    assert_eq!(links(&carriers[0]), [("elected_by".to_owned(), election.span_id.into())]);
     assert_eq!(pair.len(), 1);
     assert_eq!(
         (pair[0].name.as_ref(), &pair[0].span_kind),

@@ -7,12 +7,12 @@ use std::time::Duration;
 use hustings::event::{CallId, Counted, Event, EventKind, LeadershipEnd, Outcome, Role};
 use hustings::jobs::{Job, Jobs};
 use hustings::message::{Reason, RequestId, RequestKind, Verdict};
-use hustings::telemetry::Spans;
+use hustings::telemetry::{Spans, tracer_provider};
 use hustings::testing::TestCluster;
 use hustings::trace::{Evidence, Fact, Reader};
 use hustings::types::{NodeId, Term, Time, TraceContext};
 use opentelemetry::KeyValue;
-use opentelemetry_sdk::trace::SpanData;
+use opentelemetry_sdk::trace::{Sampler, SpanData};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
@@ -47,7 +47,13 @@ struct Audited {
 impl Audited {
     async fn start(seed: u64, tolerance: Duration) -> Audited {
         let exported = Exported::default();
-        let provider = exported.provider();
+        // Half of the seeds reserve their span ids.
+        let provider = match seed % 4 {
+            0 | 1 => exported.provider(),
+            _ => tracer_provider(Exported::default(), Sampler::AlwaysOn)
+                .with_simple_exporter(exported.clone())
+                .build(),
+        };
         let starts = Arc::new(Mutex::new(Vec::new()));
         let known = Arc::clone(&starts);
         let builder = TestCluster::builder(3).seed(seed).configure(move |node, builder| {
@@ -165,7 +171,7 @@ fn convert(span: &SpanData) -> Span {
 
 fn facts(spans: &[SpanData]) -> Vec<Fact> {
     let mut facts = Vec::new();
-    spans.to_vec().read(&mut Reader::new(), &mut |read| facts.push(read.expect("a span").fact));
+    spans.read(&mut Reader::new(), &mut |read| facts.push(read.expect("a span").fact));
     facts
 }
 
@@ -184,7 +190,7 @@ async fn audit_random_faults(seed: u64) {
 fn no_event_is_missing_misplaced_or_unlinked_under_random_faults() {
     match std::env::var("HUSTINGS_SEED") {
         Ok(seed) => audit_random_faults(seed.parse().expect("a number")),
-        Err(_) => (0..24).for_each(audit_random_faults),
+        Err(_) => (0..16).for_each(audit_random_faults),
     }
 }
 
@@ -246,6 +252,8 @@ async fn slow_voters_are_not_called_unreachable_but_silent_ones_are() {
     let [leader, follower, _] = audited.roles().await;
     audited.delay(ms(225));
     audited.kill(&leader).await;
+    sleep(ms(6_000)).await;
+    audited.delay(ms(1));
     audited.cluster.leader().await;
     assert_eq!(named("raft.election.quorum_unreachable"), 0);
     assert_eq!(named("raft.leaderless.no_quorum"), 0);

@@ -214,6 +214,7 @@ impl Elections {
     /// Records the win, and opens `raft.establish` for the commit of the no-op.
     pub(super) fn elect(&mut self, trace: &mut Trace, event: &Event) -> TraceContext {
         self.export_held(trace);
+        trace.budgets.record_leader(event.term);
         let Some(root) = trace.open.election else { return trace.add_event(event) };
         trace.leaders_election = trace.newest_election;
         trace.leadership = Some(Leadership::new(event.term, trace.newest_election));

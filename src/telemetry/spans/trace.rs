@@ -15,7 +15,7 @@ use opentelemetry::trace::SpanKind;
 use super::Setup;
 use super::budget::Budgets;
 use super::tree::{Key, Plan, Tree};
-use crate::event::{Event, EventKind, Role};
+use crate::event::{Event, EventKind};
 use crate::message::{Identity, RequestKind};
 use crate::observer::Reservation;
 use crate::telemetry::keys::{self, link, span};
@@ -156,8 +156,8 @@ impl Trace {
     /// Whether the event goes into this operation. One beyond the rate limit takes only what each
     /// campaign repeats, because it may never be exported.
     fn takes(&self, operation: Key, event: &Event) -> bool {
-        let is_of_campaign = event.role == Role::Leader
-            || matches!(event.kind, EventKind::RoleChanged { .. } | EventKind::TermAdvanced { .. });
+        let is_of_campaign =
+            matches!(event.kind, EventKind::RoleChanged { .. } | EventKind::TermAdvanced { .. });
         let is_exported = self.tree.log_context(operation).is_valid() || !self.tree.has_contexts();
         is_exported
             || is_of_campaign && self.tree.is_held(operation)

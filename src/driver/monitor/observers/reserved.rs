@@ -30,7 +30,9 @@ impl ReservedIds {
     pub(super) fn follow(&mut self, event: &Event, reserver: &dyn Reserver) {
         match event.kind {
             EventKind::ElectionStarted { .. } => self.reservation = reserver.reserve(event),
-            EventKind::LeaderChanged { .. } => reserver.record_leader(event),
+            EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
+                reserver.record_leader(event)
+            }
             _ => {}
         }
         let Some(reservation) = &mut self.reservation else { return };
