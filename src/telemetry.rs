@@ -75,7 +75,7 @@ mod provider;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
-#[cfg(feature = "cli")]
+#[cfg(feature = "service")]
 mod scrape;
 mod setup_check;
 mod spans;
@@ -101,7 +101,7 @@ pub use otlp::{Exporter, Init, InitError, Resolved, init};
 pub use provider::tracer_provider;
 #[cfg(feature = "otel-sdk")]
 pub use sampler::ElectionSampler;
-#[cfg(feature = "cli")]
+#[cfg(feature = "service")]
 pub(crate) use scrape::MetricsPage;
 #[cfg(feature = "agent")]
 pub(crate) use setup_check::has_batch_processor;

@@ -24,9 +24,9 @@ mod readiness;
 
 pub(crate) use addresses::AddressRule;
 pub use byte_transport::{ByteTransport, ReceiveError, Recipient};
-pub(crate) use custom::{CustomSetup, CustomTransport};
-pub(crate) use health::HealthCell;
+pub(crate) use custom::{CustomSetup, CustomTransport, RuntimeWatch};
 pub use health::{Health, HealthWatch};
+pub(crate) use health::{HealthCell, StuckProbes};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
 pub use inbox::Inbox;
