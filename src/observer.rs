@@ -151,6 +151,7 @@ impl<F: FnMut(&Event) + Send + 'static> Observer for F {
 ///
 /// A request waits at most a tenth of the election timeout for its context (a heartbeat, 2 ms), and
 /// is then sent without one. Later requests have none either, until the observers have caught up.
+/// Only those of a handover wait again.
 pub trait Propagator: Send + 'static {
     /// Returns the context of the request that a
     /// [`RequestSent`](crate::event::EventKind::RequestSent) event announced.

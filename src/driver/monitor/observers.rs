@@ -61,8 +61,12 @@ pub(crate) fn context_max(is_heartbeat: bool, timing: &Timing) -> Duration {
 /// Whether the request is the first of an election or a handover. Their traces must be complete
 /// even if tracing was only just turned on.
 pub(crate) fn begins_trace(request: &Request, events: &[Event]) -> bool {
-    matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
+    is_handover(request)
         || events.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
+}
+
+fn is_handover(request: &Request) -> bool {
+    matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
 }
 
 /// Whether an election is under way after that event.
@@ -364,7 +368,8 @@ impl Observers {
         }
 
         let reserver = Ballot::of(request.body.kind()).and_then(|_| self.reserver.clone());
-        if self.driver_gauges.observers().is_late() {
+        // A heartbeat's 2 ms are enough to mark the observers as late, so a handover still waits.
+        if self.driver_gauges.observers().is_late() && !is_handover(request) {
             self.driver_gauges.observers().count_missed_context();
             reserver.inspect(|it| it.warn_of_missed_context());
             return None;
