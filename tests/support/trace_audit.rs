@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hustings::event::{CallId, Counted, Event, EventKind as E, PersistCause, RecordCause, Role};
-use hustings::message::RequestKind::{AppendEntries, PreVote, RequestVote};
+use hustings::message::RequestKind::{AppendEntries, PreVote, RequestVote, Resign};
 use hustings::record::RecordId;
 use hustings::telemetry::ELECTIONS_PER_MINUTE;
 use hustings::types::{NodeId, Term, Time};
@@ -226,7 +226,7 @@ impl<'a> Index<'a> {
             false => (span.id, span.name.as_str()),
         };
         self.spans.entry(id).or_insert(span);
-        self.links.extend(span.links.iter().flat_map(|to| [(id, *to), (span.parent, *to)]));
+        self.links.extend(span.links.iter().flat_map(|to| [(span.id, *to), (span.parent, *to)]));
         self.rooted.extend((span.parent == 0).then_some(span.trace));
 
         let own = span.text("raft.event.sequence").parse().ok().map(|sequence| (name, sequence));
@@ -311,7 +311,7 @@ impl<'a> Index<'a> {
         let span = self.find(event)?;
 
         // A new leader's message causes all transitions from its arrival to `LeaderChanged`.
-        let mut step = rest.iter().take_while(|it| it.at == event.at && is_transition(it));
+        let mut step = rest.iter().take_while(|it| it.at == event.at && may_precede_leader(it));
         if let Some(changed) = step.find(|it| matches!(it.kind, E::LeaderChanged { .. })) {
             return self.check_election_link(span, changed.term);
         }
@@ -401,13 +401,16 @@ impl<'a> Index<'a> {
     }
 }
 
-fn is_transition(event: &Event) -> bool {
+/// Whether one message can cause this event on the way to `LeaderChanged`.
+fn may_precede_leader(event: &Event) -> bool {
     matches!(
         event.kind,
         E::RoleChanged { .. }
             | E::TermAdvanced { .. }
             | E::LeaderChanged { .. }
             | E::LeaderLost { .. }
+            | E::Resigned { .. }
+            | E::RequestSent { kind: Resign, .. }
     )
 }
 

@@ -160,6 +160,7 @@ impl Group {
                 elections.end_candidacy(trace, event);
                 self.leaderless.end(trace, event, leader, *leaderless_since);
                 self.transfer.link(trace, *election);
+                self.resignation.link(trace, event.at, *election);
                 log_context
             }
             E::TermAdvanced { .. } => {

@@ -122,6 +122,13 @@ impl Resignation {
         trace.add_event_to(key, event)
     }
 
+    /// Links to the election of a leader whose heartbeat has just deposed this node.
+    pub(super) fn link(&self, trace: &mut Trace, at: Time, election: TraceContext) {
+        if let Some(resigning) = self.current.as_ref().filter(|it| it.since == at) {
+            trace.tree.link(resigning.key, link::ELECTED_BY, election);
+        }
+    }
+
     /// Counts an outgoing `Resign`, and returns its parent span.
     pub(super) fn send(&mut self, trace: &mut Trace, event: &Event) -> Key {
         let resigning = self.open(trace, event);

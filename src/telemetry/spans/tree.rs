@@ -217,6 +217,7 @@ impl Tree {
 
     fn defer_links(&mut self, root: Key, links: Links) -> Key {
         if let Some(open) = self.open.get_mut(&root) {
+            open.content.links.clone_from(&links);
             open.links = links;
         }
         root

@@ -79,8 +79,11 @@ impl Cluster {
             ("RUST_LOG", "error"),
         ]);
         let child = ChildProcess::spawn(command.stdout(Stdio::null()));
-        let start = Start { node, child, events: options.events, excused_from: Time::NEVER };
-        poll("the member to start", || start.events("\"started\"").pop());
+        let mut start = Start { node, child, events: options.events, excused_from: Time::NEVER };
+        poll("the member to start", || {
+            assert_eq!(start.child.exit_status(), None, "{node} has exited");
+            start.events("\"started\"").pop()
+        });
         self.starts.push(start);
     }
 

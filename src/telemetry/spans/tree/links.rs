@@ -17,13 +17,14 @@ impl Tree {
         relation: &'static str,
         to: TraceContext,
     ) {
-        let Some(open) = self.open.get(&key) else { return };
+        let Some(open) = self.open.get_mut(&key) else { return };
         let mirror = mirror(relation, to);
         let mirrored = open.content.attributes.iter().find(|known| known.key == mirror.key);
         if !to.is_valid() || to.trace_id == open.context.trace_id || mirrored == Some(&mirror) {
             return;
         }
 
+        open.content.links.push((relation, to));
         let is_root = open.parent.is_none();
         if mirrored.is_none() {
             self.set(key, mirror);

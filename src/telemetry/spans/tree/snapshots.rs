@@ -9,7 +9,7 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::{Event, SpanKind};
 
-use super::{DURATION_MIN, EarlyEnd, Key, OpenSpan, Plan, Tree, builder};
+use super::{DURATION_MIN, EarlyEnd, Key, Links, OpenSpan, Plan, Tree, builder};
 use crate::telemetry::keys::{self, span};
 use crate::telemetry::spans::recorder::{self, Recorder};
 use crate::types::Time;
@@ -24,6 +24,8 @@ pub(super) struct Content {
     pub(super) name: &'static str,
     pub(super) attributes: Vec<KeyValue>,
     pub(super) events: Vec<Event>,
+    /// Its links, including those that a child carries: that child may be open too.
+    pub(super) links: Links,
     pub(super) has_snapshot: bool,
     /// The time of the oldest change that no snapshot has.
     changed: Option<Time>,
@@ -83,6 +85,7 @@ impl Tree {
 
     /// Exports the span. It stays in the tree, so that it can get children and end them.
     fn release(&mut self, key: Key) {
+        self.open.entry(key).and_modify(|open| open.links.clone_from(&open.content.links));
         self.carry_links(key);
         if let Some(open) = self.open.get_mut(&key) {
             let end = open.anchor.wall(open.last + DURATION_MIN);
@@ -100,7 +103,8 @@ impl OpenSpan {
     fn export_snapshot(&mut self) {
         let mut attributes = self.content.attributes.clone();
         attributes.push(keys::code("raft.snapshot.of", self.content.name));
-        let plan = Plan::new(span::SNAPSHOT, SpanKind::Internal, self.start, attributes);
+        let mut plan = Plan::new(span::SNAPSHOT, SpanKind::Internal, self.start, attributes);
+        plan.links.clone_from(&self.content.links);
         let builder = builder(plan, self.anchor).with_events(self.content.events.clone());
 
         let (snapshot, _) = recorder::start(&self.tracer, builder, self.context, false);
