@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
-use crate::types::{GroupId, TraceContext};
+use crate::types::{GroupId, Time, TraceContext};
 
 mod collective;
 mod command;
@@ -77,6 +77,12 @@ pub trait Observer: Send + 'static {
         }
     }
 
+    /// Exports what a kill would lose with the open spans. Returns when to call it again.
+    #[doc(hidden)]
+    fn export_open_spans(&mut self, _now: Time) -> Time {
+        Time::NEVER
+    }
+
     /// Receives [`Notice::Gauges`], unless `notice` is implemented.
     #[deprecated(note = "implement `notice`")]
     fn attach(&mut self, _gauges: &Arc<Gauges>) {}
@@ -145,6 +151,7 @@ impl<F: FnMut(&Event) + Send + 'static> Observer for F {
 ///
 /// A request waits at most a tenth of the election timeout for its context (a heartbeat, 2 ms), and
 /// is then sent without one. Later requests have none either, until the observers have caught up.
+/// Only those of a handover wait again.
 pub trait Propagator: Send + 'static {
     /// Returns the context of the request that a
     /// [`RequestSent`](crate::event::EventKind::RequestSent) event announced.

@@ -19,10 +19,14 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attribute keys of a span that was closed without its final event, that dropped events, or
-/// whose process samples its spans.
-pub const ANY_SPAN_ATTRIBUTES: &[&str] =
-    &["raft.span.abandoned", "raft.events.dropped", "raft.sampling.partial"];
+/// The attribute keys of a span that was closed without its final event, that dropped events, that
+/// has a snapshot, or whose process samples its spans.
+pub const ANY_SPAN_ATTRIBUTES: &[&str] = &[
+    "raft.span.abandoned",
+    "raft.events.dropped",
+    "raft.span.has_snapshot",
+    "raft.sampling.partial",
+];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
 pub const LINKED_SPAN_ATTRIBUTES: &[&str] = &["raft.node.id", "raft.fence", "raft.election.id"];
@@ -196,7 +200,9 @@ pub const SPANS: &[Span] = {
                 "raft.election",
                 Internal,
                 "",
-                "an election, from the decision to campaign to the outcome",
+                "an election, from the decision to campaign to the outcome; named `timed_out` in \
+                 place of `quorum_unreachable` until voters fail or stay silent for an election \
+                 timeout",
                 &[
                     "raft.summary",
                     "raft.term.asked",
@@ -223,7 +229,13 @@ pub const SPANS: &[Span] = {
                     "raft.time_to_leadership",
                     "raft.leaderless.duration",
                 ],
-                &["previous_election", "previous_attempt", "triggered_by", "leaderless"],
+                &[
+                    "previous_election",
+                    "previous_attempt",
+                    "triggered_by",
+                    "leaderless",
+                    "elected_by",
+                ],
             ),
         ),
         span(
@@ -314,7 +326,7 @@ pub const SPANS: &[Span] = {
             CALLER,
             "a member receives a membership record, including the disk write",
             SERVED,
-            &[],
+            &["elected_by"],
         ),
         span(
             "raft.hard_state.persist",
@@ -393,7 +405,7 @@ pub const SPANS: &[Span] = {
                     "raft.workless.duration",
                     "raft.exclusive.after",
                 ],
-                &["elected_by"],
+                &["elected_by", "triggered_by"],
             ),
         ),
         verdict(
@@ -467,10 +479,26 @@ pub const SPANS: &[Span] = {
         span(
             "raft.transition",
             Internal,
-            "",
+            "none, or an operation that is full or already exported",
             "a zero-length span for events that belong to no other operation",
             &["raft.election.id", "raft.role"],
-            &["elected_by"],
+            &["elected_by", "previous_election", "triggered_by"],
+        ),
+        span(
+            "raft.links",
+            Internal,
+            "a span with a change of role, term or leader",
+            "carries its parent's links, if no other child does",
+            &[],
+            &[],
+        ),
+        span(
+            "raft.snapshot",
+            Internal,
+            "the span that it copies, which is missing after a kill",
+            "the attributes and events of a span that is still open 100 ms after a change",
+            &["raft.snapshot.of"],
+            &[],
         ),
         reports::ALIVE,
         reports::PEER_LOST,

@@ -122,6 +122,13 @@ impl Resignation {
         trace.add_event_to(key, event)
     }
 
+    /// Links to the election of a leader whose heartbeat has just deposed this node.
+    pub(super) fn link(&self, trace: &mut Trace, at: Time, election: TraceContext) {
+        if let Some(resigning) = self.current.as_ref().filter(|it| it.since == at) {
+            trace.tree.link(resigning.key, link::ELECTED_BY, election);
+        }
+    }
+
     /// Counts an outgoing `Resign`, and returns its parent span.
     pub(super) fn send(&mut self, trace: &mut Trace, event: &Event) -> Key {
         let resigning = self.open(trace, event);
@@ -173,6 +180,7 @@ pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
     let mut plan = trace.plan(event, span::LEADERSHIP, SpanKind::Internal);
     plan.at = since.max(event.at.before(BACK_DATED_MAX)).min(event.at);
     plan.links.extend(trace.elected_by());
+    plan.links.extend(trace.triggered_by(event.at));
 
     let leadership = trace.leadership.take();
     let term = leadership.map_or(event.term, |leadership| leadership.term);
