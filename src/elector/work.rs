@@ -16,7 +16,7 @@ use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
 use crate::driver::{LossCause, OwnedSession, Session, WorkEnd};
 use crate::observer::WorkFailure;
 use crate::quorum::quorum;
-use crate::types::{Millis, Term};
+use crate::types::{Millis, Term, error_text};
 
 /// The way in which one run of the work ended.
 pub(crate) enum Outcome {
@@ -215,6 +215,7 @@ fn finish_run(
     if has_resigned {
         session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
     } else {
+        let error = error_text::with_causes(&*error);
         crate::logging::log_and_wait(move || {
             tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
         });

@@ -51,7 +51,7 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
     };
     // Report the failure explicitly: a `lead` from `Elector::campaign` that is only dropped would
     // count as finished work.
-    lead.fail(&error);
+    lead.end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
     Err(error)
 }
 

@@ -76,7 +76,7 @@ impl Accepted {
 
 impl Failure {
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
-        Failure { kind: FailureKind::Retryable(Duration::ZERO), reason: chain(error) }
+        Failure { kind: FailureKind::Retryable(Duration::ZERO), reason: crate::types::error_text::with_causes(error) }
     }
 }
 
@@ -159,18 +159,6 @@ pub(super) fn of_grpc(status: &Status) -> Failure {
 
 fn says_too_large(message: &str) -> bool {
     ["larger than max", "too large", "exceeds maximum"].iter().any(|text| message.contains(text))
-}
-
-/// Formats an error with its sources.
-pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
-    let mut text = error.to_string();
-    for cause in std::iter::successors(error.source(), |&error| error.source()) {
-        let cause = cause.to_string();
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
 }
 
 /// The pause before the next attempt, after `failures` in a row: 100 ms, doubling up to 5 s, less a

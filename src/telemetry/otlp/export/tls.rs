@@ -6,7 +6,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
-use super::response::chain;
+use crate::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
 use crate::transport::crypto::pem::PemFile;
 use crate::transport::crypto::{NO_PROVIDER, provider};
@@ -15,7 +15,7 @@ pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, Invali
     if !route.is_secure() {
         return Ok(endpoint);
     }
-    endpoint.tls_config(configs(route)?.0).map_err(|error| route.invalid(&chain(&error)))
+    endpoint.tls_config(configs(route)?.0).map_err(|error| route.invalid(&with_causes(&error)))
 }
 
 /// Configures TLS even for plaintext, because reqwest panics if it must find a crypto provider and
