@@ -413,6 +413,11 @@ impl Group {
         if !Arc::ptr_eq(&work.lease, lease) || self.node.is_handing_over() {
             return Time::NEVER;
         }
+
+        // Embedded work that is stuck will not end, and each heartbeat delays its successor.
+        if self.lifecycle.is_stuck() && !self.lifecycle.application.has_clients() {
+            return lease.drained_at(Duration::ZERO);
+        }
         lease.drained_at(self.slowest_timing().election_timeout_min)
     }
 

@@ -92,7 +92,7 @@ async fn the_handover_does_not_wait_for_a_stuck_attempt() {
     let [hung, _, ticks] = service.run(90).await;
 
     assert!(hung[1].fence > hung[0].fence && hung[1].attempt == 2, "{hung:?}");
-    assert!(longest_gap(&ticks) <= 8, "{}", longest_gap(&ticks));
+    assert!(longest_gap(&ticks) <= 5, "{}", longest_gap(&ticks));
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +104,7 @@ async fn a_long_run_finishes_before_the_handover_and_the_others_go_on() {
 
         assert_eq!(long.len(), 1, "{long:?}");
         assert!(hung[1].fence > hung[0].fence, "{hung:?}");
-        assert!(longest_gap(&ticks) <= 8, "{}", longest_gap(&ticks));
+        assert!(longest_gap(&ticks) <= 5, "{}", longest_gap(&ticks));
     }
 }
 

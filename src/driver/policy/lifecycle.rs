@@ -154,6 +154,10 @@ impl Lifecycle {
         stuck
     }
 
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.summary.is_stuck
+    }
+
     /// Records a run's outcome, and when work may start again in its term.
     /// `others_failed`: the number of other members whose work has failed recently.
     pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {
