@@ -252,7 +252,7 @@ impl GroupMut<'_> {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
-            self.answer_stuck_member(&mut reply);
+            self.answer_stuck_member(now, &mut reply);
 
             // The leader then prefers other successors, but can still choose this member.
             if self.group.diagnosis.has_slow_disk(&self.group.node)

@@ -80,7 +80,7 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    /// `failed`: the members that have recently handed over because their work failed or hung.
+    /// `failed`: the members whose work has recently failed, or was stuck.
     pub(crate) fn new(now: Time, failed: BTreeSet<NodeId>) -> Survey {
         let answers = BTreeMap::new();
         Survey { began: now, ask_at: now, answers, restarting: failed, waiting_since: None }

@@ -83,11 +83,14 @@ impl GroupMut<'_> {
     }
 
     /// Puts this member's state into the reply, if a stuck member has asked for it.
-    pub(super) fn answer_stuck_member(&self, reply: &mut Reply) {
+    pub(super) fn answer_stuck_member(&mut self, now: Time, reply: &mut Reply) {
         let is_question = reply.id == QUESTION && matches!(reply.body, ReplyBody::Vote { .. });
         if !is_question || !is_member(&self.group.node, &reply.to.node) {
             return;
         }
+
+        // It stepped down without a message, so only this shows why it may soon be away.
+        self.group.peers.record_failed_work(now, &reply.to.node);
 
         let willingness = self.group.node.willingness();
         let work = match (self.former_work(), willingness) {

@@ -95,6 +95,22 @@ fn a_restart_may_cost_a_quorum_that_cannot_work_but_the_last_replica_stays() {
 }
 
 #[test]
+fn a_member_waits_for_one_that_was_restarted_before_it_got_stuck_itself() {
+    if is_child() {
+        return replica(async |service| service.run_jobs([job()]).await);
+    }
+    let mut replicas = Replicas::start(&SHORT_LIMITS);
+    fs::write(replicas.path("stall"), "").unwrap();
+
+    let first = next_to_restart(&replicas);
+    replicas.stop(first, Signal::KILL);
+
+    let is_waiting = |n: &usize| replicas.condition(*n, "work_stuck").contains("is not back");
+    wait_for("the next to wait", || ALL.iter().any(is_waiting));
+    assert_eq!(replicas.answering("/live", 200).len(), 2);
+}
+
+#[test]
 fn liveness_waits_for_a_healthy_run_and_the_exit_does_not_wait_for_the_stuck_one() {
     if is_child() {
         let healthy = Job::scheduled("healthy", "1s", async |_, _| {

@@ -41,7 +41,10 @@ pub(super) enum Transport {
 impl Transport {
     pub(super) fn of(route: &Route) -> Result<Transport, InvalidSetting> {
         let invalid = |error: &(dyn std::error::Error + 'static)| {
-            route.invalid(&format!("cannot be used: {}", crate::types::error_text::with_causes(error)))
+            route.invalid(&format!(
+                "cannot be used: {}",
+                crate::types::error_text::with_causes(error)
+            ))
         };
         if route.protocol == Protocol::Grpc {
             let endpoint = Endpoint::from(route.uri.0.clone()).user_agent(USER_AGENT);

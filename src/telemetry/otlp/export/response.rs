@@ -76,7 +76,10 @@ impl Accepted {
 
 impl Failure {
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
-        Failure { kind: FailureKind::Retryable(Duration::ZERO), reason: crate::types::error_text::with_causes(error) }
+        Failure {
+            kind: FailureKind::Retryable(Duration::ZERO),
+            reason: crate::types::error_text::with_causes(error),
+        }
     }
 }
 
