@@ -7,8 +7,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::last_event;
 use super::spans::{Reservations, Spans, SpansBuilder};
+use super::{Metrics, last_event};
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
 use crate::observer::{Notice, Observer, Propagator, Reservation, Reserver};
@@ -27,6 +27,8 @@ struct State {
     /// The notices that arrived before the first event, which decides which `Spans` to use.
     early_notices: Vec<Notice>,
     spans: Option<Spans>,
+    /// The metrics of `/metrics`, until the default `Spans` takes them over.
+    page: Option<Metrics>,
     reservations: Arc<Reservations>,
     /// Whether `spans` belongs to the application, whose observer feeds it.
     is_adopted: bool,
@@ -43,11 +45,18 @@ impl Automatic {
             configure,
             early_notices: Vec::new(),
             spans: None,
+            page: None,
             reservations: Arc::new(Reservations::new()),
             is_adopted: false,
             forwards_notices: true,
         };
         Automatic(Arc::new(Mutex::new(state)))
+    }
+
+    /// Feeds `page` too, whoever records the member's other metrics.
+    #[cfg(feature = "service")]
+    pub(crate) fn feed(&self, page: Metrics) {
+        self.state().page = Some(page);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -60,6 +69,8 @@ impl State {
     fn start(&mut self, who: &Identity, is_measured: bool) {
         let Some(configure) = self.configure.take() else { return };
         let builder = configure(default_builder(who).implicit());
+        #[cfg(feature = "service")]
+        let builder = builder.mirror_metrics(self.page.take_if(|_| !is_measured));
         let mut spans = if is_measured { builder.without_metrics() } else { builder }.build();
         self.early_notices.iter().for_each(|notice| spans.notice(notice));
         self.reservations.configure(&spans);
@@ -76,30 +87,43 @@ impl State {
         self.reservations.configure(&spans);
         (self.configure, self.spans, self.is_adopted) = (None, Some(spans), true);
     }
+
+    /// Records the event in the default `Spans`, unless the application's has done so.
+    fn record(&mut self, event: &Event) {
+        // A `Spans` or a `Metrics` that has recorded this event has left a note in last_event.rs.
+        let (spans, is_measured) = last_event::take_recorders(event);
+        if let Some(spans) = spans.as_ref().and_then(Spans::upgrade) {
+            return self.adopt(spans);
+        }
+
+        self.start(&event.who, is_measured);
+        if let Some(spans) = &self.spans {
+            spans.record(event);
+        }
+    }
 }
 
 impl Observer for Automatic {
     fn observe(&mut self, event: &Event) {
-        let mut state = self.state();
-        if state.is_adopted {
-            return;
+        let state = &mut *self.state();
+        let is_first = state.spans.is_none();
+        if !state.is_adopted {
+            state.record(event);
         }
-        // A `Spans` or a `Metrics` that has recorded this event has left a note in last_event.rs.
-        let (spans, is_measured) = last_event::take_recorders(event);
-        if let Some(spans) = spans.as_ref().and_then(Spans::upgrade) {
-            return state.adopt(spans);
-        }
-        state.start(&event.who, is_measured);
-        if let Some(spans) = &state.spans {
-            spans.record(event);
-        }
-    }
 
-    fn export_open_spans(&mut self, now: Time) -> Time {
-        self.state().spans.as_mut().map_or(Time::NEVER, |spans| spans.export_open_spans(now))
+        if let Some(page) = &state.page {
+            if is_first {
+                state.early_notices.iter().for_each(|notice| page.record_notice(notice));
+            }
+            page.record(event);
+        }
     }
 
     fn notice(&mut self, notice: &Notice) {
+        if let State { page: Some(page), spans: Some(_), .. } = &*self.state() {
+            page.record_notice(notice);
+        }
+
         match &mut *self.state() {
             State { forwards_notices: false, .. } => {}
             State { spans: Some(spans), .. } => spans.notice(notice),

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hustings::jobs::Job;
+use hustings::telemetry::{Metrics, Spans};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{BoxError, Elector, ElectorBuilder, GiveUp, Leadership, NodeId};
 use hustings::{Service, Settings, Timing};
@@ -125,6 +126,27 @@ async fn a_builder_with_a_custom_transport_gets_the_defaults_of_run() {
     running.await.unwrap().unwrap();
     let journal = fs::read_to_string(data.path().join("hustings.journal")).unwrap();
     assert!(journal.contains("work_ended"), "{journal}");
+}
+
+#[tokio::test]
+async fn metrics_are_served_beside_the_applications_own_observers() {
+    if passed_in_child() {
+        return;
+    }
+    let set_ups: [fn(ElectorBuilder) -> ElectorBuilder; 4] = [
+        |builder| builder.observer(Metrics::new()),
+        |builder| builder.observer(Spans::builder().build()),
+        |builder| builder.telemetry(Spans::builder().build()),
+        ElectorBuilder::without_telemetry,
+    ];
+
+    for set_up in set_ups {
+        let data = tempfile::tempdir().unwrap();
+        let address = ports::free();
+        let _service = Service::start(set_up(single(data.path()).listen(&address))).await.unwrap();
+
+        until("a term", || get(&address, "/metrics").unwrap().1.contains("raft_node_term")).await;
+    }
 }
 
 #[tokio::test]

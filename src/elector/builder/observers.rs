@@ -154,16 +154,16 @@ impl ElectorBuilder {
         let peers = self.addresses();
         // `Spans` takes over the log lines, so no `Log` observer is added.
         let writes_log = std::mem::take(&mut self.writes_log);
-        #[cfg(feature = "service")]
-        let scraped = self.metrics_page.as_ref().map(crate::telemetry::MetricsPage::metrics);
 
         let automatic = crate::telemetry::Automatic::new(move |spans| {
             let peers = peers.into_iter().map(|(node, address)| (node.to_string(), address));
             let spans = spans.peers(peers).writes_log(writes_log);
-            #[cfg(feature = "service")]
-            let spans = spans.mirror_metrics(scraped);
             if uses_grpc { spans.rpc_system("grpc") } else { spans }
         });
+        #[cfg(feature = "service")]
+        if let Some(page) = &self.metrics_page {
+            automatic.feed(page.metrics());
+        }
 
         self.observers.push(Box::new(automatic.clone()));
         self.propagator = Some(Box::new(automatic));
