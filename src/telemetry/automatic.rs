@@ -119,6 +119,10 @@ impl Observer for Automatic {
         }
     }
 
+    fn export_open_spans(&mut self, now: Time) -> Time {
+        self.state().spans.as_mut().map_or(Time::NEVER, |spans| spans.export_open_spans(now))
+    }
+
     fn notice(&mut self, notice: &Notice) {
         if let State { page: Some(page), spans: Some(_), .. } = &*self.state() {
             page.record_notice(notice);
