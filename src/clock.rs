@@ -23,6 +23,8 @@ use std::time::{Duration, Instant, SystemTime};
 pub(crate) use alarm::Alarm;
 #[cfg(feature = "testing")]
 pub(crate) use ambient::set as set_ambient;
+#[cfg(feature = "otel-sdk")]
+pub(crate) use threads::block_on;
 #[cfg(feature = "jobs")]
 pub(crate) use threads::spawn_isolated;
 #[cfg(feature = "grpc")]

@@ -1,6 +1,7 @@
 //! Assembles a tracer provider that loses nothing of an election, for the application's exporter and
 //! for that of `init`.
 
+mod backlog;
 mod batch;
 mod priority;
 
@@ -17,6 +18,7 @@ use opentelemetry_sdk::trace::{
 use super::ids::ChosenIds;
 use super::sampler::PartialSampling;
 use super::{ElectionSampler, stamp};
+pub(super) use batch::export_problem;
 #[cfg(feature = "otlp")]
 pub(crate) use batch::{flush_own_providers, has_own_provider};
 pub(super) use priority::has_usage;
@@ -30,6 +32,7 @@ pub(super) use priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 /// - Every election is kept. `sampler` decides on your own spans, as in [`ElectionSampler`].
 /// - Elections, job attempts, tasks and model calls are exported after 100 ms, ahead of other
 ///   spans. Those follow `OTEL_BSP_SCHEDULE_DELAY`, `_MAX_QUEUE_SIZE` and `_MAX_EXPORT_BATCH_SIZE`.
+/// - If their export fails, they are sent again once the collector is back.
 /// - Each span of the leader's work names its election and its job.
 ///
 /// The exporter runs on a thread of its own, and may use a blocking or an asynchronous client. Add

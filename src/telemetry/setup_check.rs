@@ -212,8 +212,15 @@ fn probe(tracer: &BoxedTracer) -> SpanContext {
     context
 }
 
-/// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.
+/// Returns why the exporter of `init` or `tracer_provider` is not delivering, if the spans go there.
 fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
+    #[cfg(feature = "otel-sdk")]
+    if matches!((origin, finding), (Origin::Default | Origin::Global, Finding::Recorded))
+        && let Some(problem) = super::provider::export_problem()
+    {
+        return Some(problem);
+    }
+
     let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
     // The argument says that a provider records the spans, and that it may be the application's
     // own. A built-in exporter that was dropped is then no problem.

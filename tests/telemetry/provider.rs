@@ -1,6 +1,7 @@
 //! `tracer_provider`: reserved ids, prompt export, and the mark of sampling.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -209,6 +210,45 @@ fn sampling_is_marked_on_elections_and_model_calls_from_the_first_span() {
     }
 }
 
+#[tokio::test]
+async fn an_election_outlasts_an_outage_of_the_collector_which_the_status_shows() {
+    if process::passed_in_child() {
+        return;
+    }
+    let batches = Batches::default();
+    batches.is_down.store(true, Ordering::Relaxed);
+    let provider = tracer_provider(batches.clone(), Sampler::AlwaysOn).build();
+    global::set_tracer_provider(provider.clone());
+
+    let members = members_behind(&Brake::default(), &MemoryNetwork::new(1)).await;
+    let (leader, _lead) = first_to_lead(&members).await;
+    let status = async || format!("{:?}", members[leader].status().await.telemetry);
+    until("a failed export", || provider.force_flush().is_err()).await;
+    assert!(status().await.contains("exporter fails"), "{}", status().await);
+
+    batches.is_down.store(false, Ordering::Relaxed);
+    until("an export", || provider.force_flush().is_ok()).await;
+    assert!(batches.all().concat().contains(&"raft.election.won".to_owned()));
+    assert!(!status().await.contains("exporter fails"));
+}
+
+#[test]
+fn a_span_that_the_collector_rejects_holds_up_no_other() {
+    if process::passed_in_child() {
+        return;
+    }
+    let batches = Batches::default();
+    let provider = tracer_provider(batches.clone(), Sampler::AlwaysOn).build();
+
+    for name in ["raft.invalid", "raft.a", "raft.b", "raft.c", "task.late", "raft.d"] {
+        batches.is_down.store(name == "task.late", Ordering::Relaxed);
+        drop(provider.tracer("test").start(name));
+        let _ = provider.force_flush();
+    }
+
+    assert_eq!(batches.all().concat(), ["raft.a", "raft.b", "raft.c", "raft.d", "task.late"]);
+}
+
 /// A transport on which each term's first vote request to a peer fails.
 struct Flaky(MemoryTransport, Mutex<BTreeSet<(Term, NodeId)>>);
 
@@ -240,6 +280,7 @@ impl Transport for Flaky {
 struct Batches {
     names: Arc<Mutex<Vec<Vec<String>>>>,
     brake: Brake,
+    is_down: Arc<AtomicBool>,
 }
 
 impl Batches {
@@ -251,6 +292,10 @@ impl Batches {
 impl SpanExporter for Batches {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         self.brake.pass();
+        if self.is_down.load(Ordering::Relaxed) || batch.iter().any(|it| it.name == "raft.invalid")
+        {
+            return Err(OTelSdkError::InternalFailure("refused".to_owned()));
+        }
         self.names.lock().unwrap().push(batch.into_iter().map(|span| span.name.into()).collect());
         Ok(())
     }

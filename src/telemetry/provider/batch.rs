@@ -3,10 +3,8 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
-use std::task::{self, Poll, Wake, Waker};
-use std::thread::{self, Thread};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use opentelemetry::Context;
@@ -14,7 +12,9 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
 
+use super::backlog::Backlog;
 use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
+use crate::clock::block_on;
 use crate::telemetry::TARGET;
 use crate::telemetry::setup_check::EXPORT_THREAD;
 
@@ -51,7 +51,9 @@ struct State {
     /// A resource that the exporter has yet to be given.
     resource: Option<Resource>,
     lost: usize,
-    /// Why spans were lost most recently.
+    /// The newest export has failed.
+    is_failing: bool,
+    /// Why spans were delayed or lost most recently.
     failure: String,
     warned: Option<Instant>,
     is_closed: bool,
@@ -74,6 +76,18 @@ pub(crate) fn flush_own_providers() {
 #[cfg(feature = "otlp")]
 pub(crate) fn has_own_provider() -> bool {
     lock(&QUEUES).iter().any(|queue| queue.strong_count() > 0)
+}
+
+/// Says if the exporter of a `tracer_provider` fails. Its error may quote credentials, so only the
+/// log has that.
+pub(in crate::telemetry) fn export_problem() -> Option<String> {
+    let queues = lock(&QUEUES).clone();
+    queues.iter().filter_map(Weak::upgrade).find_map(|queue| {
+        let State { is_failing, is_closed, lost, .. } = *lock(&queue.state);
+        (is_failing && !is_closed).then(|| {
+            format!("the application's exporter fails ({lost} spans lost): see its log, and check the collector")
+        })
+    })
 }
 
 impl Batcher {
@@ -184,7 +198,7 @@ impl Queue {
             let oldest = state.spans.iter().filter_map(|spans| Some(spans.front()?.0));
             oldest.chain(state.in_flight).any(|number| number < arrived)
         })?;
-        if state.lost > lost {
+        if state.lost > lost || state.is_failing {
             return Err(OTelSdkError::InternalFailure(state.failure.clone()));
         }
         Ok(())
@@ -203,28 +217,47 @@ impl Queue {
 
     fn export_all(&self, mut exporter: impl SpanExporter) {
         let _untraced = Context::enter_telemetry_suppressed_scope();
+        let mut backlog = Backlog::default();
         while let Some(batch) = self.next_batch() {
             let resource = lock(&self.state).resource.take();
             if let Some(resource) = resource {
                 exporter.set_resource(&resource);
             }
 
-            let spans = batch.len();
-            let result = catch_unwind(AssertUnwindSafe(|| block_on(exporter.export(batch))));
-
-            let mut state = lock(&self.state);
-            match result {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => state.lose(spans, &format!("the exporter failed: {error}")),
-                Err(_) => state.lose(spans, "the exporter panicked"),
-            }
-            state.in_flight = None;
+            self.export_batch(&exporter, batch, &mut backlog);
+            lock(&self.state).in_flight = None;
             self.changed.notify_all();
         }
 
         let _ = exporter.shutdown();
-        lock(&self.state).has_stopped = true;
+        let mut state = lock(&self.state);
+        state.lose(backlog.len(), "the provider was shut down while its exporter failed");
+        state.has_stopped = true;
         self.changed.notify_all();
+    }
+
+    /// Exports the batch and then the backlog, or else adds to the backlog.
+    fn export_batch(
+        &self,
+        exporter: &impl SpanExporter,
+        batch: Vec<SpanData>,
+        backlog: &mut Backlog,
+    ) {
+        let selected = Backlog::select(&batch);
+        let routine = batch.len() - selected.len();
+
+        let Err(reason) = export(exporter, batch) else {
+            let rejected = backlog.resend(self.batch_max, |batch| export(exporter, batch).is_ok());
+            let mut state = lock(&self.state);
+            state.is_failing = false;
+            return state.lose(rejected, "the exporter keeps failing for them, but not for others");
+        };
+
+        let displaced = backlog.keep(selected);
+        let mut state = lock(&self.state);
+        state.is_failing = true;
+        state.lost += routine + displaced;
+        state.warn(&reason);
     }
 
     /// Waits until a batch is due. Returns `None` once the queue is closed and empty.
@@ -267,14 +300,20 @@ impl State {
         batch
     }
 
-    /// Counts lost spans, and warns at most once a minute.
     fn lose(&mut self, spans: usize, reason: &str) {
-        self.lost += spans;
+        if spans > 0 {
+            self.lost += spans;
+            self.warn(reason);
+        }
+    }
+
+    /// Warns at most once a minute.
+    fn warn(&mut self, reason: &str) {
         reason.clone_into(&mut self.failure);
 
         if self.warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());
-            let line = format!("spans are lost ({} so far), because {reason}", self.lost);
+            let line = format!("spans do not arrive ({} lost so far), because {reason}", self.lost);
             crate::logging::defer(move || tracing::warn!(target: TARGET, "{line}"));
         }
     }
@@ -289,23 +328,11 @@ fn setting(name: &str, min: u32) -> Option<u32> {
     number
 }
 
-/// Polls `future` on this thread. Under Tokio's `block_on`, a blocking client would panic.
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    let mut future = pin!(future);
-    loop {
-        match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
-        }
-    }
-}
-
-struct Unpark(Thread);
-
-impl Wake for Unpark {
-    fn wake(self: Arc<Self>) {
-        self.0.unpark();
+/// Exports on this thread. Under Tokio's `block_on`, a blocking client would panic.
+fn export(exporter: &impl SpanExporter, batch: Vec<SpanData>) -> Result<(), String> {
+    match catch_unwind(AssertUnwindSafe(|| block_on(exporter.export(batch)))) {
+        Ok(result) => result.map_err(|error| format!("the exporter failed: {error}")),
+        Err(_) => Err("the exporter panicked".to_owned()),
     }
 }
 
