@@ -468,6 +468,11 @@ impl Node {
         }
     }
 
+    /// Lets a shutdown complete although the work of `term` is stuck. That releases no lease grant.
+    pub(crate) fn abandon_work(&mut self, term: Term) {
+        self.common.abandoned_work = Some(term);
+    }
+
     fn shut_down(&mut self) {
         self.common.stopping = true;
         let next = match &mut self.role {
@@ -486,7 +491,8 @@ impl Node {
             return;
         }
 
-        let busy = common.working.is_some() || common.handover.is_some();
+        let awaits_work = common.working.is_some() && common.working != common.abandoned_work;
+        let busy = awaits_work || common.handover.is_some();
         if !busy && common.storage.is_settled() {
             self.stop(StopCause::Shutdown);
         }

@@ -471,13 +471,6 @@ impl Group {
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
 
-    /// Ends a shutdown by `deadline`, if one has begun.
-    pub(super) fn hasten_shutdown(&mut self, deadline: Time) {
-        if self.is_leaving {
-            self.shutdown_deadline = self.shutdown_deadline.min(deadline);
-        }
-    }
-
     /// Whether a shutdown must wait for a member's new disk to be admitted. Otherwise that disk
     /// stays without a vote, which may cost the quorum. Half the drain limit remains for the work.
     pub(super) fn shutdown_must_wait(&mut self, now: Time) -> bool {

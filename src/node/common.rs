@@ -66,6 +66,8 @@ pub(super) struct Common {
     pub(super) newer_start: NewerStartState,
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
+    /// The term of work for which a shutdown does not wait.
+    pub(super) abandoned_work: Option<Term>,
     pub(super) handover: Option<Handover>,
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
@@ -188,6 +190,7 @@ impl Common {
             peers: Vec::new(),
             newer_start: NewerStartState::default(),
             working: None,
+            abandoned_work: None,
             handover: None,
             wants_to_lead: Willingness::Willing,
             stopping: false,

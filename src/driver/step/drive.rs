@@ -48,7 +48,8 @@ impl GroupMut<'_> {
         }
         // A core without a record must know before the tick whether it may bootstrap.
         self.update_consent(now);
-        if self.group.node_deadline() <= now {
+        // Only a step completes a shutdown that has stopped waiting for stuck work.
+        if self.group.node_deadline() <= now || self.group.survey.is_some() {
             self.step(Input::Tick)?;
         }
 

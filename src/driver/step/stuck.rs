@@ -15,8 +15,6 @@ use crate::types::{Term, Time};
 
 /// The core never uses this id.
 const QUESTION: RequestId = RequestId(u64::MAX - 1);
-/// The time that the shutdown of a stuck service leaves for its last messages and writes.
-const SHUTDOWN_WAIT: Duration = Duration::from_secs(1);
 
 impl GroupMut<'_> {
     pub(super) fn drive_stuck_work(&mut self, now: Time) {
@@ -43,8 +41,10 @@ impl GroupMut<'_> {
         self.group.diagnosis.record_stuck(Some(detail));
 
         // The work will not end, and a wait for the drain limit would only delay the restart.
-        if self.is_service() && self.former_work().is_some() {
-            self.group.hasten_shutdown(now + SHUTDOWN_WAIT);
+        if self.is_service()
+            && let Some(term) = self.former_work()
+        {
+            self.group.node.abandon_work(term);
         }
     }
 

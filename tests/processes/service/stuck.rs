@@ -39,6 +39,12 @@ fn next_to_restart(replicas: &Replicas) -> usize {
     wait_for("/live to fail", || replicas.answering("/live", 503).pop())
 }
 
+fn read_journals(replicas: &Replicas, command: &str) -> String {
+    let journals = ALL.map(|n| replicas.path(&format!("n{n}")));
+    let output = Command::new(env!("CARGO_BIN_EXE_hustings")).arg(command).args(journals).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
 #[test]
 fn stuck_members_fail_liveness_one_at_a_time_and_recover_if_the_run_ends() {
     if is_child() {
@@ -57,9 +63,7 @@ fn stuck_members_fail_liveness_one_at_a_time_and_recover_if_the_run_ends() {
 
     let metrics = replicas.get(first, "/metrics").unwrap().1;
     assert!(metrics.lines().any(|it| it.starts_with("raft_work_stuck") && it.ends_with(" 1")));
-    let mut why = Command::new(env!("CARGO_BIN_EXE_hustings"));
-    let why = why.arg("why").args(ALL.map(|n| replicas.path(&format!("n{n}")))).output().unwrap();
-    let why = String::from_utf8_lossy(&why.stdout);
+    let why = read_journals(&replicas, "why");
     assert!(why.contains("estart the process whose run is stuck"), "{why}");
 
     assert!(replicas.stop(first, Signal::TERM).success());
@@ -136,5 +140,13 @@ fn liveness_waits_for_a_healthy_run_and_the_exit_does_not_wait_for_the_stuck_one
         let text = String::from_utf8(status.output().unwrap().stdout).unwrap();
         text.contains(&format!("n{leader} still runs work of an earlier term"))
     });
+    let why = read_journals(&replicas, "why");
+    assert!(why.contains("estart the process whose run is stuck"), "{why}");
+
     assert!(replicas.stop(leader, Signal::TERM).success());
+    replicas.spawn(leader);
+    wait_for("its return", || replicas.answering("/ready", 200) == ALL);
+    let [why, check] = ["why", "check"].map(|command| read_journals(&replicas, command));
+    assert!(!why.contains("CRASH"), "{why}");
+    assert!(check.contains("S1") && !check.contains("violated"), "{check}");
 }

@@ -212,7 +212,9 @@ fn reported<'h>(
     // Under a leader, only reports since its election count, and none of a member that is `gone`.
     let mut conditions = BTreeMap::<Name, Vec<Name>>::new();
     for (node, (when, sign, codes)) in signs {
-        if era.is_some_and(|era| era.since > when || gone.contains(node)) {
+        // Stuck work is what caused that election, and it lasts.
+        let is_stuck = codes.iter().any(|code| Problem::of(code) == Problem::WorkStuck);
+        if era.is_some_and(|era| (era.since > when && !is_stuck) || gone.contains(node)) {
             continue;
         }
         // A member measures long round trips also on a link that has just healed.
