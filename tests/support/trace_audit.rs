@@ -1,7 +1,8 @@
 //! Compares exported spans with the events that an independent observer recorded.
 //!
 //! It excuses only what docs/telemetry.md does: the last moments of a killed process, routine
-//! commits of the job table, late replies, and pre-votes beyond the rate limit.
+//! commits of the job table, late replies, and pre-votes beyond the rate limit. A leader's request
+//! may lack its context, but its transitions must then link to that leader's election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -318,6 +319,9 @@ impl<'a> Index<'a> {
 
         let call = member.calls.values().copied().rfind(|call| call.at == event.at);
         match call.into_iter().chain(member.campaign).max_by_key(|cause| cause.sequence) {
+            Some(Event { kind: E::RequestReceived { context, .. }, .. }) if !context.is_valid() => {
+                self.check_election_link(span, member.led)
+            }
             Some(cause) => require(self.leads_to(span, self.find(cause)?.trace), "unlinked"),
             // A refusal has just ended the campaign, and its term follows.
             None if span.name == "raft.election.higher_term" => Ok(()),
@@ -345,7 +349,7 @@ impl<'a> Index<'a> {
             return Ok(());
         }
 
-        require(context.is_valid() || kind == AppendEntries, "no context")?;
+        require(context.is_valid() || !matches!(kind, PreVote | RequestVote), "no context")?;
         let span = self.find(event)?;
         let is_child = span.trace == context.trace_id
             && (span.parent == context.span_id || span.is_snapshot());

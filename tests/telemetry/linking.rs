@@ -329,6 +329,21 @@ pub(crate) fn a_deposed_leader_links_to_the_reply_with_the_later_term() {
 }
 
 #[test]
+pub(crate) fn a_handover_without_a_context_links_to_its_senders_election() {
+    for kind in [RequestKind::TimeoutNow, RequestKind::Resign] {
+        let exported = Exported::default();
+        let [mut a, mut b, mut c] = ["a", "b", "c"].map(|name| Player::new(name, &exported));
+        super::elections::elect(&mut a, &mut b, &mut c);
+
+        let call = b.receive_with(300_000, &a, RequestId(90), kind, 5, TraceContext::NONE);
+        b.send_reply(300_000, call, RequestId(90), "a", kind, Verdict::Granted);
+
+        let election = exported.one("raft.election").span_context.trace_id();
+        assert_eq!(leads_to(&exported.all().pop().unwrap()), [("elected_by".to_owned(), election)]);
+    }
+}
+
+#[test]
 fn a_full_span_passes_a_transition_to_a_child() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);

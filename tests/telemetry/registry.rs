@@ -41,6 +41,7 @@ const PLAYS: &[fn()] = &[
     linking::a_snapshot_is_read_only_in_place_of_a_lost_span,
     linking::a_superseded_append_ends_and_links_to_its_leaders_election,
     linking::a_deposed_leader_links_to_the_reply_with_the_later_term,
+    linking::a_handover_without_a_context_links_to_its_senders_election,
     live::every_event_of_a_cold_start_is_in_a_span,
     live::the_election_after_a_kill_names_the_previous_leader,
     live::a_transfer_links_to_the_election_that_it_caused,

@@ -432,7 +432,14 @@ pub const SPANS: &[Span] = {
             REQUEST,
             &[],
         ),
-        span("raft.timeout_now", Server, CALLER, "the successor receives TimeoutNow", SERVED, &[]),
+        span(
+            "raft.timeout_now",
+            Server,
+            CALLER,
+            "the successor receives TimeoutNow",
+            SERVED,
+            &["elected_by"],
+        ),
         span(
             "raft.resign",
             Client,
@@ -441,7 +448,7 @@ pub const SPANS: &[Span] = {
             REQUEST,
             &[],
         ),
-        span("raft.resign", Server, CALLER, "a member receives Resign", SERVED, &[]),
+        span("raft.resign", Server, CALLER, "a member receives Resign", SERVED, &["elected_by"]),
         span(
             "raft.heartbeat",
             Internal,

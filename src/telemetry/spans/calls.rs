@@ -95,6 +95,12 @@ impl Calls {
             ]);
         }
 
+        // A handover leaves without its context if the leader's observer thread is too late.
+        let is_handover = matches!(kind, RequestKind::TimeoutNow | RequestKind::Resign);
+        if is_handover && !context.is_valid() && event.leader.as_ref() == Some(&from.node) {
+            plan.links.extend(trace.leader_elected_by());
+        }
+
         // `suppress` opens a placeholder, under which nothing is exported. `serve` opens a child of
         // the sender's span.
         let key = match is_vote_request && !is_traced(trace, request, event.at) {
