@@ -31,7 +31,7 @@ impl ReservedIds {
         match event.kind {
             EventKind::ElectionStarted { .. } => self.reservation = reserver.reserve(event),
             EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
-                reserver.record_leader(event)
+                reserver.record_leader(event);
             }
             _ => {}
         }
