@@ -9,7 +9,7 @@ use hustings::elector::{Cause, Elector};
 use hustings::message::{CallError, Reply, Request, RequestKind};
 use hustings::telemetry::{Spans, tracer_provider};
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
-use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::transport::{ByteTransport, Inbox, Transport, TransportError};
 use hustings::types::{NodeId, Term, TraceContext};
 use opentelemetry::trace::{Span, SpanKind, Tracer, TracerProvider};
 use opentelemetry::{KeyValue, global};
@@ -247,6 +247,21 @@ fn a_span_that_the_collector_rejects_holds_up_no_other() {
     }
 
     assert_eq!(batches.all().concat(), ["raft.a", "raft.b", "raft.c", "raft.d", "task.late"]);
+}
+
+#[tokio::test]
+pub(super) async fn a_member_reports_its_custom_transport() {
+    let exported = Exported::default();
+    let provider = SdkTracerProvider::builder().with_simple_exporter(exported.clone()).build();
+    let transport = ByteTransport::new(|_, _| async { Err("it has no peer".into()) });
+
+    let builder = Elector::builder().cluster("test").node("a").members(["a"]).volatile();
+    let builder = builder.telemetry(Spans::builder().provider(provider).build());
+    let member = builder.transport(transport).start().await.unwrap();
+
+    let alive = until("a sign of life", || exported.named("raft.alive").pop()).await;
+    assert!(attribute(&alive, "raft.transport.custom").is_some());
+    member.shutdown().await;
 }
 
 /// A transport on which each term's first vote request to a peer fails.

@@ -16,7 +16,7 @@ use super::audit::Audit;
 use super::stage::*;
 use super::{
     application, budget, collective, dropped, elections, evidence, jobs, leaderships, linking,
-    live, outcomes, plays, rollout, sampling, traps,
+    live, outcomes, plays, provider, rollout, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -77,6 +77,7 @@ const PLAYS: &[fn()] = &[
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
     jobs::an_attempt_is_a_linked_span_above_the_spans_of_its_job,
+    provider::a_member_reports_its_custom_transport,
 ];
 
 fn play_all() -> Vec<SpanData> {

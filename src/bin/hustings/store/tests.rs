@@ -375,7 +375,7 @@ fn jaeger_is_searched_for_every_span_with_records() {
     let requests = server.requests().concat().replace("%2E", ".").replace("%5F", "_");
     let is_left_out = |name: &&str| !requests.contains(&format!("operation_name={name}&"));
     let left_out: Vec<&str> = names.into_iter().filter(is_left_out).collect();
-    assert_eq!(left_out, ["raft.detect", HEARTBEAT, "raft.heartbeat.request"]);
+    assert_eq!(left_out, ["raft.detect", HEARTBEAT, "raft.heartbeat.request", "raft.links"]);
     assert_eq!(requests.matches("duration_min").count(), 1);
 }
 

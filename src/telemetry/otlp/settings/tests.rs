@@ -29,8 +29,8 @@ fn the_default_is_a_local_collector() {
 }
 
 #[test]
-fn election_spans_wait_200_ms_unless_a_delay_is_set() {
-    assert_eq!(resolved(&[]).tracing.delay(true), Duration::from_millis(200));
+fn election_spans_wait_100_ms_unless_a_delay_is_set() {
+    assert_eq!(resolved(&[]).tracing.delay(true), Duration::from_millis(100));
     let set = resolved(&[("OTEL_BSP_SCHEDULE_DELAY", "5000")]);
     assert_eq!(set.tracing.delay(true), Duration::from_secs(5));
 }

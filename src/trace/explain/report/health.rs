@@ -61,7 +61,10 @@ impl Health {
                 "check time synchronization (NTP) on all members.".to_owned()
             }
             (Problem::WorkStuck, _) => {
-                format!("restart the process whose run is stuck on {reporters}.")
+                format!(
+                    "restart the process whose run is stuck on {reporters}, once what it calls, \
+                     such as the database, is up."
+                )
             }
             (Problem::StorageFailed, _) => Cause::FailedDisk.advice().replace("{}", &reporters),
             (Problem::CommitStalled, _) => Cause::CommitStalled.advice().replace("{}", &reporters),
