@@ -132,7 +132,8 @@ impl Stamp {
         let is_missing = |own: &&KeyValue| present.iter().all(|pair| pair.key != own.key);
 
         match present.iter().find(|pair| pair.key.as_str() == "raft.election.id") {
-            None => (all.cloned().collect(), is_root),
+            None if !is_root => (self.attributes.clone(), false),
+            None => (all.cloned().collect(), true),
             Some(named) if named.value.as_str() == election.value.as_str() => {
                 (all.filter(is_missing).cloned().collect(), mirror.as_ref().is_some_and(is_missing))
             }

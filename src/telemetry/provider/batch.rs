@@ -162,7 +162,7 @@ impl SpanProcessor for Batcher {
 impl Queue {
     fn push(&self, span: SpanData) {
         let priority = Priority::of(&span);
-        let delay = if priority.is_urgent(&span) { URGENT_DELAY } else { self.delay };
+        let is_urgent = priority.is_urgent(&span);
         let room = match priority {
             Priority::Routine => self.queue_max,
             _ => self.queue_max.max(URGENT_QUEUE_MIN),
@@ -176,8 +176,13 @@ impl Queue {
         spans.push_back((state.arrived, span));
         state.arrived += 1;
 
-        let is_batch_full = spans.len() >= self.batch_max;
-        self.send_within(state, if is_batch_full { Duration::ZERO } else { delay.min(self.delay) });
+        if spans.len() >= self.batch_max {
+            self.send_within(state, Duration::ZERO);
+        } else if is_urgent {
+            self.send_within(state, URGENT_DELAY.min(self.delay));
+        } else if state.due.is_none() {
+            self.send_within(state, self.delay);
+        }
     }
 
     fn send_within(&self, state: &mut State, delay: Duration) {

@@ -11,17 +11,6 @@ use crate::telemetry::keys::span;
 pub(in crate::telemetry) const URGENT_DELAY: Duration = Duration::from_millis(100);
 pub(in crate::telemetry) const ROUTINE_DELAY: Duration = Duration::from_secs(5);
 
-/// Prefixes of the attributes that mark an agent's operation, or hold its tokens or cost.
-const USAGE_PREFIXES: [&str; 7] = [
-    "gen_ai.",
-    "llm.",
-    "ai.usage.",
-    "openinference.",
-    "traceloop.",
-    "agent.cost.",
-    "operation.cost",
-];
-
 /// Spans are sent in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::telemetry) enum Priority {
@@ -54,6 +43,18 @@ impl Priority {
 }
 
 pub(in crate::telemetry) fn has_usage(attributes: &[KeyValue]) -> bool {
-    let mut keys = attributes.iter().map(|pair| pair.key.as_str());
-    keys.any(|key| USAGE_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
+    attributes.iter().any(|pair| is_usage(pair.key.as_str()))
+}
+
+/// Whether the attribute marks an agent's operation, or holds its tokens or cost. Every key of every
+/// span passes here, and the first letter rules out most.
+fn is_usage(key: &str) -> bool {
+    match key.as_bytes().first() {
+        Some(b'a') => key.starts_with("ai.usage.") || key.starts_with("agent.cost."),
+        Some(b'g') => key.starts_with("gen_ai."),
+        Some(b'l') => key.starts_with("llm."),
+        Some(b'o') => key.starts_with("openinference.") || key.starts_with("operation.cost"),
+        Some(b't') => key.starts_with("traceloop."),
+        _ => false,
+    }
 }
