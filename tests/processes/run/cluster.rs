@@ -135,8 +135,13 @@ impl Cluster {
         &self.addresses.iter().find(|(name, _)| *name == node).expect("a member").1
     }
 
+    /// Waits for an answer, because the check that the port is free also accepts a connection.
     pub(super) fn wait_until_listening(&self, node: &str) {
-        wait_for("its port", || TcpStream::connect(self.address(node)).is_ok());
+        wait_for("its port", || {
+            let mut stream = TcpStream::connect(self.address(node)).ok()?;
+            stream.write_all(b"GET /live HTTP/1.0\r\n\r\n").ok()?;
+            std::io::read_to_string(stream).ok().filter(|answer| !answer.is_empty())
+        });
     }
 
     pub(super) fn pid(&self, node: &str) -> i32 {
