@@ -124,12 +124,18 @@ def database_stall(site: Deployment) -> None:
         wait_until(have_victims_backed_off, "two servers keep failing to start", STALL_LIMIT)
     resumed = time.time()
 
+    # Embedded members are down with their replicas. The work needs a second one, and its vote.
+    works_at = resumed
+    if site.service.embeds_member:
+        wait_until(lambda: sum(map(site.serves, NODES)) > 1, "a majority serves", RECOVERY_LIMIT)
+        works_at = time.time() + FAILOVER
+
     wait_until(lambda: all(map(site.serves, NODES)), "every replica serves", RECOVERY_LIMIT)
     took = time.time() - resumed
     assert took <= RECOVERY_LIMIT, f"the last replica served after {took:.0f} s"
     print(f"all replicas serve {took:.1f} s after a stall of {resumed - began:.0f} s", flush=True)
 
-    site.outages.append(Outage(began, resumed - began + PERIOD, missed_until=resumed + PERIOD))
+    site.outages.append(Outage(began, works_at - began + PERIOD, missed_until=works_at + PERIOD))
     wait_for_replicas(site)
 
 
