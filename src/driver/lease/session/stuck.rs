@@ -13,6 +13,7 @@ use crate::types::Time;
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 /// On a busy host, dropping the work may take this long, however short the drain limit is.
 const OVERRUN_LIMIT_MIN: Duration = Duration::from_secs(2);
+const RECHECK_MIN: Duration = Duration::from_millis(10);
 
 impl Session {
     /// The time that cancelled work has to end.
@@ -41,7 +42,8 @@ impl Session {
         let since = *self.overrun_since.get_or_init(|| now);
         let stuck_at = since + self.cancel_limit().max(OVERRUN_LIMIT_MIN);
         if now < stuck_at {
-            return stuck_at;
+            // Most work ends at once, and a simulated watchdog's task lasts until its next check.
+            return stuck_at.min(now + now.since(since).max(RECHECK_MIN));
         }
 
         self.mark_stuck();
