@@ -6,11 +6,23 @@
 //! up* when the last one fails. A *continuous* job has no schedule, and runs while its member
 //! leads. A leader *declares* the jobs that its application lists.
 
+mod history;
+mod order;
+mod run;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
+
+pub(crate) use history::{Loss, Success};
+#[cfg(feature = "jobs")]
+pub(crate) use order::Action;
+pub(crate) use order::{OrderRecord, Pause};
+#[cfg(feature = "jobs")]
+pub(crate) use run::AttemptDetails;
+pub(crate) use run::{Reason, RunDetails};
 
 /// The first bytes of a table of any version. The version follows.
 const PREFIX: &[u8] = br#"{"hustings_jobs":"#;
@@ -32,6 +44,9 @@ pub(crate) struct Table {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) clock_fault: Option<ClockFault>,
     pub(crate) jobs: BTreeMap<String, Entry>,
+    /// The open orders and the latest others, oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) orders: Vec<OrderRecord>,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }
@@ -61,7 +76,7 @@ pub(crate) struct Entry {
     /// The due time of the last run.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) due: Option<WallTime>,
-    /// The number of the last attempt, from 1.
+    /// The attempts of that run that count against its limit. `Entry::starts` counts all.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) attempt: u32,
     /// The last attempt's outcome. `Running` in an earlier term means that it is unknown.
@@ -79,7 +94,7 @@ pub(crate) struct Entry {
     /// The unsuccessful attempts since the job last succeeded or recovered.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) failures: u32,
-    /// The due time of the last run that gave up, until a later run succeeds.
+    /// The last run that ended without success. Readers use `Entry::given_up`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) gave_up: Option<WallTime>,
     /// The number of due times that never started.
@@ -97,6 +112,19 @@ pub(crate) struct Entry {
     /// Sorted ranges that cover every due time that has started.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ran: Vec<DueRange>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) run: Option<Box<RunDetails>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) success: Option<Success>,
+    /// The latest due times that did not succeed, oldest first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) lost: Vec<Loss>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) paused: Option<Pause>,
+    /// The run that an operator has ordered, until it ends. It has only the fields of a run, and is
+    /// kept apart so that no leader takes it for a run of the schedule.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) ordered: Option<Box<Entry>>,
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }

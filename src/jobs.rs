@@ -54,6 +54,7 @@ pub struct Job {
     schedule: Option<String>,
     timeout: Option<Duration>,
     attempts: Option<u32>,
+    retry_for: Option<Duration>,
     work: Work,
 }
 
@@ -88,7 +89,7 @@ impl Job {
         let work =
             Work { call: Arc::new(move |lead, run| Box::pin(work(lead, run))), is_blocking: false };
         let schedule = Some(schedule.into());
-        Job { name: name.into(), schedule, timeout: None, attempts: None, work }
+        Job { name: name.into(), schedule, timeout: None, attempts: None, retry_for: None, work }
     }
 
     /// Returns a job that runs `work` for as long as this member leads.
@@ -101,7 +102,14 @@ impl Job {
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         let work = Work { call: Arc::new(move |lead, _| Box::pin(work(lead))), is_blocking: false };
-        Job { name: name.into(), schedule: None, timeout: None, attempts: None, work }
+        Job {
+            name: name.into(),
+            schedule: None,
+            timeout: None,
+            attempts: None,
+            retry_for: None,
+            work,
+        }
     }
 
     /// Like [`Job::scheduled`], for code that blocks, such as a synchronous database client. Each
@@ -138,10 +146,19 @@ impl Job {
         self
     }
 
-    /// Sets how often a scheduled run may start before it gives up. The default is 3, and 1 means
-    /// at most once.
+    /// Sets how often a scheduled run may start before it gives up; 1 means at most once. Every
+    /// start counts, even one that a deploy cuts off. Without this, a run has three attempts, and
+    /// deploys use none of them.
     pub fn attempts(mut self, attempts: u32) -> Job {
         self.attempts = Some(attempts);
+        self
+    }
+
+    /// Keeps retrying a scheduled run for this long after its first failure, but not past its next
+    /// due time. Set it above the longest outage that a run should survive: the three default
+    /// attempts take about 30 s. A run never gets fewer attempts than without this.
+    pub fn retry_for(mut self, window: Duration) -> Job {
+        self.retry_for = Some(window);
         self
     }
 }
@@ -155,7 +172,8 @@ impl Jobs {
         let mut plan = Plan::default();
         let mut work = Vec::new();
         for job in jobs {
-            plan.add(&job.name, job.schedule.as_deref(), job.timeout, job.attempts)?;
+            let schedule = job.schedule.as_deref();
+            plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
             work.push(job.work);
         }
 

@@ -18,11 +18,14 @@ mod jobs;
 pub mod journal;
 mod lifecycle;
 pub mod log;
+#[cfg(feature = "jobs")]
+pub(crate) mod order_box;
 mod peers;
 mod progress;
 mod repeats;
 pub(crate) mod report;
 mod reservation;
+pub(crate) mod run_gate;
 mod sample;
 mod work;
 

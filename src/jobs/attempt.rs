@@ -167,7 +167,7 @@ impl Running {
             owner: Some((owner, claim)),
         };
         let stage = Stage::Running { since: session.lease.now() };
-        let is_last_attempt = start.attempt >= plan.jobs[start.job].attempts;
+        let is_last_attempt = start.attempt >= plan.jobs[start.job].attempts.unwrap_or(3);
         let running = Running { start, span: span.clone(), session, limit, is_last_attempt, stage };
         Some((running, attempt))
     }

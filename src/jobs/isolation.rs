@@ -53,7 +53,7 @@ impl Risk {
         };
 
         let used = if is_retry { entry.attempt } else { 0 };
-        Risk { suspicion, is_last_attempt: is_scheduled && used >= spec.attempts - 1 }
+        Risk { suspicion, is_last_attempt: is_scheduled && used >= spec.attempts.unwrap_or(3) - 1 }
     }
 
     /// Whether this attempt must wait for another, which has run for `elapsed`.

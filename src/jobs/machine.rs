@@ -159,7 +159,7 @@ impl Machine {
             }
 
             entry.failures = entry.failures.saturating_add(u32::from(was_running));
-            let gives_up = spec.is_some_and(|spec| entry.attempt >= spec.attempts);
+            let gives_up = spec.is_some_and(|spec| entry.attempt >= spec.attempts.unwrap_or(3));
             if gives_up {
                 entry.gave_up = entry.due;
             }
@@ -356,7 +356,7 @@ impl Machine {
             _ => {
                 entry.failures = entry.failures.saturating_add(1);
                 entry.error = end.error.as_deref().map(short_error);
-                if end.is_final || entry.attempt >= slot.spec.attempts {
+                if end.is_final || entry.attempt >= slot.spec.attempts.unwrap_or(3) {
                     entry.gave_up = entry.due;
                 }
             }

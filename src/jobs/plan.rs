@@ -6,7 +6,8 @@ use super::schedule::{Schedule, TEXT_LEN_MAX};
 
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;
-const ATTEMPTS_DEFAULT: u32 = 3;
+/// A job with a period of at least this is *rare*: no later run soon makes up for a lost one.
+pub(super) const RARE_PERIOD: Duration = Duration::from_secs(3600);
 
 /// An invalid job or list of jobs. The text names the cause and the remedy.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +26,8 @@ impl std::fmt::Debug for JobError {
 pub struct Plan {
     pub(super) jobs: Vec<Spec>,
     pub(super) ignores_work_timeout: bool,
+    /// The last part of the member's drain limit, which runs cannot use.
+    pub(super) cleanup: Duration,
 }
 
 #[derive(Debug, Clone)]
@@ -33,7 +36,8 @@ pub(super) struct Spec {
     /// `None` for a continuous job.
     pub(super) schedule: Option<Schedule>,
     pub(super) timeout: Option<Duration>,
-    pub(super) attempts: u32,
+    pub(super) attempts: Option<u32>,
+    pub(super) retry_for: Option<Duration>,
 }
 
 impl Plan {
@@ -47,6 +51,21 @@ impl Plan {
         schedule: Option<&str>,
         timeout: Option<Duration>,
         attempts: Option<u32>,
+    ) -> Result<(), JobError> {
+        self.add_retrying(name, schedule, timeout, attempts, None)
+    }
+
+    /// Like [`Plan::add`], with the time for which a failed run is retried.
+    ///
+    /// # Errors
+    /// [`JobError`] if the job is invalid. The plan is unchanged.
+    pub fn add_retrying(
+        &mut self,
+        name: &str,
+        schedule: Option<&str>,
+        timeout: Option<Duration>,
+        attempts: Option<u32>,
+        retry_for: Option<Duration>,
     ) -> Result<(), JobError> {
         let refuse = |cause: &str| JobError(format!("job {:?} {cause}", shortened(name)));
 
@@ -71,6 +90,15 @@ impl Plan {
         if attempts.is_some() && schedule.is_none() {
             return Err(refuse("is continuous, so it always starts again: remove its attempts"));
         }
+        if retry_for.is_some() && schedule.is_none() {
+            return Err(refuse("is continuous, so it always starts again: remove its retry_for"));
+        }
+        if retry_for.is_some_and(|window| window.is_zero()) {
+            return Err(refuse("has a retry_for of 0: for no retry, set attempts to 1"));
+        }
+        if retry_for.is_some() && attempts == Some(1) {
+            return Err(refuse("has 1 attempt, so retry_for has no effect: remove one of them"));
+        }
 
         let parse = |text| {
             Schedule::parse(text).map_err(|cause| {
@@ -81,7 +109,8 @@ impl Plan {
             name: name.to_owned(),
             schedule: schedule.map(parse).transpose()?,
             timeout,
-            attempts: attempts.unwrap_or(ATTEMPTS_DEFAULT),
+            attempts,
+            retry_for,
         });
         Ok(())
     }
@@ -89,6 +118,11 @@ impl Plan {
     /// The names of the jobs.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.jobs.iter().map(|job| job.name.as_str())
+    }
+
+    /// Declares that runs are stopped this long before the member's drain limit.
+    pub fn reserve_cleanup(&mut self, cleanup: Duration) {
+        self.cleanup = cleanup;
     }
 
     /// Does not apply the member's `work_timeout` to the jobs, because the user has not set it.

@@ -23,6 +23,9 @@ pub struct RunningWork {
     job_table_problem: Mutex<Option<String>>,
     job_table_problem_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
+    #[cfg(feature = "jobs")]
+    pub(crate) orders: super::order_box::OrderBox,
+    pub(crate) run_gate: super::run_gate::RunGate,
 }
 
 /// The lifecycle of a group's work, as the driver publishes it.

@@ -1,0 +1,48 @@
+//! A job's history in the job table: its last success, and the latest due times without one.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Entry, Outcome, Reason, WallTime, is_default};
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Success {
+    pub(crate) due: WallTime,
+    pub(crate) term: u64,
+    /// When it ended.
+    pub(crate) at: WallTime,
+    /// The duration of its last attempt; `None` if an older release ran it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) ran_ms: Option<u64>,
+}
+
+/// A run that ended without success, or consecutive due times that never started.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    /// The first of `count` due times, of which `due` is the last.
+    pub(crate) first: WallTime,
+    pub(crate) due: WallTime,
+    pub(crate) count: u64,
+    pub(crate) term: u64,
+    pub(crate) reason: Reason,
+    /// The last attempt may have done all its work, so a repeat may do it twice.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) uncertain: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) error: Option<String>,
+}
+
+impl Entry {
+    /// The last success. `None` also if an older release may have had a later one.
+    pub(crate) fn last_success(&self) -> Option<Success> {
+        let is_current = self.due.is_none() || self.attempt_details().is_some();
+        match (self.outcome, self.success) {
+            (_, Some(success)) if is_current || Some(success.due) == self.due => Some(success),
+            (Some(Outcome::Succeeded), _) => {
+                Some(Success { due: self.due?, term: self.term, at: self.at?, ran_ms: None })
+            }
+            // The older release has only retried a run that this one began.
+            _ if self.run_details().is_some() => self.success,
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The details of a job's last run: why its attempts ended, and where they ran.
+//!
+//! A leader of release 0.1.2 writes them back unchanged while it goes on with the job. So they name
+//! their due time and term, and readers use the methods here, which ignore stale values.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Entry, Outcome, WallTime, is_default};
+use crate::types::NodeId;
+
+/// Why an attempt ended, or why a due time did not succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Reason {
+    Succeeded,
+    Failed,
+    TimedOut,
+    /// A deploy, a transfer, a drain or a leaving worker ended it.
+    PlannedStop,
+    /// Its process or its lease ended, and no planned stop had begun.
+    Crashed,
+    /// An operator cancelled the run.
+    Cancelled,
+    /// It never started, because the job was paused.
+    Paused,
+    /// It never started, because the run before took longer than the period.
+    Overrun,
+    /// It never started, because the run before was still being retried.
+    Retrying,
+    /// It never started, because no leader ran the job.
+    Downtime,
+    /// It never started, because the leader was held up, as by slow commits or after a crash.
+    Delayed,
+    /// Another release recorded no reason, or one that this release does not know.
+    #[serde(other)]
+    Unknown,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RunDetails {
+    pub(crate) due: Option<WallTime>,
+    /// The starts that `Entry::attempt` leaves out, so that an older leader does not give up early.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) uncharged: u32,
+    /// The attempts that a planned stop ended.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stops: u32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) crashes: u32,
+    /// The end of the first attempt that failed or timed out.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) first_failure: Option<WallTime>,
+    /// The members that have handed over after this run failed on them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) failed_on: Vec<NodeId>,
+    /// The members on which the job's last two attempts crashed, which may be of earlier runs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) victims: Vec<NodeId>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) cancelled: bool,
+    /// `Entry::gave_up` names this run only so that no leader retries it. `gave_up` here counts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) excused: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) gave_up: Option<WallTime>,
+    pub(crate) last: AttemptDetails,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct AttemptDetails {
+    pub(crate) term: u64,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) node: Option<NodeId>,
+    /// Set once a planned stop has begun, to its drain limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) drain_ms: Option<u64>,
+    /// `None` until its end is counted.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) reason: Option<Reason>,
+    /// It returned without an error after it was cancelled.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) late: bool,
+    /// The end of the backoff that follows it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) retry_at: Option<WallTime>,
+}
+
+impl Entry {
+    /// The details of the last run, unless an older release began it.
+    pub(crate) fn run_details(&self) -> Option<&RunDetails> {
+        self.run.as_deref().filter(|run| run.due == self.due)
+    }
+
+    /// The details of the last attempt, unless an older release started it.
+    pub(crate) fn attempt_details(&self) -> Option<&AttemptDetails> {
+        self.run_details().map(|run| &run.last).filter(|last| last.term == self.term)
+    }
+
+    /// The number of the last attempt, which counts every start of its run.
+    pub(crate) fn starts(&self) -> u32 {
+        self.attempt.saturating_add(self.run_details().map_or(0, |run| run.uncharged))
+    }
+
+    /// Why the last attempt ended; `None` if it has not, or if an older release did not record it.
+    pub(crate) fn reason(&self) -> Option<Reason> {
+        match self.outcome? {
+            Outcome::Succeeded => Some(Reason::Succeeded),
+            Outcome::Running => None,
+            outcome => self.attempt_details().and_then(|last| last.reason).or(match outcome {
+                Outcome::Failed => Some(Reason::Failed),
+                Outcome::TimedOut => Some(Reason::TimedOut),
+                _ => None,
+            }),
+        }
+    }
+
+    /// The last run that gave up, until it is repeated or a later run succeeds. A cancelled run has
+    /// not given up.
+    pub(crate) fn given_up(&self) -> Option<WallTime> {
+        match self.run.as_deref() {
+            Some(run) if run.excused && run.due == self.gave_up => run.gave_up,
+            _ => self.gave_up,
+        }
+    }
+}
+
+impl Reason {
+    pub(crate) fn code(self) -> &'static str {
+        match self {
+            Reason::Succeeded => "succeeded",
+            Reason::Failed => "failed",
+            Reason::TimedOut => "timed_out",
+            Reason::PlannedStop => "planned_stop",
+            Reason::Crashed => "crashed",
+            Reason::Cancelled => "cancelled",
+            Reason::Paused => "paused",
+            Reason::Overrun => "overrun",
+            Reason::Retrying => "retrying",
+            Reason::Downtime => "downtime",
+            Reason::Delayed => "delayed",
+            Reason::Unknown => "unknown",
+        }
+    }
+}

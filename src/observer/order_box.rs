@@ -1,0 +1,62 @@
+//! Carries an operator's orders to the scheduler of jobs.
+//!
+//! An order waits here while no scheduler runs. So it reaches one that fails or crashes at once,
+//! before that has started anything.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::{Notify, oneshot};
+
+use crate::job_table::{Action, OrderRecord, WallTime};
+use crate::types::TraceContext;
+
+#[derive(Debug, Clone)]
+pub(crate) struct OrderRequest {
+    pub(crate) id: String,
+    pub(crate) job: String,
+    pub(crate) action: Action,
+    pub(crate) by: String,
+    /// The run to retry or cancel. By default the latest loss, or the run in progress.
+    pub(crate) due: Option<WallTime>,
+    /// Retry even a run that may have done its work.
+    pub(crate) force: bool,
+    /// The caller's span.
+    pub(crate) context: TraceContext,
+}
+
+/// The committed order, or the cause and the remedy of a refusal, which has changed nothing.
+/// Dropping it means that the order may or may not be committed.
+pub(crate) type OrderReply = oneshot::Sender<Result<OrderRecord, String>>;
+
+#[derive(Debug, Default)]
+pub(crate) struct OrderBox {
+    waiting: Mutex<Vec<(OrderRequest, OrderReply)>>,
+    arrival: Notify,
+}
+
+impl OrderBox {
+    pub(crate) fn post(&self, request: OrderRequest, reply: OrderReply) {
+        let mut waiting = self.waiting();
+        waiting.retain(|(_, reply)| !reply.is_closed());
+        waiting.push((request, reply));
+        self.arrival.notify_one();
+    }
+
+    /// Takes an order back. Returns `false` if a scheduler has it already.
+    pub(crate) fn withdraw(&self, id: &str) -> bool {
+        self.waiting().extract_if(.., |(request, _)| request.id == id).count() > 0
+    }
+
+    /// Returns the orders whose senders still wait.
+    pub(crate) fn take(&self) -> Vec<(OrderRequest, OrderReply)> {
+        self.waiting().drain(..).filter(|(_, reply)| !reply.is_closed()).collect()
+    }
+
+    pub(crate) async fn arrival(&self) {
+        self.arrival.notified().await;
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Vec<(OrderRequest, OrderReply)>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,54 @@
+//! Lets failback and balancing wait for a moment at which no scheduled run is in progress.
+//!
+//! The mover asks again and again. The scheduler decides its starts under the same lock, so that
+//! none slips in between the answer and the handover.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::types::Time;
+
+/// A mover that has not asked for this long no longer wants to move.
+const REQUEST_LIFETIME: Duration = Duration::from_secs(5);
+/// No run starts for this long after a move was allowed. By then it has begun or failed.
+const CLOSED_FOR: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct RunGate(Mutex<RunGateState>);
+
+#[derive(Debug, Default)]
+pub(crate) struct RunGateState {
+    /// A scheduled run is in progress, or its start is being committed.
+    pub(crate) is_busy: bool,
+    requested_until: Time,
+    closed_until: Time,
+}
+
+impl RunGate {
+    /// Returns whether a move that begins now cuts off no run.
+    pub(crate) fn may_move(&self, now: Time) -> bool {
+        let mut state = self.lock();
+        if state.is_busy {
+            state.requested_until = now + REQUEST_LIFETIME;
+        } else {
+            state.requested_until = Time::ZERO;
+            state.closed_until = now + CLOSED_FOR;
+        }
+        !state.is_busy
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, RunGateState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(feature = "jobs")]
+impl RunGateState {
+    pub(crate) fn is_requested(&self, now: Time) -> bool {
+        now < self.requested_until
+    }
+
+    pub(crate) fn is_closed(&self, now: Time) -> bool {
+        now < self.closed_until
+    }
+}
