@@ -16,7 +16,13 @@
 //!
 //! Releases add fields and never remove them. A reader ignores unknown fields.
 
+mod jobs;
+
 use serde::{Deserialize, Serialize};
+
+pub use jobs::{
+    JobLossStatus, JobOrderStatus, JobPauseStatus, JobStatus, JobSuccessStatus, OrderedRunStatus,
+};
 
 use crate::types::{ClusterId, GroupId, NodeId};
 
@@ -71,6 +77,13 @@ pub struct Status {
     /// The group's [jobs](crate::guide::schedules), sorted by name. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<JobStatus>,
+    /// The open orders about jobs and the latest others, oldest first. Absent in JSON if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub job_orders: Vec<JobOrderStatus>,
+    /// Its [drain limit](crate::ElectorBuilder::drain_limit), in milliseconds. `None` from release
+    /// 0.1.2 and earlier, which ignore orders about jobs.
+    #[serde(default)]
+    pub drain_limit_ms: Option<u64>,
     /// The number of log lines that its process dropped because the log was blocked or closed.
     #[serde(default)]
     pub log_lines_dropped: u64,
@@ -151,35 +164,6 @@ pub struct CommandStatus {
     pub exits: u64,
     /// The newest of those exits. Its status may be 0.
     pub last_exit: Option<FailureStatus>,
-}
-
-/// The last run and the next due time of a named job. Times are in RFC 3339, in UTC.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct JobStatus {
-    /// Its name.
-    pub name: String,
-    /// Whether the last leader that ran jobs declared it. If not, it is listed for a week.
-    pub declared: bool,
-    /// Its schedule; `None` for a continuous job, or if the job table had no room for the text.
-    pub schedule: Option<String>,
-    /// The due time of its last run.
-    pub due: Option<String>,
-    /// The number of its last attempt, from 1; 0 if it has never started.
-    pub attempt: u32,
-    /// That attempt's outcome: `running`, `succeeded`, `failed`, `timed_out`, `interrupted`,
-    /// `stopped`, or `unknown` if its leader was lost.
-    pub outcome: Option<String>,
-    /// The text of its last failure, until it succeeds or recovers.
-    pub error: Option<String>,
-    /// The unsuccessful attempts since it last succeeded or recovered.
-    pub failures: u32,
-    /// The due time of the last run that gave up, until a later run succeeds.
-    pub gave_up: Option<String>,
-    /// The number of due times that never started.
-    pub missed: u64,
-    /// The earliest due time that has not started; `None` for a continuous job.
-    pub next_due: Option<String>,
 }
 
 /// A failure of a member's work: the application code or command that runs only on the leader.

@@ -6,12 +6,12 @@ use super::{
     CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
 };
 use crate::driver::Command;
-use crate::job_table::{Entry, Outcome, WallTime};
+use crate::job_table::WallTime;
 use crate::observer::explain::ElectionSummary;
 use crate::observer::{Condition, DiskState, FailedRun, JobSummary, WorkSummary};
 use crate::status::{
-    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobStatus, MemberStatus, Status,
-    WorkStatus,
+    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobOrderStatus, JobStatus,
+    MemberStatus, Status, WorkStatus,
 };
 use crate::types::{NodeId, Term, Time};
 
@@ -37,6 +37,7 @@ impl Elector {
         let conditions = self.conditions();
         let gauges = handle.gauges.driver_gauges();
         let jobs = handle.gauges.running_work().jobs().clone();
+        let orders = jobs.table().into_iter().flat_map(|table| &table.orders);
         let leader_term = view.leader.is_some().then_some(view.term);
 
         Status {
@@ -59,6 +60,8 @@ impl Elector {
             working: readiness.working.to_owned(),
             work: Some(work_status(handle.gauges.running_work().summary(), now)),
             jobs: job_statuses(&jobs, leader_term, clock.date().into()),
+            job_orders: orders.map(JobOrderStatus::new).collect(),
+            drain_limit_ms: Some(millis(self.shared.drain_limit)),
             log_lines_dropped: crate::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),
@@ -157,30 +160,8 @@ fn job_statuses(jobs: &JobSummary, leader_term: Option<Term>, date: WallTime) ->
     let entries = jobs.table().into_iter().flat_map(|table| &table.jobs);
     entries
         .filter(|(_, entry)| entry.undeclared.is_none_or(|at| date.since(at) < UNDECLARED_LISTED))
-        .map(|(name, entry)| job_status(name, entry, leader_term))
+        .map(|(name, entry)| JobStatus::new(name, entry, leader_term))
         .collect()
-}
-
-fn job_status(name: &str, entry: &Entry, leader_term: Option<Term>) -> JobStatus {
-    // Only an attempt of the current leader is known to be running.
-    let outcome = match entry.outcome {
-        Some(Outcome::Running) if leader_term != Some(Term(entry.term)) => Some(Outcome::Unknown),
-        outcome => outcome,
-    };
-
-    JobStatus {
-        name: name.to_owned(),
-        declared: entry.undeclared.is_none(),
-        schedule: entry.schedule.clone(),
-        due: entry.due.map(|due| due.to_string()),
-        attempt: entry.attempt,
-        outcome: outcome.map(|outcome| outcome.code().to_owned()),
-        error: entry.error.clone(),
-        failures: entry.failures,
-        gave_up: entry.gave_up.map(|due| due.to_string()),
-        missed: entry.missed,
-        next_due: entry.next.map(|due| due.to_string()),
-    }
 }
 
 /// The address at which the CLI reaches a member that has this address for the transport.

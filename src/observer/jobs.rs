@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::ConditionKind;
-use crate::job_table::{Entry, Table, WallTime};
-use crate::types::ClusterHash;
+use crate::job_table::{Entry, Outcome, Table, WallTime};
+use crate::types::{ClusterHash, Term};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JobSummary {
@@ -56,5 +56,12 @@ impl JobSummary {
 impl StoredTable {
     pub(crate) fn new(value: Bytes, cluster: ClusterHash) -> StoredTable {
         StoredTable { value, cluster, parsed: OnceLock::new() }
+    }
+}
+
+impl Entry {
+    /// Whether its last attempt is known to be running, which only one of the current leader is.
+    pub(crate) fn runs_under(&self, leader_term: Option<Term>) -> bool {
+        self.outcome == Some(Outcome::Running) && leader_term == Some(Term(self.term))
     }
 }
