@@ -133,7 +133,7 @@ pub struct MemberStatus {
     /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
     /// member knows its own, and the leader knows everyone's. It begins with `[drained]` or
     /// `[witness]` for such a member, and with `[command_failing]` or `[work_absent]` under those
-    /// conditions.
+    /// conditions. Without another text, it shows `[job_undeclared]` and the jobs.
     pub says: Option<String>,
 }
 

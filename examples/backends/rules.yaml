@@ -124,6 +124,37 @@ groups:
           summary: "The jobs of {{ $labels.raft_cluster_id }} have the condition {{ $labels.raft_condition_kind }}"
           runbook: docs/alerts.md#raftjobfault
 
+      - alert: RaftJobRetrying
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_retrying and ignoring (raft_role, raft_job_name) raft:knows_jobs) > 0
+        for: 2m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} has a run that keeps failing"
+          runbook: docs/alerts.md#raftjobretrying
+
+      - record: raft:job_missed
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_missed and ignoring (raft_role, raft_job_name) raft:knows_jobs)
+
+      # Compares with the count an hour ago, or before an outage of all members. A new job has only its first count.
+      - alert: RaftJobMissed
+        expr: raft:job_missed - (last_over_time(raft:job_missed[7d] offset 1h) or min_over_time(raft:job_missed[1h])) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} missed {{ $value }} due times"
+          runbook: docs/alerts.md#raftjobmissed
+
+      # A rolling deploy that adds or removes a job must end within this time.
+      - alert: RaftJobUndeclared
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_undeclared unless ignoring (raft_job_name) raft:gone) > 0
+        for: 30m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} does not run, because the leader does not declare it"
+          runbook: docs/alerts.md#raftjobundeclared
+
       # Uses the highest term of any member. A rolling restart of five members takes five terms.
       # Prometheus may insert a 0 where a pushed series starts.
       - alert: RaftLeadershipFlaps

@@ -412,3 +412,57 @@ tests:
       - expr: ALERTS{alertname=~"RaftJob.*"}
         eval_time: 6m
         exp_samples: []
+
+  # `overrun` misses runs from its tenth minute. `down` is down for 70 minutes, and `past` missed runs long ago. A deploy takes 20 minutes in
+  # `deploy`, and stops halfway in `halfway`.
+  - interval: 20s
+    input_series:
+      - series: 'raft_node_term{raft_cluster_id="overrun", raft_group_id="main", raft_node_id="a"}'
+        values: '1x480'
+      - series: 'raft_job_missed{raft_cluster_id="overrun", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '0x29 4x450'
+      - series: 'raft_node_term{raft_cluster_id="down", raft_group_id="main", raft_node_id="a"}'
+        values: '1x29 _x210 1x240'
+      - series: 'raft_job_missed{raft_cluster_id="down", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '1x29 _x210 4x240'
+      - series: 'raft_node_term{raft_cluster_id="past", raft_group_id="main", raft_node_id="a"}'
+        values: '1x480'
+      - series: 'raft_job_missed{raft_cluster_id="past", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '7x480'
+      - series: 'raft_node_term{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="a"}'
+        values: '1x480'
+      - series: 'raft_job_undeclared{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '1x60 0x420'
+      - series: 'raft_node_term{raft_cluster_id="halfway", raft_group_id="main", raft_node_id="a"}'
+        values: '1x480'
+      - series: 'raft_job_undeclared{raft_cluster_id="halfway", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '1x150 0x330'
+      - series: 'raft_node_term{raft_cluster_id="outage", raft_group_id="main", raft_node_id="a"}'
+        values: '1x480'
+      - series: 'raft_job_retrying{raft_cluster_id="outage", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '1x150 0x330'
+    promql_expr_test:
+      - expr: count by (alertname, raft_cluster_id) (ALERTS{alertname=~"RaftJob.*", alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="RaftJobMissed", raft_cluster_id="overrun"}'
+            value: 1
+          - labels: '{alertname="RaftJobRetrying", raft_cluster_id="outage"}'
+            value: 1
+      - expr: count by (alertname, raft_cluster_id) (ALERTS{alertname=~"RaftJob.*", alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - labels: '{alertname="RaftJobMissed", raft_cluster_id="overrun"}'
+            value: 1
+          - labels: '{alertname="RaftJobRetrying", raft_cluster_id="outage"}'
+            value: 1
+          - labels: '{alertname="RaftJobUndeclared", raft_cluster_id="halfway"}'
+            value: 1
+      - expr: count by (alertname, raft_cluster_id) (ALERTS{alertname=~"RaftJob.*", alertstate="firing"})
+        eval_time: 85m
+        exp_samples:
+          - labels: '{alertname="RaftJobMissed", raft_cluster_id="down"}'
+            value: 1
+      - expr: count by (alertname, raft_cluster_id) (ALERTS{alertname=~"RaftJob.*", alertstate="firing"})
+        eval_time: 145m
+        exp_samples: []

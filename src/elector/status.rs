@@ -110,6 +110,16 @@ impl Elector {
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
+    /// Names jobs that this member would run, until `names` is dropped. Only for `hustings run`.
+    #[cfg(feature = "jobs")]
+    #[doc(hidden)]
+    pub fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
+        if !names.is_empty() {
+            self.shared.handle.gauges.running_work().declare_jobs(names);
+            self.shared.handle.send(Command::Recheck);
+        }
+    }
+
     /// Returns this member's ongoing problems, such as a lost quorum. Empty on a healthy member.
     #[must_use]
     pub fn conditions(&self) -> Vec<Condition> {

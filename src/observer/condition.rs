@@ -90,7 +90,7 @@ kinds! {
     CertificateExpiring "certificate_expiring" "the certificate chain needs renewal",
     /// The work of this node failed, and that was not the only recent failure in the group.
     WorkFailing "work_failing" "the work keeps failing",
-    /// A run of a scheduled job has used up its attempts, and no later run has succeeded.
+    /// A run of a scheduled job has used up its attempts, and no repeat or later run has succeeded.
     JobGaveUp "job_gave_up" "a scheduled run gave up",
     /// A run of a scheduled job, or its retry, has not started in time.
     JobOverdue "job_overdue" "a scheduled run is overdue",
@@ -110,6 +110,12 @@ kinds! {
     ReplicationStalled "replication_stalled" "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
     /// Work runs on although it was cancelled, so its process cannot run that work again.
     WorkStuck "work_stuck" "a run is stuck and cannot be stopped: restart its process",
+    /// Three or more attempts of a run have failed, and it has not given up yet.
+    JobRetrying "job_retrying" "a run keeps failing, and is still being retried",
+    /// This member declares a job that the leader does not.
+    JobUndeclared "job_undeclared" "this member declares a job that the leader does not run",
+    /// The job table holds a pause or an ordered run, and the leader does not apply it.
+    JobOrderIgnored "job_order_ignored" "the leader does not apply an operator's order about a job",
 }
 
 impl ConditionKind {

@@ -8,12 +8,16 @@ use bytes::Bytes;
 
 use super::ConditionKind;
 use crate::job_table::{Entry, Outcome, Table, WallTime};
-use crate::types::{ClusterHash, Term};
+use crate::types::{ClusterHash, Term, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JobSummary {
     pub(crate) stored: Option<Arc<StoredTable>>,
     pub(crate) problems: Vec<JobProblem>,
+    /// The term of the leader, while one is known.
+    pub(crate) leader_term: Option<Term>,
+    /// The member's monotonic and wall clocks when it last looked for problems.
+    pub(crate) scanned_at: Option<(Time, WallTime)>,
 }
 
 /// A job table that its first reader parses, so that no commit waits for that.
@@ -50,6 +54,20 @@ impl JobSummary {
 
     pub(crate) fn problem(&self, kind: ConditionKind) -> Option<&JobProblem> {
         self.problems.iter().find(|problem| problem.kind == kind)
+    }
+
+    /// Whether the condition holds for that job.
+    pub(crate) fn has(&self, kind: ConditionKind, job: &str) -> bool {
+        self.problem(kind).is_some_and(|problem| problem.jobs.iter().any(|name| name == job))
+    }
+
+    /// The time for which the job's current attempt has run, which may be one of an ordered run.
+    #[cfg(feature = "telemetry")]
+    pub(crate) fn attempt_age(&self, job: &Entry, now: Time) -> Option<std::time::Duration> {
+        let mut runs = job.ordered.as_deref().into_iter().chain([job]);
+        let started = runs.find(|run| run.runs_under(self.leader_term))?.at?;
+        let (at, date) = self.scanned_at?;
+        Some((date + now.since(at)).since(started))
     }
 }
 

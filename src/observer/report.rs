@@ -10,7 +10,8 @@ use super::condition::{Condition, ConditionKind, PeerCause};
 use super::{HandoverReason, Progress, WorkFailure};
 use crate::event::Role;
 use crate::message::Identity;
-use crate::types::{NodeId, Term, Time};
+use crate::status::{JobLossStatus, JobOrderStatus};
+use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// The default interval between liveness reports.
 pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -144,6 +145,22 @@ pub enum ReportKind {
         /// Whether the step has used up its attempts.
         gave_up: bool,
     },
+    /// A run has ended without success, or due times have passed without a run.
+    #[non_exhaustive]
+    JobLost {
+        /// The job's name.
+        job: String,
+        /// The due times, and the reason.
+        loss: Box<JobLossStatus>,
+    },
+    /// The leader has committed an operator's order about a job.
+    #[non_exhaustive]
+    JobOrdered {
+        /// The order.
+        order: Box<JobOrderStatus>,
+        /// The span of its sender.
+        context: TraceContext,
+    },
 }
 
 /// The outcome of one attempt of a job. It is reported before it is committed.
@@ -166,6 +183,12 @@ pub struct JobAttempt {
     pub missed: u64,
     /// The attempt's duration; `None` if it was an earlier leader's.
     pub ran: Option<Duration>,
+    /// Why it ended, as in [`JobStatus::reason`](crate::status::JobStatus::reason).
+    pub reason: Option<&'static str>,
+    /// Whether it returned without an error after it was cancelled.
+    pub late: bool,
+    /// The id of the operator's order that started its run.
+    pub order: Option<String>,
 }
 
 /// A liveness report that a member gives its observers: at its start, about a second after its

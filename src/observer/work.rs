@@ -1,7 +1,8 @@
 //! Tracks *work*, the application code that runs only on the leader, and its reports of progress.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
@@ -21,7 +22,10 @@ pub struct RunningWork {
     summary: Mutex<WorkSummary>,
     /// Why the scheduler on this leader cannot use the job table.
     job_table_problem: Mutex<Option<String>>,
-    job_table_problem_changed: AtomicBool,
+    /// The lists of jobs that this member would run as leader. Each counts until it is dropped.
+    own_jobs: Mutex<Vec<Weak<BTreeSet<String>>>>,
+    /// Either of those two has changed.
+    jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     #[cfg(feature = "jobs")]
     pub(crate) orders: super::order_box::OrderBox,
@@ -123,16 +127,30 @@ impl RunningWork {
     #[cfg(feature = "jobs")]
     pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
         *self.job_table_problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
-        self.job_table_problem_changed.store(true, Ordering::Release);
+        self.jobs_changed.store(true, Ordering::Release);
     }
 
     pub(crate) fn job_table_problem(&self) -> Option<String> {
         self.job_table_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    #[cfg(feature = "jobs")]
+    pub(crate) fn declare_jobs(&self, names: &Arc<BTreeSet<String>>) {
+        let added = Arc::downgrade(names);
+        let mut lists = self.own_jobs.lock().unwrap_or_else(PoisonError::into_inner);
+        lists.retain(|list| list.strong_count() > 0 && !list.ptr_eq(&added));
+        lists.push(added);
+        self.jobs_changed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn own_jobs(&self) -> BTreeSet<String> {
+        let lists = self.own_jobs.lock().unwrap_or_else(PoisonError::into_inner);
+        lists.iter().filter_map(Weak::upgrade).flat_map(Arc::unwrap_or_clone).collect()
+    }
+
     /// Takes no lock, because every heartbeat calls it.
-    pub(crate) fn take_job_table_problem_changed(&self) -> bool {
-        self.job_table_problem_changed.swap(false, Ordering::Acquire)
+    pub(crate) fn take_jobs_changed(&self) -> bool {
+        self.jobs_changed.swap(false, Ordering::Acquire)
     }
 
     /// Clone the summary before you read its table: the driver takes this lock too.

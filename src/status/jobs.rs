@@ -173,7 +173,7 @@ impl JobStatus {
 }
 
 impl JobLossStatus {
-    fn new(loss: &Loss) -> JobLossStatus {
+    pub(crate) fn new(loss: &Loss) -> JobLossStatus {
         JobLossStatus {
             first: loss.first.to_string(),
             due: loss.due.to_string(),

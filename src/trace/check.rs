@@ -107,6 +107,8 @@ impl Checker {
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
         | Fact::JobAttempt(_)
+        | Fact::JobLost { .. }
+        | Fact::JobOrdered { .. }
         | Fact::Handover { .. }
         | Fact::HandoverReceived { .. }
         | Fact::Thinned { first: 0, incomplete_from: None, .. }

@@ -160,6 +160,12 @@ pub struct JobAttempt {
     pub(super) missed: u64,
     /// The attempt's duration, if recorded.
     pub(super) ran: Option<Duration>,
+    /// Why it ended, if that says more than the outcome: `planned_stop`, `crashed` or `cancelled`.
+    pub reason: Option<Name>,
+    /// Whether it returned without an error after it was cancelled.
+    pub late: bool,
+    /// The id of the operator's order that started its run.
+    pub order: Option<Box<str>>,
 }
 
 /// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.
@@ -672,5 +678,35 @@ pub enum Fact {
     Other {
         /// Its name in the trace.
         name: Name,
+    },
+    /// A run ended without success, or due times passed without a run.
+    #[non_exhaustive]
+    JobLost {
+        /// The job's name.
+        job: Name,
+        /// The first due time, in RFC 3339.
+        first: Name,
+        /// The last due time.
+        due: Name,
+        /// The number of due times.
+        count: u64,
+        /// The reason code, such as `failed` or `downtime`.
+        reason: Name,
+        /// Whether the last attempt may have done all its work.
+        uncertain: bool,
+    },
+    /// The leader committed an operator's order about a job.
+    #[non_exhaustive]
+    JobOrdered {
+        /// The job's name.
+        job: Name,
+        /// The order's id.
+        id: Name,
+        /// `run`, `retry`, `pause`, `resume` or `cancel`.
+        action: Name,
+        /// The operator who gave it.
+        by: Name,
+        /// The due time of the run that it starts or cancels, in RFC 3339.
+        due: Option<Name>,
     },
 }

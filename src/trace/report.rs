@@ -55,6 +55,10 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
             attempt: line.number("attempt")?,
             gave_up: line.flag("gave_up")?,
         });
+    } else if line.get("job_lost").is_some() {
+        return loss_of_line(line, names);
+    } else if let Some(order) = line.get("job_order") {
+        return order_of_line(order.fields()?, names);
     } else if let Some(reason) = name("handover") {
         return Some(Fact::Handover { reason });
     } else if let Some(from) = name("handover_from") {
@@ -113,9 +117,34 @@ pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fa
         gave_up: line.flag("gave_up").unwrap_or(false),
         missed: line.number("missed").unwrap_or(0),
         ran: line.number("ran_ms").map(duration_of_millis),
+        reason: line.text("reason").map(|reason| names.get(reason)),
+        late: line.flag("late").unwrap_or(false),
+        order: line.text("order").map(Into::into),
     })))
 }
 
+fn loss_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fact> {
+    Some(Fact::JobLost {
+        job: names.get(line.text("job_lost")?),
+        first: line.text("first")?.into(),
+        due: line.text("due")?.into(),
+        count: line.number("count")?,
+        reason: names.get(line.text("reason")?),
+        uncertain: line.flag("uncertain")?,
+    })
+}
+
+fn order_of_line(order: &Fields<'_>, names: &mut Names) -> Option<Fact> {
+    Some(Fact::JobOrdered {
+        job: names.get(order.text("job")?),
+        id: order.text("id")?.into(),
+        action: names.get(order.text("action")?),
+        by: names.get(order.text("by")?),
+        due: order.text("due").map(Into::into),
+    })
+}
+
+// tidy: a table, one arm each
 pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     let attributes = &span.attributes;
     let mut name = |key| Some(names.get(attributes.text(key)?));
@@ -150,6 +179,21 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
         // Any other outcome is read from `raft.job.failed`.
         "raft.job" if attributes.text("raft.job.outcome") != Some("succeeded") => return None,
         "raft.job" | "raft.job.failed" => attempt_of_span(span, names)?,
+        "raft.job.lost" => Fact::JobLost {
+            job: name("raft.job.name")?,
+            first: attributes.text("raft.job.loss.first")?.into(),
+            due: attributes.text("raft.job.due")?.into(),
+            count: attributes.number("raft.job.loss.count")?,
+            reason: name("raft.job.reason")?,
+            uncertain: attributes.flag("raft.job.loss.uncertain")?,
+        },
+        "raft.job.ordered" => Fact::JobOrdered {
+            job: name("raft.job.name")?,
+            id: attributes.text("raft.job.order.id")?.into(),
+            action: name("raft.job.order.action")?,
+            by: name("raft.job.order.by")?,
+            due: attributes.text("raft.job.due").map(Into::into),
+        },
         "raft.command.started" => Fact::CommandStarted,
         "raft.command.exited" => {
             Fact::CommandExited { exit: attributes.text("raft.work.error")?.into() }
@@ -211,15 +255,19 @@ fn attempt_of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     };
 
     let mut name = |key| Some(names.get(attributes.text(key)?));
+    let outcome = name("raft.job.outcome")?;
     Some(Fact::JobAttempt(Box::new(JobAttempt {
         job: name("raft.job.name")?,
         due: attributes.text("raft.job.due").map(Into::into),
         attempt: attributes.number("raft.job.attempt")?,
-        outcome: name("raft.job.outcome")?,
+        reason: name("raft.job.reason").filter(|reason| *reason != outcome),
+        outcome,
         error: attributes.text("raft.work.error").map(Into::into),
         gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
         missed: 0,
         ran,
+        late: attributes.flag("raft.job.late").unwrap_or(false),
+        order: attributes.text("raft.job.order.id").map(Into::into),
     })))
 }
 

@@ -7,7 +7,7 @@
 //! A `Survey` (`survey.rs`) has the replies to one poll of the members, by group. A member is
 //! *absent* if it did not reply. The `Verdict` becomes the exit status.
 
-mod jobs;
+pub(crate) mod jobs;
 pub(crate) mod partial;
 mod work;
 
@@ -266,6 +266,7 @@ fn warnings(group: &Group) -> Vec<String> {
         let conditions = conditions(group, status).filter(|it| !is_fault(status, it));
         warnings.extend(conditions.map(|condition| describe_condition(&status.node, condition)));
     }
+    warnings.extend(partial::undeclared_jobs(group));
 
     let versions: BTreeMap<&str, &NodeId> =
         group.statuses.values().map(|status| (status.version.as_str(), &status.node)).collect();
@@ -277,21 +278,24 @@ fn warnings(group: &Group) -> Vec<String> {
     warnings
 }
 
-/// A member's conditions. Those of jobs concern the whole group, so only one member's are shown.
+/// A member's conditions. Most about jobs concern the whole group, so only one member's are shown.
 fn conditions<'a>(
     group: &'a Group,
     status: &'a Status,
 ) -> impl Iterator<Item = &'a ConditionStatus> {
     let reporter = group.reporter().filter(|reporter| reporter.node != status.node);
     status.conditions.iter().filter(move |ConditionStatus { kind, .. }| {
-        !(kind.starts_with("job_") && reporter.is_some_and(|other| has_condition(other, kind)))
+        let is_of_group = kind.starts_with("job_") && kind != "job_undeclared";
+        !(is_of_group && reporter.is_some_and(|other| has_condition(other, kind)))
     })
 }
 
 /// Whether a condition fails the command. Any other is a warning.
 fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
     match condition.kind.as_str() {
-        "other_timing" | "job_gave_up" | "job_clock" => false,
+        "other_timing" | "job_gave_up" | "job_clock" | "job_retrying" => false,
+        // A rolling deploy causes these, and finishing it ends them.
+        "job_undeclared" | "job_order_ignored" => false,
         // Nothing depends on the application of a drained member.
         "command_failing" | "work_failing" if status.drained => false,
         // A failed run of a scheduled job can count as failed work too. It must not fail this

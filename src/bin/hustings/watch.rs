@@ -15,11 +15,12 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
+use hustings::status::JobStatus;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Verdict;
-use super::status::{partial, several_leaders};
+use super::status::{jobs, partial, several_leaders};
 use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
 pub(crate) use change_log::ChangeLog;
 
@@ -133,12 +134,16 @@ fn differences<'f>(
     changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
-/// Derives the facts of one poll. A subject is `GROUP`, `GROUP NODE`, `GROUP NODE CONDITION` or an
-/// address.
+/// Derives the facts of one poll. A subject is `GROUP`, `GROUP NODE`, `GROUP NODE CONDITION`,
+/// `GROUP job NAME` or an address.
 fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {
         facts.insert(name.clone(), leader_fact(group));
+        for job in jobs::of(group) {
+            facts.extend(job_fact(job).map(|fact| (format!("{name} job {}", job.name), fact)));
+        }
+
         let mut add = |subject, topic, state| facts.insert(subject, Fact::new(topic, state));
         for (node, status) in &group.statuses {
             let ready = if status.ready { "ready" } else { "not ready" };
@@ -167,6 +172,13 @@ fn facts(survey: &Survey) -> Facts {
         facts.insert(address.clone(), Fact::new(Topic::Contact, error.to_string()));
     }
     facts
+}
+
+/// Leaves out successes, which would make a line of every run.
+fn job_fact(job: &JobStatus) -> Option<Fact> {
+    let state = jobs::note(job)?;
+    let fields = json!({ "paused": job.paused, "ordered": job.ordered, "lost": job.lost });
+    Some(Fact { topic: Topic::Condition, state, fields })
 }
 
 fn leader_fact(group: &Group) -> Fact {

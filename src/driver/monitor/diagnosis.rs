@@ -16,6 +16,7 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -257,6 +258,10 @@ impl Diagnosis {
         work: &RunningWork,
     ) {
         self.is_stale |= self.jobs.update(now, clock, node, work);
+    }
+
+    pub(crate) fn jobs_status_text(&self) -> Option<Arc<str>> {
+        self.jobs.status_text()
     }
 
     /// Whether [`Diagnosis::unready`] may have changed. If not, the caller skips computing it.

@@ -35,6 +35,8 @@ struct OwnState {
     has_disk_failed: bool,
     app_status: Option<Arc<str>>,
     source: StatusSource,
+    /// The text to send if neither the application nor its work has set one.
+    fallback: Option<Arc<str>>,
     standby: Option<Standby>,
     /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
     status: Option<Arc<str>>,
@@ -123,13 +125,18 @@ impl MemberMonitor {
         self.update_status();
     }
 
+    pub(crate) fn set_fallback_status(&mut self, status: Option<Arc<str>>) {
+        self.own.fallback = status;
+        self.update_status();
+    }
+
     /// Rebuilds the text to send. A new one is due for the leader and the observers.
     fn update_status(&mut self) {
         let text = match &self.own.source {
             StatusSource::Application => &self.own.app_status,
             StatusSource::Work(text) => text,
         };
-        let status = Standby::status(self.own.standby, text.as_ref());
+        let status = Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
         if self.own.status() == status.as_ref() {
             return;
         }

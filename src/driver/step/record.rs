@@ -162,7 +162,7 @@ impl GroupMut<'_> {
     fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
         let GroupMut { group, io } = self;
         let idle_reason = group.idle_reason();
-        let Group { node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
+        let Group { node, peers, diagnosis, lifecycle, heartbeats, members, .. } = &mut **group;
 
         diagnosis.record_failing(lifecycle.failing());
         diagnosis.record_work(heartbeats.gauges().running_work().stalled_since());
@@ -171,6 +171,7 @@ impl GroupMut<'_> {
 
         if diagnosis.is_due(now) {
             peers.expire_distances(now);
+            members.set_fallback_status(diagnosis.jobs_status_text());
         }
         diagnosis.update_conditions(now, node, peers, idle_reason)
     }

@@ -18,6 +18,7 @@ use crate::event::Role;
 use crate::message::Identity;
 use crate::observer::report::{ALIVE_INTERVAL, causes_text, conditions_text, peers_text};
 use crate::observer::{MemberReport, PeerCause, ReportKind, SignOfLife, WorkFailure};
+use crate::status::{JobLossStatus, JobOrderStatus};
 use crate::types::{NodeId, Term, Time};
 
 #[derive(Serialize)]
@@ -161,6 +162,16 @@ enum Body<'a> {
         gave_up: bool,
         role: &'static str,
     },
+    JobLost {
+        job_lost: &'a str,
+        #[serde(flatten)]
+        loss: &'a JobLossStatus,
+        role: &'static str,
+    },
+    JobOrdered {
+        job_order: &'a JobOrderStatus,
+        role: &'static str,
+    },
     Handover {
         handover: &'static str,
         role: &'static str,
@@ -210,6 +221,8 @@ impl TermField {
             | ReportKind::HandoverReceived { .. } => TermField::InTerm(term),
             ReportKind::CommandStarted
             | ReportKind::CommandExited { .. }
+            | ReportKind::JobLost { .. }
+            | ReportKind::JobOrdered { .. }
             | ReportKind::StepLost { .. } => TermField::AtTerm(term),
             _ => TermField::Term(term),
         }
@@ -278,6 +291,8 @@ impl ReportLine<'_> {
             ReportKind::StepLost { task, step, attempt, gave_up } => {
                 Body::StepLost { step_lost: step, task, attempt: *attempt, gave_up: *gave_up, role }
             }
+            ReportKind::JobLost { job, loss } => Body::JobLost { job_lost: job, loss, role },
+            ReportKind::JobOrdered { order, .. } => Body::JobOrdered { job_order: order, role },
             ReportKind::Handover { reason } => Body::Handover { handover: reason.code(), role },
             ReportKind::HandoverReceived { from, reason, has_stalled } => {
                 let (reason, stalled) = (reason.code(), *has_stalled);

@@ -50,6 +50,13 @@ pub(super) struct AttemptFields {
     /// The number of due times that were missed just before this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     missed: Option<u64>,
+    /// Omitted if it equals the outcome.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    late: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order: Option<String>,
 }
 
 impl Summary {
@@ -88,6 +95,9 @@ impl AttemptFields {
             error: attempt.error.clone(),
             gave_up: attempt.gave_up,
             missed: (attempt.missed > 0).then_some(attempt.missed),
+            reason: attempt.reason.filter(|reason| *reason != attempt.outcome),
+            late: attempt.late,
+            order: attempt.order.clone(),
         }
     }
 }

@@ -4,6 +4,8 @@
 //! the driver keeps current. `entry` looks up a metric's unit and meaning in
 //! `telemetry/registry/metrics.rs`.
 
+mod jobs;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -169,7 +171,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_contact(meter, nodes);
     observe_leadership(meter, nodes);
     observe_work(meter, nodes);
-    observe_jobs(meter, nodes);
+    jobs::observe(meter, nodes);
     observe_losses(meter, nodes);
     observe_driver(meter, nodes);
 }
@@ -354,47 +356,6 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
         "raft.leader.work.age",
         nodes.reader(|node, age| age.put_age(node.gauges.running_work().silent_since())),
     );
-}
-
-/// Registers the metrics of jobs. A group without jobs exports none of these. Only a scheduled job
-/// has a `next` due time, so a continuous job gets only `raft.job.failing`.
-fn observe_jobs(meter: &Meter, nodes: &Nodes) {
-    for (metric, kind, needs_schedule) in [
-        ("raft.job.gave_up", ConditionKind::JobGaveUp, true),
-        ("raft.job.overdue", ConditionKind::JobOverdue, true),
-        ("raft.job.failing", ConditionKind::JobFailing, false),
-    ] {
-        let read = nodes.reader(move |node, report| {
-            let jobs = node.gauges.running_work().jobs().clone();
-            for (name, _) in
-                jobs.declared().filter(|(_, job)| job.next.is_some() || !needs_schedule)
-            {
-                let holds = jobs.problem(kind).is_some_and(|problem| problem.jobs.contains(name));
-                report.put_with(f64::from(holds), &[keys::text("raft.job.name", name)]);
-            }
-        });
-        register_gauge(meter, metric, read);
-    }
-
-    let read_missed = nodes.reader(|node, missed| {
-        let jobs = node.gauges.running_work().jobs().clone();
-        for (name, job) in jobs.declared().filter(|(_, job)| job.next.is_some()) {
-            missed.put_with(job.missed as f64, &[keys::text("raft.job.name", name)]);
-        }
-    });
-    register_gauge(meter, "raft.job.missed", read_missed);
-
-    let read_faults = nodes.reader(|node, fault| {
-        let jobs = node.gauges.running_work().jobs().clone();
-        for kind in [ConditionKind::JobClock, ConditionKind::JobTable] {
-            let holds = jobs.problem(kind).is_some();
-            // Report 0 only for a group that has a job table.
-            if holds || jobs.stored.is_some() {
-                fault.put_with(f64::from(holds), &[keys::code("raft.condition.kind", kind.code())]);
-            }
-        }
-    });
-    register_gauge(meter, "raft.job.fault", read_faults);
 }
 
 /// Registers the total time without a leader, and the counts of dropped telemetry.

@@ -468,10 +468,24 @@ pub const ATTRIBUTES: &[Attribute] = &[
     int("raft.job.attempt", "", "the number of the attempt, from 1"),
     one_of(
         "raft.job.outcome",
-        &["succeeded", "failed", "timed_out", "interrupted", "stopped"],
+        &["succeeded", "failed", "timed_out", "interrupted", "stopped", "unknown"],
         "how the attempt ended",
     ),
     flag("raft.job.gave_up", "whether the run gave up after this attempt"),
+    one_of(
+        "raft.job.reason",
+        &[
+            "succeeded", "failed", "timed_out", "planned_stop", "crashed", "cancelled", "paused", "overrun", "retrying", "downtime", "delayed", "unknown",
+        ],
+        "why the attempt ended, or why the due times did not succeed",
+    ),
+    flag("raft.job.late", "whether the attempt returned without an error after it was cancelled"),
+    text("raft.job.loss.first", "the first lost due time; `raft.job.due` is the last"),
+    int("raft.job.loss.count", "{run}", "the number of lost due times"),
+    flag("raft.job.loss.uncertain", "whether the last attempt may have done all its work"),
+    text("raft.job.order.id", "the id of an operator's order, or of the one that started the run"),
+    one_of("raft.job.order.action", &["run", "retry", "pause", "resume", "cancel"], "the order"),
+    text("raft.job.order.by", "the operator who gave the order"),
     // Lost steps of tasks.
     text("raft.step.task", "the id of the task"),
     text("raft.step.name", "the name of the step"),

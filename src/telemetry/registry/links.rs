@@ -26,7 +26,7 @@ pub const LINKS: &[Link] = &[
         when: "from an election or a handover to its trigger: a handover request, the \
                application's calling span, or the transition in which the leader was lost or \
                appeared to crash; from a transition or a leadership to the message that \
-               revealed a later term",
+               revealed a later term; from an order about a job to the calling span",
     },
     Link {
         name: "elected_by",

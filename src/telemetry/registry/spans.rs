@@ -515,6 +515,8 @@ pub const SPANS: &[Span] = {
         reports::WORK_FINISHED,
         reports::WORK_FAILED,
         reports::JOB_FAILED,
+        reports::JOB_LOST,
+        reports::JOB_ORDERED,
         reports::WORK_STALLED,
         reports::WORK_RESUMED,
         reports::COMMAND_STARTED,

@@ -8,7 +8,8 @@ use super::trace::Trace;
 use crate::job_table::WallTime;
 use crate::observer::report::{causes_text, conditions_text, peers_text};
 use crate::observer::{JobAttempt, MemberReport, Progress, ReportKind, SignOfLife, WorkFailure};
-use crate::telemetry::keys::{self, span};
+use crate::status::{JobLossStatus, JobOrderStatus};
+use crate::telemetry::keys::{self, link, span};
 
 /// Exports `report` as the only span of a new trace. `Trace` (`trace.rs`) holds a group's open
 /// spans, and a *plan* describes a span before it starts.
@@ -29,6 +30,12 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
     plan.attributes.extend(attributes);
     plan.attributes.extend(progress_attributes(report.kind.progress()));
+    if let ReportKind::JobOrdered { context, .. } = report.kind
+        && context.is_valid()
+    {
+        plan.links.push((link::TRIGGERED_BY, context));
+    }
+
     let key = trace.tree.root(plan);
     match &report.kind {
         ReportKind::WorkDropped { cause, .. } => {
@@ -48,6 +55,8 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {
         ReportKind::Alive(sign) => (span::ALIVE, alive_attributes(sign)),
         ReportKind::JobAttempt(attempt) => ("raft.job.failed", attempt_attributes(attempt)),
+        ReportKind::JobLost { job, loss } => ("raft.job.lost", loss_attributes(job, loss)),
+        ReportKind::JobOrdered { order, .. } => ("raft.job.ordered", order_attributes(order)),
         ReportKind::PeerLost { peer, cause, silent_for } => {
             let silence = silent_for.map(|silence| keys::seconds("raft.peer.silence", silence));
             let lost =
@@ -146,10 +155,37 @@ fn attempt_attributes(attempt: &JobAttempt) -> Vec<KeyValue> {
         keys::count("raft.job.attempt", attempt.attempt.into()),
         keys::code("raft.job.outcome", attempt.outcome),
         keys::flag("raft.job.gave_up", attempt.gave_up),
+        keys::flag("raft.job.late", attempt.late),
     ];
     attributes.extend(due.map(|due| KeyValue::new("raft.job.due", due)));
+    attributes.extend(attempt.reason.map(|reason| keys::code("raft.job.reason", reason)));
+    attributes.extend(attempt.order.iter().map(|id| keys::text("raft.job.order.id", id)));
     attributes.extend(attempt.ran.map(|ran| keys::seconds("raft.work.duration", ran)));
     attributes.extend(attempt.error.clone().map(|error| KeyValue::new("raft.work.error", error)));
+    attributes
+}
+
+fn loss_attributes(job: &str, loss: &JobLossStatus) -> Vec<KeyValue> {
+    let mut attributes = vec![
+        keys::text("raft.job.name", job),
+        keys::text("raft.job.due", &loss.due),
+        keys::text("raft.job.reason", &loss.reason),
+        keys::text("raft.job.loss.first", &loss.first),
+        keys::count("raft.job.loss.count", loss.count),
+        keys::flag("raft.job.loss.uncertain", loss.uncertain),
+    ];
+    attributes.extend(loss.error.clone().map(|error| KeyValue::new("raft.work.error", error)));
+    attributes
+}
+
+fn order_attributes(order: &JobOrderStatus) -> Vec<KeyValue> {
+    let mut attributes = vec![
+        keys::text("raft.job.name", &order.job),
+        keys::text("raft.job.order.id", &order.id),
+        keys::text("raft.job.order.action", &order.action),
+        keys::text("raft.job.order.by", &order.by),
+    ];
+    attributes.extend(order.due.iter().map(|due| keys::text("raft.job.due", due)));
     attributes
 }
 

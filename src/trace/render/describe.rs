@@ -225,6 +225,16 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
         Fact::JobAttempt(attempt) => attempt.to_string(),
+        Fact::JobLost { job, due, count: 1, reason, uncertain, .. } => {
+            let doubt = if *uncertain { "; it may have done its work" } else { "" };
+            format!("job {job} lost the run due {due}: {}{doubt}", plain(reason))
+        }
+        Fact::JobLost { job, first, due, count, reason, .. } => {
+            format!("job {job} lost {count} runs, due {first} to {due}: {}", plain(reason))
+        }
+        Fact::JobOrdered { job, id, action, by, due } => {
+            format!("commits order {id} by {by}: {action} job {job}{}", clause(", due ", due.as_ref()))
+        }
         Fact::RoutineCommits { .. } => "replicates the job table".to_owned(),
         Fact::Thinned { .. } => "repeats were thinned up to here".to_owned(),
         Fact::Repeated { events, .. } => format!("{events} repeated events omitted"),

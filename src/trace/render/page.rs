@@ -271,6 +271,7 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::WorkDropped { .. }
             | Fact::WorkOutcome { .. }
             | Fact::WorkStalled { .. }
+            | Fact::JobOrdered { .. }
             | Fact::Handover { .. }
             | Fact::PersistStalled { .. }
             | Fact::LeadershipEnded { .. }

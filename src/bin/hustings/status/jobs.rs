@@ -6,15 +6,17 @@
 //! that ran jobs had it.
 
 use std::io::{self, Write};
+use std::time::Duration;
 
-use hustings::status::{JobStatus, Status};
+use hustings::status::{JobLossStatus, JobStatus, JobSuccessStatus, Status};
+use hustings::trace::explain::spoken;
 use hustings::trace::printable;
 
 use crate::survey::Group;
 use crate::table::table;
 
-const HEADER: [&str; 9] = [
-    "job", "schedule", "last due", "attempt", "outcome", "failures", "missed", "next due", "error",
+const HEADER: [&str; 10] = [
+    "job", "schedule", "last due", "attempt", "outcome", "failures", "missed", "next due", "last success", "error",
 ];
 
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
@@ -25,18 +27,27 @@ pub(super) fn headline(leader: &Status) -> String {
         words += "; all jobs failed their last attempt";
     }
 
-    let gave_up: Vec<_> =
-        leader.jobs.iter().filter(|job| job.declared && job.gave_up.is_some()).collect();
-    match gave_up[..] {
-        [] => {}
-        [job] => words += &format!("; job {} gave up", printable(&job.name)),
-        _ => words += &format!("; {} jobs gave up", gave_up.len()),
-    }
+    words += &name_or_count(leader, "gave up", |job| job.gave_up.is_some());
+    words += &name_or_count(leader, "paused", |job| job.paused.is_some());
 
     if super::has_condition(leader, "job_clock") {
         words += "; a job ran for a future time";
     }
     words
+}
+
+fn name_or_count(leader: &Status, state: &str, is_in_state: fn(&JobStatus) -> bool) -> String {
+    let jobs: Vec<_> = leader.jobs.iter().filter(|job| job.declared && is_in_state(job)).collect();
+    match jobs[..] {
+        [] => String::new(),
+        [job] => format!("; job {} {state}", printable(&job.name)),
+        _ => format!("; {} jobs {state}", jobs.len()),
+    }
+}
+
+/// The jobs that are declared, and not paused.
+pub(crate) fn active(status: &Status) -> impl Iterator<Item = &JobStatus> {
+    status.jobs.iter().filter(|job| job.declared && job.paused.is_none())
 }
 
 /// Whether the work runs, but only to retry its jobs, as in an outage of their database. A
@@ -45,45 +56,106 @@ fn all_jobs_failed(leader: &Status) -> bool {
     let has_failed = |job: &JobStatus| {
         job.failures > 0 && (job.next_due.is_some() || job.outcome.as_deref() != Some("running"))
     };
-    let mut declared = leader.jobs.iter().filter(|job| job.declared).peekable();
-    leader.working == "yes" && declared.peek().is_some() && declared.all(has_failed)
+    leader.working == "yes" && active(leader).next().is_some() && active(leader).all(has_failed)
 }
 
 /// Whether the group's work consists of scheduled jobs, none of which failed in two runs in a row.
 /// The condition `work_failing` is then no fault, so that it does not block the rollout of a fix.
 pub(super) fn only_single_runs_failed(status: &Status) -> bool {
-    let mut declared = status.jobs.iter().filter(|job| job.declared).peekable();
-
     // `failures` counts since the last success, and `attempt` within the last run. More failures
-    // than attempts therefore reach back into an earlier run.
-    declared.peek().is_some()
-        && declared.all(|job| job.next_due.is_some() && job.failures <= job.attempt)
+    // than attempts therefore reach back into an earlier run. Planned stops raise only `attempt`
+    // and can hide that, but not from `job_failing`.
+    status.jobs.iter().any(|job| job.declared)
+        && !super::has_condition(status, "job_failing")
+        && active(status).all(|job| job.next_due.is_some() && job.failures <= job.attempt)
 }
 
-/// Prints the leader's table, or that of another member if the leader has none.
-pub(super) fn print(group: &Group, out: &mut dyn Write) -> io::Result<()> {
+/// Returns the leader's jobs, or those of another member if the leader has none.
+pub(crate) fn of(group: &Group) -> &[JobStatus] {
     let mut statuses = group.reporter().into_iter().chain(group.statuses.values());
-    let Some(status) = statuses.find(|status| !status.jobs.is_empty()) else { return Ok(()) };
+    statuses.find(|status| !status.jobs.is_empty()).map_or(&[], |status| &status.jobs)
+}
+
+/// Prints the table of jobs, and their notes.
+pub(super) fn print(group: &Group, out: &mut dyn Write) -> io::Result<()> {
+    let jobs = of(group);
+    if jobs.is_empty() {
+        return Ok(());
+    }
 
     let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
-    rows.extend(status.jobs.iter().map(row));
+    rows.extend(jobs.iter().map(row));
     writeln!(out)?;
-    table(&rows, out)
+    table(&rows, out)?;
+
+    let notes = jobs.iter().filter_map(|job| Some(vec![format!("job {}:", job.name), note(job)?]));
+    let notes: Vec<_> = notes.collect();
+    if !notes.is_empty() {
+        writeln!(out)?;
+    }
+    table(&notes, out)
+}
+
+/// Describes the job's pause, its ordered run and its latest loss, if it has any of them.
+pub(crate) fn note(job: &JobStatus) -> Option<String> {
+    let mut parts = Vec::new();
+    if let Some(pause) = &job.paused {
+        parts.push(format!("paused by {} at {}", pause.by, pause.at));
+    }
+    if let Some(run) = &job.ordered {
+        let outcome = run.outcome.as_deref().unwrap_or("waiting");
+        parts.push(format!("ordered run due {} ({outcome})", run.due));
+    }
+    if let Some(JobLossStatus { first, due, count, reason, .. }) = job.lost.last() {
+        parts.push(match count {
+            1 => format!("last lost the run due {due} ({reason})"),
+            _ => format!("last lost {count} runs, due {first} to {due} ({reason})"),
+        });
+    }
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 fn row(job: &JobStatus) -> Vec<String> {
     let or_dash = |text: Option<&str>| text.unwrap_or("-").to_owned();
     let is_continuous = job.next_due.is_none();
-    let gave_up = if job.gave_up.is_some() && job.gave_up == job.due { ", gave up" } else { "" };
     vec![
         job.name.clone(),
         or_dash(if is_continuous { Some("continuous") } else { job.schedule.as_deref() }),
         or_dash(job.due.as_deref()),
         if job.attempt == 0 { or_dash(None) } else { job.attempt.to_string() },
-        or_dash(job.outcome.as_deref()) + gave_up,
+        outcome(job),
         job.failures.to_string(),
         job.missed.to_string(),
         or_dash(if job.declared { job.next_due.as_deref() } else { Some("not declared") }),
+        or_dash(job.last_success.as_ref().map(success).as_deref()),
         or_dash(job.error.as_deref()),
     ]
+}
+
+/// `interrupted (planned_stop), returned late, gave up`
+fn outcome(job: &JobStatus) -> String {
+    let mut text = job.outcome.as_deref().unwrap_or("-").to_owned();
+    if let Some(reason) = job.reason.as_ref().filter(|reason| **reason != text) {
+        text += &format!(" ({reason})");
+    }
+    if let Some(since) = &job.running_since {
+        text += &format!(" since {since}");
+    }
+    if job.late {
+        text += ", returned late";
+    }
+
+    if job.gave_up.is_some() && job.gave_up == job.due {
+        text += ", gave up";
+    } else if let (Some(at), None) = (&job.retry_at, &job.paused) {
+        text += &format!(", retry at {at}");
+    }
+    text
+}
+
+fn success(success: &JobSuccessStatus) -> String {
+    match success.ran_ms {
+        Some(ms) => format!("{} in {}", success.due, spoken(Duration::from_millis(ms))),
+        None => success.due.clone(),
+    }
 }

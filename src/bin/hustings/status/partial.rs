@@ -143,3 +143,14 @@ fn application_fault(member: &MemberStatus) -> Option<String> {
     let is_marked = text.starts_with("[command_failing]") || text.starts_with("[work_absent]");
     is_marked.then(|| format!("{} cannot take over the work: {}", member.node, printable(text)))
 }
+
+/// Warns of the jobs that only members which did not reply declare, by the mark in their texts.
+pub(super) fn undeclared_jobs(group: &Group) -> Vec<String> {
+    let warning = |node: &NodeId| {
+        let (_, member) = member_view(group, node)?;
+        let (_, jobs) = member.says.as_deref()?.split_once("[job_undeclared] ")?;
+        Some(format!("{node} declares a job that the leader does not run ({})", printable(jobs)))
+    };
+    let absent = group.absent().into_iter();
+    absent.filter(|node| contact(group, node) == Contact::Recent).filter_map(warning).collect()
+}

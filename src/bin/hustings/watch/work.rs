@@ -7,6 +7,7 @@
 use hustings::message::CallError;
 use hustings::status::{FailureStatus, JobStatus, Status};
 
+use crate::status::jobs;
 use crate::survey::Group;
 
 /// A failure shows for two polls, since the next attempt can begin before the next poll.
@@ -45,18 +46,21 @@ impl Work {
 
     /// Returns the worst state among the work and its scheduled jobs, because a leader reports that
     /// it works even while its jobs fail or cannot start. A job that is no longer `declared` by the
-    /// application stays listed for a week, and is ignored.
+    /// application stays listed for a week, and is ignored, as is a paused one.
     fn while_running(group: &Group, leader: &Status) -> Work {
         if reports(leader, "job_table") {
             return Work::Absent;
         }
         let overall = if keeps_failing(group) { Work::Retrying } else { Work::Running };
-        leader.jobs.iter().filter(|job| job.declared).map(Work::of_job).fold(overall, Work::max)
+        jobs::active(leader).map(Work::of_job).fold(overall, Work::max)
     }
 
     fn of_job(job: &JobStatus) -> Work {
+        // The error of a planned stop names the drain limit, and is no failure.
+        let is_cancelled = job.reason.as_deref() == Some("cancelled");
+        let has_failed = job.error.is_some() && job.failures > 0 && !is_cancelled;
         match job.outcome.as_deref() {
-            _ if job.error.is_none() && job.gave_up.is_none() => Work::Running,
+            _ if !has_failed && job.gave_up.is_none() => Work::Running,
             Some("running") => Work::Retrying,
             _ => Work::Failing,
         }

@@ -7,28 +7,29 @@
 //! set, and `failures` counts attempts since the last success. `now` is monotonic time, and `date`
 //! wall time. Results are published in `RunningWork`, which other threads read.
 
+mod overdue;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::overdue::Overdue;
 use super::conditions::Finding;
 use crate::clock::Clock;
-use crate::event::Role;
-use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, WallTime, is_table};
+use crate::job_table::{Entry, Outcome, Reason, WallTime, is_table};
+use crate::message::STATUS_LEN_MAX;
 use crate::node::Node;
 use crate::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
 use crate::record::RecordId;
-use crate::types::{Term, Time};
+use crate::types::{Term, Time, truncated};
 
 /// The time from a commit to its scan, in which the commit is acknowledged and its run starts.
 const SCAN_DELAY: Duration = Duration::from_millis(100);
 /// The wall clock is read this often, because it may step.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The bounds of the *grace*: the time by which a run may be late before it is overdue.
-const GRACE_MIN: Duration = Duration::from_secs(10);
-const GRACE_MAX: Duration = Duration::from_secs(60);
-/// The last part of the grace. It is measured on the monotonic clock, so that the scheduler can
-/// catch up after a clock step or an election.
-const CONFIRMATION: Duration = Duration::from_secs(3);
+/// A leader may lack a job or ignore an order for this long, as while its scheduler starts.
+const MISMATCH_GRACE: Duration = Duration::from_secs(30);
+/// The failures of one run from which it is reported. By default it would have given up by then.
+const RETRYING_FROM: u32 = 3;
 /// These conditions can last for days.
 const REPORT_EVERY: Duration = Duration::from_secs(3600);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
@@ -43,13 +44,16 @@ type Affected = (String, String);
 pub(super) struct Jobs {
     summary: JobSummary,
     record: Option<RecordId>,
-    /// The term of the leader, while one is known.
-    leader_term: Option<Term>,
     check: Check,
-    /// When a run was first seen to have lost its leader.
-    orphaned_at: Option<WallTime>,
-    /// Since when some job has been late: see [`CONFIRMATION`].
-    late_since: Option<Time>,
+    overdue: Overdue,
+    undeclared: Mismatch,
+    ignored: Mismatch,
+}
+
+/// A difference from the leader, which is reported once it has lasted for [`MISMATCH_GRACE`].
+#[derive(Debug, Default)]
+struct Mismatch {
+    since: Option<Time>,
 }
 
 /// The next look at the table, and its time on the monotonic clock.
@@ -77,8 +81,7 @@ impl Jobs {
         work: &RunningWork,
     ) -> bool {
         let has_new_table = self.follow(node, work);
-        let has_new_problem = work.take_job_table_problem_changed();
-        let has_changed = has_new_table || has_new_problem;
+        let has_changed = work.take_jobs_changed() || has_new_table;
         if has_changed && self.summary.stored.is_none() {
             self.check = Check::Scan { at: now };
         } else if has_changed && !matches!(self.check, Check::Scan { .. }) {
@@ -120,6 +123,13 @@ impl Jobs {
         })
     }
 
+    /// `[job_undeclared] job backup`. Only a member's status text reaches the leader, whose port may
+    /// be the only one that an operator can reach.
+    pub(super) fn status_text(&self) -> Option<Arc<str>> {
+        let JobProblem { kind, detail, .. } = self.summary.problem(ConditionKind::JobUndeclared)?;
+        Some(truncated(&format!("[{kind}] {detail}"), STATUS_LEN_MAX).into())
+    }
+
     /// Publishes a new table, unparsed. Returns whether a table or its leader has changed.
     fn follow(&mut self, node: &Node, work: &RunningWork) -> bool {
         // After a restart, only a leader can tell what is committed, and there may be none.
@@ -129,7 +139,7 @@ impl Jobs {
 
         let had_table = self.summary.stored.is_some();
         let leader_term = node.leader().map(|_| node.term());
-        let has_new_leader = std::mem::replace(&mut self.leader_term, leader_term) != leader_term;
+        let has_new_leader = std::mem::replace(&mut self.summary.leader_term, leader_term) != leader_term;
         if self.record.replace(record.id) == Some(record.id) {
             return had_table && has_new_leader;
         }
@@ -147,43 +157,39 @@ impl Jobs {
 
     /// Publishes the problems of all jobs, and plans the next check. Returns whether they changed.
     fn scan(&mut self, now: Time, date: WallTime, node: &Node, work: &RunningWork) -> bool {
-        let (overdue, mut scan_date) = self.overdue(now, date, node);
-        let clock_fault = self.summary.table().and_then(|table| table.clock_fault.as_ref());
+        let (overdue, mut scan_date) = self.overdue.find(&self.summary, now, date, node.role());
+        let mut problems = Vec::from_iter(self.describe(ConditionKind::JobOverdue, &overdue, date));
+        problems.extend(self.failures(date));
 
-        let mut gave_up = Vec::new();
-        let mut failing = Vec::new();
-        let mut early = Vec::new();
-        for (name, entry) in self.summary.declared() {
-            if let Some(due) = entry.gave_up {
-                gave_up.push((name.clone(), format!(", due {due}")));
-            }
-            if self.keeps_failing(name, entry) {
-                failing.push((name.clone(), String::new()));
-            }
-            // A leader has found that this job ran for a due time far ahead of its own clock.
-            if let Some(fault) = clock_fault
-                && fault.job == *name
-                && date < fault.until
-            {
-                let words = format!(", due {}, found at {}", fault.due, fault.found);
-                early.push((name.clone(), words));
-                scan_date = scan_date.min(fault.until);
-            }
+        // A leader has found that a job ran for a due time far ahead of its own clock.
+        if let Some(fault) = self.summary.table().and_then(|table| table.clock_fault.as_ref())
+            && self.summary.declared().any(|(name, _)| *name == fault.job)
+            && date < fault.until
+        {
+            let early = (fault.job.clone(), format!(", due {}, found at {}", fault.due, fault.found));
+            problems.extend(self.describe(ConditionKind::JobClock, &[early], date));
+            scan_date = scan_date.min(fault.until);
         }
 
-        let problems = [
-            self.describe(ConditionKind::JobGaveUp, &gave_up, date),
-            self.describe(ConditionKind::JobOverdue, &overdue, date),
-            self.describe(ConditionKind::JobFailing, &failing, date),
-            self.describe(ConditionKind::JobClock, &early, date),
-            work.job_table_problem().map(|detail| JobProblem {
-                kind: ConditionKind::JobTable,
-                jobs: Vec::new(),
-                detail,
-                described_at: date,
-            }),
-        ];
-        let problems: Vec<_> = problems.into_iter().flatten().collect();
+        problems.extend(work.job_table_problem().map(|detail| JobProblem {
+            kind: ConditionKind::JobTable,
+            jobs: Vec::new(),
+            detail,
+            described_at: date,
+        }));
+
+        let undeclared = self.undeclared_jobs(work);
+        let ignored = self.ignored_orders();
+        if self.undeclared.has_lasted(&undeclared, now, node) {
+            problems.extend(self.describe(ConditionKind::JobUndeclared, &undeclared, date));
+        }
+        if self.ignored.has_lasted(&ignored, now, node) {
+            problems.extend(self.describe(ConditionKind::JobOrderIgnored, &ignored, date));
+        }
+        // Nothing announces that a list of jobs was dropped, so a mismatch is checked every time.
+        if !undeclared.is_empty() || !ignored.is_empty() {
+            scan_date = WallTime(0);
+        }
 
         self.check = match scan_date {
             WallTime::MAX => Check::Never,
@@ -191,83 +197,80 @@ impl Jobs {
         };
 
         let has_changed = problems != self.summary.problems;
-        work.jobs().problems.clone_from(&problems);
         self.summary.problems = problems;
+        self.summary.scanned_at = Some((now, date));
+        work.jobs().clone_from(&self.summary);
         has_changed
     }
 
+    /// Returns the problems of jobs whose attempts have failed.
+    fn failures(&self, date: WallTime) -> impl Iterator<Item = JobProblem> {
+        let mut gave_up = Vec::new();
+        let mut failing = Vec::new();
+        let mut retrying = Vec::new();
+        for (name, entry) in self.summary.declared() {
+            let for_run = |due| (name.clone(), format!(", due {due}"));
+            gave_up.extend(entry.given_up().map(for_run));
+
+            // A paused job cannot recover, and its operator knows of it.
+            let active = if entry.pause().is_none() { Some(entry) } else { None };
+            if active.is_some() && self.keeps_failing(name, entry) {
+                failing.push((name.clone(), String::new()));
+            }
+
+            let runs = active.into_iter().chain(entry.ordered.as_deref());
+            let mut failed = runs.filter(|run| failures_in_run(run) >= RETRYING_FROM);
+            retrying.extend(failed.find_map(Entry::unfinished).map(for_run));
+        }
+
+        let problems = [
+            self.describe(ConditionKind::JobGaveUp, &gave_up, date),
+            self.describe(ConditionKind::JobFailing, &failing, date),
+            self.describe(ConditionKind::JobRetrying, &retrying, date),
+        ];
+        problems.into_iter().flatten()
+    }
+
     /// Whether a continuous job has failed twice, or a scheduled one in two runs in a row.
-    fn keeps_failing(&self, name: &String, entry: &Entry) -> bool {
+    fn keeps_failing(&self, name: &str, entry: &Entry) -> bool {
         if entry.next.is_none() {
             return entry.failures >= 2;
         }
 
-        // More failures than this run has ended attempts means that an earlier run failed too.
-        // Until this run's first attempt has ended, the previous finding stands.
-        let known = self.summary.problem(ConditionKind::JobFailing);
-        let was_failing = known.is_some_and(|problem| problem.jobs.contains(name));
-        let is_running = entry.outcome == Some(Outcome::Running);
-        let in_this_run = entry.attempt.saturating_sub(u32::from(is_running));
-        entry.gave_up.is_some() && (was_failing || (1..entry.failures).contains(&in_this_run))
+        // More failures than this run has had means that an earlier run failed too. Until this
+        // run's first attempt has ended, the previous finding stands.
+        let was_failing = self.summary.has(ConditionKind::JobFailing, name);
+        let has_failed_again = (1..entry.failures).contains(&failures_in_run(entry));
+        entry.given_up().is_some() && (was_failing || has_failed_again)
     }
 
-    /// Returns the overdue jobs, and the date before which none is.
-    fn overdue(&mut self, now: Time, date: WallTime, node: &Node) -> (Vec<Affected>, WallTime) {
-        let orphaned_at = self.orphaned_at.take().unwrap_or(date).min(date);
-
-        // Due times follow the leader's clock, so its followers do not judge them.
-        if node.role() != Role::Leader && node.leader().is_some() {
-            self.late_since = None;
-            return (Vec::new(), WallTime::MAX);
-        }
-
-        let mut late = Vec::new();
-        let mut first_deadline = WallTime::MAX;
-        let mut skips_confirmation = false;
+    /// Returns the jobs that this member declares, and the leader does not.
+    fn undeclared_jobs(&self, work: &RunningWork) -> Vec<Affected> {
+        let mut own = work.own_jobs();
         for (name, entry) in self.summary.declared() {
-            let Some(next) = entry.next else { continue };
-            // A time in the future is from a wrong clock.
-            let changed = entry.at.filter(|at| *at <= date + GRACE_MAX).unwrap_or(next);
-            let is_running = entry.outcome == Some(Outcome::Running);
-
-            // The run that should start next, when it should, and why it may not have.
-            let (due, expected, cause) = match entry.unfinished() {
-                None => (next, next.max(changed), ""),
-                Some(_) if is_running && self.leader_term == Some(Term(entry.term)) => {
-                    (next, next.max(changed), ", waits for the run before")
-                }
-                // The run's leader is gone.
-                Some(due) if is_running => {
-                    self.orphaned_at = Some(orphaned_at);
-                    (due, orphaned_at, ", is not retried")
-                }
-                Some(due) => (due, changed + backoff_max(entry), ", is not retried"),
-            };
-
-            let deadline = expected + (grace(entry) - CONFIRMATION);
-
-            // A run that keeps failing blocks the next one. Each retry or new leader moves
-            // `deadline`, so the blocked run is judged by its own due time.
-            let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
-            let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
-            let blocked_at = if is_retried { next + grace(entry) } else { WallTime::MAX };
-            skips_confirmation |= date >= blocked_at;
-
-            first_deadline = first_deadline.min(deadline).min(blocked_at);
-            if date >= deadline {
-                late.push((name.clone(), format!(", due {due}{cause}")));
-            } else if date >= blocked_at {
-                late.push((name.clone(), format!(", due {next}, waits for the run before")));
+            // A leader without any jobs leaves the table as it is. A scheduled job then becomes
+            // overdue, but a continuous one only fails to start in this term.
+            let should_run = entry.next.is_none() && entry.paused.is_none() && entry.failures == 0;
+            if !should_run || self.summary.leader_term <= Some(Term(entry.term)) {
+                own.remove(name);
             }
         }
+        own.into_iter().map(|name| (name, String::new())).collect()
+    }
 
-        // Late jobs are reported only once some job has been late for `CONFIRMATION`.
-        let late_since = self.late_since.unwrap_or(now);
-        self.late_since = (!late.is_empty()).then_some(late_since);
-        if now.since(late_since) < CONFIRMATION && !skips_confirmation {
-            late.clear();
+    /// Returns the jobs with a pause or an ordered run that the leader has not taken up.
+    fn ignored_orders(&self) -> Vec<Affected> {
+        let Some(Term(term)) = self.summary.leader_term else { return Vec::new() };
+
+        let mut ignored = Vec::new();
+        for (name, entry) in self.summary.declared() {
+            if entry.paused.as_ref().is_some_and(|pause| pause.term < term) {
+                ignored.push((name.clone(), ", pause".to_owned()));
+            } else if entry.ordered.is_some() && ORDERED {
+                ignored.push((name.clone(), ", ordered run".to_owned()));
+            }
         }
-        (late, first_deadline)
+        ignored
     }
 
     /// Returns the problem of that kind, if any job is affected.
@@ -298,18 +301,22 @@ impl Jobs {
     }
 }
 
-/// One period, within bounds. A cron schedule need not be parsed: its period is at least a minute.
-fn grace(entry: &Entry) -> Duration {
-    let schedule = entry.schedule.as_deref().unwrap_or_default().to_ascii_lowercase();
-    let period = humantime::parse_duration(schedule.trim_start_matches("@every").trim());
-    period.unwrap_or(GRACE_MAX).clamp(GRACE_MIN, GRACE_MAX)
+impl Mismatch {
+    /// It begins only under a leader, but an election does not end it.
+    fn has_lasted(&mut self, affected: &[Affected], now: Time, node: &Node) -> bool {
+        if affected.is_empty() {
+            self.since = None;
+        } else if node.leader().is_some() {
+            self.since.get_or_insert(now);
+        }
+        self.since.is_some_and(|since| now.since(since) >= MISMATCH_GRACE)
+    }
 }
 
-/// The longest wait that the scheduler may choose before it retries the entry's run.
-fn backoff_max(entry: &Entry) -> Duration {
-    if !matches!(entry.outcome, Some(Outcome::Failed | Outcome::TimedOut)) {
-        return Duration::ZERO;
-    }
-    let factor = 2_u32.saturating_pow(entry.attempt.saturating_sub(1));
-    FIRST_BACKOFF_MAX.saturating_mul(factor).min(BACKOFF_MAX)
+/// The attempts of an unsuccessful run that have failed, timed out or crashed.
+fn failures_in_run(run: &Entry) -> u32 {
+    let stops = run.run_details().map_or(0, |details| details.stops);
+    let is_last_excused =
+        run.outcome == Some(Outcome::Running) || run.reason() == Some(Reason::Cancelled);
+    run.starts().saturating_sub(stops).saturating_sub(u32::from(is_last_excused))
 }

@@ -100,7 +100,7 @@ pub(super) struct Sign {
 pub(super) struct Attempt {
     pub(super) job: u32,
     pub(super) kind: u32,
-    /// Whether it succeeded at once, and missed no due time.
+    /// Whether it succeeded at once, was not ordered, and missed no due time.
     pub(super) is_routine: bool,
 }
 
@@ -159,6 +159,8 @@ struct Fields<'a> {
     handover: Option<&'a str>,
     reason: Option<&'a str>,
     step_lost: Option<String>,
+    job_lost: Option<String>,
+    job_order: Option<JobOrder>,
     status: Option<serde::de::IgnoredAny>,
 
     jobs_term: Option<u64>,
@@ -169,6 +171,12 @@ struct Fields<'a> {
     outcome: Option<&'a str>,
     gave_up: Option<bool>,
     missed: Option<u64>,
+    order: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct JobOrder {
+    id: String,
 }
 
 #[derive(Deserialize)]
@@ -241,9 +249,11 @@ impl<'a> Fields<'a> {
         } else {
             Body::Report { kind: self.report_kind()? }
         };
+        let has_job_failed = !matches!(self.outcome, None | Some("succeeded" | "stopped"))
+            && !matches!(self.reason, Some("planned_stop" | "cancelled"));
         let is_failure = self.work == Some("failed")
             || self.command == Some("exited")
-            || self.outcome.is_some_and(|outcome| !matches!(outcome, "succeeded" | "stopped"));
+            || has_job_failed;
 
         let who = self.run?;
         let (wall, at) = (who.wall_unix_ns?, who.at?);
@@ -288,14 +298,24 @@ impl<'a> Fields<'a> {
         let (job, outcome) = (self.job.as_deref()?, self.outcome?);
         let gave_up = if self.gave_up.is_some() { "gave_up" } else { "" };
         let missed = if self.missed.is_some() && outcome == "succeeded" { "missed" } else { "" };
+        let details = self.reason.into_iter().chain(self.order.as_deref());
+        let is_on_schedule = self.missed.is_none() && self.order.is_none();
         Some(Attempt {
             job: key([job]),
-            kind: key([job, outcome, gave_up, missed]),
-            is_routine: outcome == "succeeded" && self.attempt == Some(1) && self.missed.is_none(),
+            kind: key([job, outcome, gave_up, missed].into_iter().chain(details)),
+            is_routine: outcome == "succeeded" && self.attempt == Some(1) && is_on_schedule,
         })
     }
 
     fn report_kind(&self) -> Option<u32> {
+        // Each order is a kind of its own, so none is omitted.
+        if let Some(order) = &self.job_order {
+            return Some(key(["job_order", &order.id]));
+        }
+        if let Some(job) = &self.job_lost {
+            return Some(key(["job_lost", job, self.reason?]));
+        }
+
         let codes = [
             self.peer_lost.as_deref(),
             self.peer_regained.as_deref(),

@@ -144,3 +144,20 @@ fn a_loop_in_one_group_hides_no_failure_in_another() {
 
     assert!(text.contains(&failure) && markers(&text).len() == 3, "{text}");
 }
+
+#[test]
+fn orders_and_rare_losses_stay_within_a_loop_of_losses() {
+    let overrun: Round = |member| member.report(r#""job_lost":"sync","reason":"overrun""#);
+    let mut member = Recording::new();
+    for id in 0..14 {
+        member.repeat(6 * MINUTE, overrun);
+        member.report(&format!(r#""job_order":{{"id":"{id}"}}"#));
+        member.repeat(6 * MINUTE, overrun);
+        member.report(&format!(r#""job_lost":"nightly{id}","reason":"overrun""#));
+    }
+
+    let text = thinned(&member);
+
+    assert_eq!(["job_order", "nightly"].map(|word| text.matches(word).count()), [14, 14]);
+    assert!(text.len() < member.text.len() / 4);
+}

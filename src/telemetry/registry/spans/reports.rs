@@ -191,10 +191,31 @@ pub(super) const JOB_FAILED: Span = span(
         "raft.job.attempt",
         "raft.job.outcome",
         "raft.job.gave_up",
+        "raft.job.reason",
+        "raft.job.late",
+        "raft.job.order.id",
         "raft.work.duration",
         "raft.work.error",
     ],
     &[],
+);
+
+pub(super) const JOB_LOST: Span = span(
+    "raft.job.lost",
+    Internal,
+    "",
+    "a run ended without success, or due times passed without a run",
+    &["raft.election.id", "raft.role", "raft.leader.id", "raft.job.name", "raft.job.due", "raft.job.reason", "raft.job.loss.first", "raft.job.loss.count", "raft.job.loss.uncertain", "raft.work.error"],
+    &[],
+);
+
+pub(super) const JOB_ORDERED: Span = span(
+    "raft.job.ordered",
+    Internal,
+    "",
+    "the leader committed an operator's order about a job",
+    &["raft.election.id", "raft.role", "raft.leader.id", "raft.job.name", "raft.job.due", "raft.job.order.id", "raft.job.order.action", "raft.job.order.by"],
+    &["triggered_by"],
 );
 
 pub(super) const WORK_STALLED: Span = span(
@@ -248,6 +269,9 @@ pub(super) const JOB: Span = span(
         "raft.job.attempt",
         "raft.job.outcome",
         "raft.job.gave_up",
+        "raft.job.reason",
+        "raft.job.late",
+        "raft.job.order.id",
         "error.type",
     ],
     &["authorized_by", "previous_attempt"],

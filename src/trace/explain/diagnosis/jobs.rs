@@ -94,9 +94,9 @@ impl JobProblems {
 
         let known = self.failures.get_mut(&attempt.job);
         let before = known.as_ref().map_or(0, |failure| failure.runs_given_up);
-        let has_failed = match JobOutcome::of(&attempt.outcome) {
+        let has_failed = match attempt.ending() {
             JobOutcome::Failed | JobOutcome::TimedOut => true,
-            JobOutcome::Interrupted => attempt.due.is_some(),
+            JobOutcome::Interrupted | JobOutcome::PlannedStop => attempt.due.is_some(),
             // The leader was lost during the attempt, and committed no outcome. If it did record
             // the attempt's failure, keep that, since it says more.
             JobOutcome::Unknown => known.as_ref().is_none_or(|known| {

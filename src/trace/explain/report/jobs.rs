@@ -26,7 +26,7 @@ const REMEDIES: [(Problem, &str); 5] = [
     (Problem::JobClock, "synchronize the members' clocks."),
     (
         Problem::JobGaveUp,
-        "fix the job that gave up, and make up for its run if you need it: that run does not start again.",
+        "repeat the run that gave up with `hustings job retry`, once its cause is fixed. `retry_for` outlasts an outage, and a higher `drain_limit` a planned stop.",
     ),
     (
         Problem::JobOverdue,
@@ -51,7 +51,7 @@ impl JobProblems {
         let mut failures = explained.iter().filter_map(|job| self.failures.get(*job));
         if !self.holds(&Problem::JobGaveUp) && failures.any(|failure| failure.runs_given_up > 0) {
             advice.push(
-                "make up for the runs that gave up, if you need them: they do not start again.",
+                "if `hustings job list` still shows lost runs that you need, repeat them with `hustings job retry`.",
             );
         }
         advice
@@ -116,6 +116,8 @@ impl Failure {
             "due": self.attempt.due,
             "attempt": self.attempt.attempt,
             "outcome": &*self.attempt.outcome,
+            "reason": self.attempt.reason.as_deref(),
+            "late": self.attempt.late,
             "error": self.attempt.error,
             "gave_up": self.attempt.gave_up,
             "runs_given_up": self.runs_given_up,
@@ -130,11 +132,19 @@ impl Failure {
 impl fmt::Display for JobAttempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let due = self.due.as_ref().map(|due| format!("due {}, ", printable(due)));
-        write!(f, "job {} ({}attempt {}) ", self.job, due.unwrap_or_default(), self.attempt)?;
-        match JobOutcome::of(&self.outcome) {
+        write!(f, "job {} ({}attempt {}", self.job, due.unwrap_or_default(), self.attempt)?;
+        self.order.iter().try_for_each(|id| write!(f, ", order {}", printable(id)))?;
+        f.write_str(") ")?;
+
+        match self.ending() {
+            JobOutcome::PlannedStop => f.write_str("was interrupted by a planned stop")?,
+            JobOutcome::Cancelled => f.write_str("was cancelled by an operator")?,
             JobOutcome::Unknown => f.write_str("was found without an outcome")?,
             JobOutcome::Interrupted => f.write_str("was interrupted")?,
             _ => f.write_str(&plain(&self.outcome))?,
+        }
+        if self.late {
+            f.write_str(", returned late")?;
         }
         if self.gave_up {
             f.write_str(", and the run gave up")?;

@@ -103,10 +103,13 @@ codes! {
         Won = "won",
     }
 
-    /// The end of one attempt of a job.
+    /// The end of one attempt of a job, or the reason for it.
     pub(crate) enum JobOutcome {
+        Cancelled = "cancelled",
         Failed = "failed",
         Interrupted = "interrupted",
+        PlannedStop = "planned_stop",
+        Stopped = "stopped",
         Succeeded = "succeeded",
         TimedOut = "timed_out",
         Unknown = "unknown",
@@ -209,6 +212,17 @@ impl CommandStatus {
 /// Whether a failure is the death of a process, rather than an error that it may have waited for.
 pub(crate) fn is_death(failure: &str) -> bool {
     failure.starts_with("signal ") || failure.starts_with("the holder's process ended")
+}
+
+impl crate::trace::JobAttempt {
+    /// Its outcome, unless it was ended on purpose: that is no failure, whatever the job returned.
+    pub(crate) fn ending(&self) -> JobOutcome {
+        match (JobOutcome::of(&self.outcome), self.reason.as_ref().map(JobOutcome::of)) {
+            (JobOutcome::Stopped, _) => JobOutcome::Stopped,
+            (_, Some(reason @ (JobOutcome::Cancelled | JobOutcome::PlannedStop))) => reason,
+            (outcome, _) => outcome,
+        }
+    }
 }
 
 /// Returns the jobs that the text of `job_overdue` names as blocked by their own previous run.

@@ -132,7 +132,7 @@ impl End {
     }
 
     pub(crate) fn of_failed(attempt: &JobAttempt) -> Option<End> {
-        match JobOutcome::of(&attempt.outcome) {
+        match attempt.ending() {
             JobOutcome::Failed => Some(End::Failed(attempt.error.clone().unwrap_or_default())),
             JobOutcome::TimedOut => Some(End::Stalled),
             _ => None,

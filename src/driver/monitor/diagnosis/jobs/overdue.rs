@@ -1,0 +1,142 @@
+//! Finds the scheduled runs that should have started. A wait that the scheduler or an operator
+//! intends does not count: a backoff, a pause, a handover, or an ordered run.
+
+use std::time::Duration;
+
+use super::Affected;
+use crate::event::Role;
+use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, WallTime};
+use crate::observer::JobSummary;
+use crate::types::{Term, Time};
+
+/// The bounds of the *grace*: the time by which a run may be late before it is overdue.
+const GRACE_MIN: Duration = Duration::from_secs(10);
+const GRACE_MAX: Duration = Duration::from_secs(60);
+/// The last part of the grace. It is measured on the monotonic clock, so that the scheduler can
+/// catch up after a clock step or an election.
+const CONFIRMATION: Duration = Duration::from_secs(3);
+/// An ordered run may hold up the schedule for at least this long. One that hangs must show.
+const ORDERED_RUN_MIN: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, Default)]
+pub(super) struct Overdue {
+    /// When a run was first seen to have lost its leader.
+    orphaned_at: Option<WallTime>,
+    /// Since when some job has been late: see [`CONFIRMATION`].
+    late_since: Option<Time>,
+}
+
+impl Overdue {
+    /// Returns the overdue jobs, and the date before which none is.
+    pub(super) fn find(
+        &mut self,
+        jobs: &JobSummary,
+        now: Time,
+        date: WallTime,
+        role: Role,
+    ) -> (Vec<Affected>, WallTime) {
+        let orphaned_at = self.orphaned_at.take().unwrap_or(date).min(date);
+
+        // Due times follow the leader's clock, so its followers do not judge them.
+        if role != Role::Leader && jobs.leader_term.is_some() {
+            self.late_since = None;
+            return (Vec::new(), WallTime::MAX);
+        }
+
+        let mut late = Vec::new();
+        let mut first_deadline = WallTime::MAX;
+        let mut skips_confirmation = false;
+        for (name, entry) in jobs.declared().filter(|(_, entry)| entry.pause().is_none()) {
+            let Some(next) = entry.next else { continue };
+            let changed = unless_future(entry.at, date).unwrap_or(next);
+
+            // The run that should start next, when it should, and why it may not have.
+            let (due, expected, cause) = match entry.unfinished() {
+                None if entry.ordered.is_some() => (next, next.max(changed), ", waits for an ordered run"),
+                None => (next, next.max(changed), ""),
+                Some(_) if entry.runs_under(jobs.leader_term) => {
+                    (next, next.max(changed), ", waits for the run before")
+                }
+                // The run's leader is gone.
+                Some(due) if entry.outcome == Some(Outcome::Running) => {
+                    self.orphaned_at = Some(orphaned_at);
+                    (due, orphaned_at, ", is not retried")
+                }
+                Some(due) => (due, retry_at(entry, changed), ", is not retried"),
+            };
+
+            let excused_until = excused_until(entry, jobs.leader_term, date).unwrap_or(WallTime(0));
+            let deadline = expected.max(excused_until) + (grace(entry) - CONFIRMATION);
+
+            // A run that keeps failing blocks the next one. Each retry or new leader moves
+            // `deadline`, so the blocked run is judged by its own due time.
+            let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
+            let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
+            let blocked_at = if is_retried { next.max(excused_until) + grace(entry) } else { WallTime::MAX };
+            skips_confirmation |= date >= blocked_at;
+
+            first_deadline = first_deadline.min(deadline).min(blocked_at);
+            if date >= deadline {
+                late.push((name.clone(), format!(", due {due}{cause}")));
+            } else if date >= blocked_at {
+                late.push((name.clone(), format!(", due {next}, waits for the run before")));
+            }
+        }
+
+        // Late jobs are reported only once some job has been late for `CONFIRMATION`.
+        let late_since = self.late_since.unwrap_or(now);
+        self.late_since = (!late.is_empty()).then_some(late_since);
+        if now.since(late_since) < CONFIRMATION && !skips_confirmation {
+            late.clear();
+        }
+        (late, first_deadline)
+    }
+}
+
+/// The time until which a handover, a wait for a crashed member or an ordered run holds the job.
+fn excused_until(entry: &Entry, leader_term: Option<Term>, date: WallTime) -> Option<WallTime> {
+    let ordered = entry.ordered.as_deref().and_then(|run| {
+        let changed = unless_future(run.at, date)?;
+        if !run.runs_under(leader_term) {
+            return Some(retry_at(run, changed)).max(excused_until(run, leader_term, date));
+        }
+
+        let usual_ms = entry.last_success().and_then(|success| success.ran_ms).unwrap_or(0);
+        Some(changed + ORDERED_RUN_MIN.max(Duration::from_millis(usual_ms) * 2))
+    });
+
+    let awaits_victim = entry.outcome != Some(Outcome::Running)
+        && entry.run_details().is_some_and(|run| run.victims.len() > 1);
+    let crashed_at = if awaits_victim { unless_future(entry.at, date) } else { None };
+
+    unless_future(entry.held, date).max(crashed_at.map(|at| at + VICTIM_WAIT_MAX)).max(ordered)
+}
+
+/// A stored time in the future is from a wrong clock.
+fn unless_future(stored: Option<WallTime>, date: WallTime) -> Option<WallTime> {
+    stored.filter(|at| *at <= date + GRACE_MAX)
+}
+
+/// The end of the backoff after the attempt that `ended`. An older leader does not store it.
+fn retry_at(run: &Entry, ended: WallTime) -> WallTime {
+    match run.attempt_details().and_then(|last| last.retry_at) {
+        Some(at) => at.min(ended + BACKOFF_MAX),
+        None => ended + backoff_max(run),
+    }
+}
+
+/// One period, within bounds. A cron schedule need not be parsed: its period is at least a minute.
+fn grace(entry: &Entry) -> Duration {
+    let schedule = entry.schedule.as_deref().unwrap_or_default().to_ascii_lowercase();
+    let period = humantime::parse_duration(schedule.trim_start_matches("@every").trim());
+    period.unwrap_or(GRACE_MAX).clamp(GRACE_MIN, GRACE_MAX)
+}
+
+/// The longest wait that the scheduler may choose before it retries the entry's run.
+fn backoff_max(entry: &Entry) -> Duration {
+    if !matches!(entry.outcome, Some(Outcome::Failed | Outcome::TimedOut)) {
+        return Duration::ZERO;
+    }
+    let factor = 2_u32.saturating_pow(entry.attempt.saturating_sub(1));
+    FIRST_BACKOFF_MAX.saturating_mul(factor).min(BACKOFF_MAX)
+}

@@ -1,0 +1,104 @@
+//! The gauges of jobs, which each member reads from its copy of the job table. A group without jobs
+//! exports none of them. Only a scheduled job has a `next` due time.
+
+use std::collections::BTreeMap;
+
+use opentelemetry::metrics::Meter;
+
+use super::{Nodes, register_gauge};
+use crate::clock;
+use crate::job_table::Entry;
+use crate::observer::{ConditionKind, JobSummary};
+use crate::telemetry::keys;
+
+pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
+    observe_conditions(meter, nodes);
+    observe_runs(meter, nodes);
+}
+
+fn observe_conditions(meter: &Meter, nodes: &Nodes) {
+    for (metric, kind, needs_schedule) in [
+        ("raft.job.gave_up", ConditionKind::JobGaveUp, true),
+        ("raft.job.overdue", ConditionKind::JobOverdue, true),
+        ("raft.job.retrying", ConditionKind::JobRetrying, true),
+        ("raft.job.failing", ConditionKind::JobFailing, false),
+    ] {
+        register_per_job(meter, nodes, metric, move |jobs, name, job| {
+            (job.next.is_some() || !needs_schedule).then(|| f64::from(jobs.has(kind, name)))
+        });
+    }
+
+    let read_undeclared = nodes.reader(|node, report| {
+        let work = node.gauges.running_work();
+        let jobs = work.jobs().clone();
+        for name in work.own_jobs() {
+            let holds = jobs.has(ConditionKind::JobUndeclared, &name);
+            report.put_with(f64::from(holds), &[keys::text("raft.job.name", &name)]);
+        }
+    });
+    register_gauge(meter, "raft.job.undeclared", read_undeclared);
+
+    let read_faults = nodes.reader(|node, fault| {
+        let jobs = node.gauges.running_work().jobs().clone();
+        for kind in [ConditionKind::JobClock, ConditionKind::JobTable] {
+            let holds = jobs.problem(kind).is_some();
+            // Report 0 only for a group that has a job table.
+            if holds || jobs.stored.is_some() {
+                fault.put_with(f64::from(holds), &[keys::code("raft.condition.kind", kind.code())]);
+            }
+        }
+    });
+    register_gauge(meter, "raft.job.fault", read_faults);
+}
+
+fn observe_runs(meter: &Meter, nodes: &Nodes) {
+    register_per_job(meter, nodes, "raft.job.missed", |_, _, job| {
+        job.next.is_some().then_some(job.missed as f64)
+    });
+    register_per_job(meter, nodes, "raft.job.paused", |_, _, job| {
+        Some(f64::from(job.pause().is_some()))
+    });
+    register_per_job(meter, nodes, "raft.job.last_success.time", |_, _, job| {
+        Some(job.last_success()?.at.0 as f64 / 1000.0)
+    });
+    register_per_job(meter, nodes, "raft.job.last_success.duration", |_, _, job| {
+        Some(job.last_success()?.ran_ms? as f64 / 1000.0)
+    });
+    register_per_job(meter, nodes, "raft.job.attempt.age", |jobs, _, job| {
+        Some(jobs.attempt_age(job, clock::now()).unwrap_or_default().as_secs_f64())
+    });
+
+    let read_lost = nodes.reader(|node, report| {
+        let jobs = node.gauges.running_work().jobs().clone();
+        let mut counts = BTreeMap::<_, f64>::new();
+        for (name, job) in jobs.declared() {
+            for loss in &job.lost {
+                *counts.entry((name, loss.reason.code())).or_default() += loss.count as f64;
+            }
+        }
+
+        for ((name, reason), count) in counts {
+            let labels = [keys::text("raft.job.name", name), keys::code("raft.job.reason", reason)];
+            report.put_with(count, &labels);
+        }
+    });
+    register_gauge(meter, "raft.job.lost", read_lost);
+}
+
+/// Registers a gauge with a point for each declared job for which `value` returns one.
+fn register_per_job(
+    meter: &Meter,
+    nodes: &Nodes,
+    metric: &str,
+    value: impl Fn(&JobSummary, &str, &Entry) -> Option<f64> + Send + Sync + 'static,
+) {
+    let read = nodes.reader(move |node, report| {
+        let jobs = node.gauges.running_work().jobs().clone();
+        for (name, job) in jobs.declared() {
+            if let Some(value) = value(&jobs, name, job) {
+                report.put_with(value, &[keys::text("raft.job.name", name)]);
+            }
+        }
+    });
+    register_gauge(meter, metric, read);
+}
