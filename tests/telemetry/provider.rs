@@ -223,12 +223,15 @@ async fn an_election_outlasts_an_outage_of_the_collector_which_the_status_shows(
     let members = members_behind(&Brake::default(), &MemoryNetwork::new(1)).await;
     let (leader, _lead) = first_to_lead(&members).await;
     let status = async || format!("{:?}", members[leader].status().await.telemetry);
-    until("a failed export", || provider.force_flush().is_err()).await;
+    // The election's span ends only when the last vote is in.
+    let won = "raft.election.won".to_owned();
+    until("a failed export", || batches.refused.lock().unwrap().contains(&won)).await;
+    assert!(provider.force_flush().is_err());
     assert!(status().await.contains("exporter fails"), "{}", status().await);
 
     batches.is_down.store(false, Ordering::Relaxed);
     until("an export", || provider.force_flush().is_ok()).await;
-    assert!(batches.all().concat().contains(&"raft.election.won".to_owned()));
+    assert!(batches.all().concat().contains(&won));
     assert!(!status().await.contains("exporter fails"));
 }
 
@@ -296,6 +299,7 @@ struct Batches {
     names: Arc<Mutex<Vec<Vec<String>>>>,
     brake: Brake,
     is_down: Arc<AtomicBool>,
+    refused: Arc<Mutex<Vec<String>>>,
 }
 
 impl Batches {
@@ -309,6 +313,7 @@ impl SpanExporter for Batches {
         self.brake.pass();
         if self.is_down.load(Ordering::Relaxed) || batch.iter().any(|it| it.name == "raft.invalid")
         {
+            self.refused.lock().unwrap().extend(batch.into_iter().map(|span| span.name.into()));
             return Err(OTelSdkError::InternalFailure("refused".to_owned()));
         }
         self.names.lock().unwrap().push(batch.into_iter().map(|span| span.name.into()).collect());
