@@ -5,10 +5,12 @@
 mod attempt;
 mod capacity;
 mod due_times;
+mod history;
 mod isolation;
 mod log;
 mod machine;
 mod plan;
+mod policy;
 mod schedule;
 mod scheduler;
 mod span;
@@ -33,7 +35,7 @@ use plan::Plan;
 pub mod internal {
     pub use super::attempt::{Attempt, Ending};
     pub use super::plan::Plan;
-    pub use super::scheduler::schedule;
+    pub use super::scheduler::{defers_stop, schedule};
 }
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
@@ -191,7 +193,7 @@ impl Jobs {
     /// stop and all attempts have ended. Dropping the future cancels them.
     ///
     /// # Errors
-    /// The last failure once all jobs have failed, which moves leadership. Also an error if another
+    /// A job's failure if another member should try, which moves leadership. Also an error if another
     /// list of jobs runs under this leadership.
     pub fn run(
         &self,

@@ -101,7 +101,10 @@ pub(super) async fn await_reply<T>(
     let answer = tokio::select! {
         biased;
         answer = outcome => Some(answer),
-        () = work.lease.stop_token().cancelled() => None,
+        () = work.lease.stop_token().cancelled() => {
+            work.ask_to_stop(crate::driver::LossCause::Resigning);
+            None
+        }
     };
     work.lease.end_command();
     answer

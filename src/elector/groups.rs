@@ -9,7 +9,7 @@ mod survey;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Elector;
+use super::{Elector, Shared};
 use crate::config::{Config, ConfigError, Timing};
 use crate::driver::{Obstacle, spread};
 use crate::types::NodeId;
@@ -23,6 +23,7 @@ const GROUPS_AT_DEFAULT_HEARTBEAT: usize = 200;
 const REPEATING_GROUPS_MAX: usize = GROUPS_AT_DEFAULT_HEARTBEAT / 4;
 /// The time that each group adds to simultaneous elections, on a slow core.
 const ELECTION_COST: Duration = Duration::from_micros(200);
+const RUN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the default heartbeat interval, scaled so that the total heartbeat rate stays bounded.
 pub(super) fn default_heartbeat(groups: usize) -> Duration {
@@ -80,6 +81,8 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
 /// member whose work has failed recently in any group gets none, unless that group's work has
 /// failed here too.
 ///
+/// A group with a scheduled run in progress moves when that has ended, so this can take as long.
+///
 /// This acts once, and ignores priorities.
 /// [`rebalance_after`](super::ElectorBuilder::rebalance_after) keeps the groups spread by itself.
 pub async fn balance(electors: &[Elector]) -> usize {
@@ -89,6 +92,12 @@ pub async fn balance(electors: &[Elector]) -> usize {
     let mut excluded = survey.recently_failed();
     let mut handed_over: Vec<(&Elector, NodeId)> = Vec::new();
     while let Some((elector, to)) = next_to_hand_over(electors, &survey, &excluded) {
+        let Shared { handle, clock, .. } = &*elector.shared;
+        if !handle.gauges.running_work().run_gate.may_move(clock.now()) {
+            clock.sleep(RUN_POLL_INTERVAL).await;
+            continue;
+        }
+
         if elector.transfer_to(Some(to.clone())).await.is_ok() {
             handed_over.push((elector, to));
         } else {

@@ -13,7 +13,7 @@ use super::span::AttemptSpan;
 use super::store::Claim;
 use crate::driver::{LossCause, OnHandover, OnStall, OwnedSession, Session, WorkEnd};
 use crate::elector::{Leadership, WorkFailure};
-use crate::job_table::{Outcome, WallTime};
+use crate::job_table::{Outcome, Reason, WallTime};
 use crate::types::{Time, TraceContext};
 
 /// A run without a limit may hang too, so it delays the handover for a stuck attempt only this long.
@@ -55,6 +55,8 @@ pub enum Ending {
     Interrupted,
     /// It is certain that it never began.
     NotStarted,
+    /// It returned without an error, but only after something else had asked it to stop.
+    Late,
 }
 
 /// The scheduler's record of an attempt. Dropping it cancels the attempt.
@@ -64,7 +66,12 @@ pub(super) struct Running {
     pub(super) span: AttemptSpan,
     session: Arc<Session>,
     limit: Option<Limit>,
-    is_last_attempt: bool,
+    /// When a continuous job that was asked to stop is cancelled.
+    stop_by: Time,
+    /// Why it was cancelled.
+    cancellation: Option<Reason>,
+    /// It was in progress when a handover began.
+    pub(super) is_awaited: bool,
     pub(super) stage: Stage,
 }
 
@@ -149,7 +156,8 @@ impl Running {
             None => work_timeout.map(|(limit, _)| limit),
         };
 
-        let on_handover = if start.due.is_some() { OnHandover::Finish } else { OnHandover::Stop };
+        let on_handover =
+            if start.due.is_some() { OnHandover::Finish } else { OnHandover::StopAfterRuns };
         let name = log::describe(&plan.jobs[start.job].name, start.due, start.attempt);
         let owner =
             OwnedSession::of_attempt(&lead.session, name, on_handover, backstop, silence_limit)?;
@@ -167,8 +175,16 @@ impl Running {
             owner: Some((owner, claim)),
         };
         let stage = Stage::Running { since: session.lease.now() };
-        let is_last_attempt = start.attempt >= plan.jobs[start.job].attempts.unwrap_or(3);
-        let running = Running { start, span: span.clone(), session, limit, is_last_attempt, stage };
+        let running = Running {
+            start,
+            span: span.clone(),
+            session,
+            limit,
+            stop_by: Time::NEVER,
+            cancellation: None,
+            is_awaited: false,
+            stage,
+        };
         Some((running, attempt))
     }
 
@@ -192,7 +208,7 @@ impl Running {
         if since <= stuck_at {
             is_recent || self.limit.is_some()
         } else {
-            is_recent && self.is_last_attempt
+            is_recent && self.start.is_last_attempt
         }
     }
 
@@ -200,15 +216,39 @@ impl Running {
     pub(super) fn deadline(&self) -> Time {
         match (self.stage, self.limit) {
             (Stage::Running { since }, Some(Limit::Duration(limit))) => since + limit,
-            (Stage::Running { .. }, Some(Limit::Silence(limit))) => self.session.alive_at() + limit,
+            (Stage::Running { .. }, Some(Limit::Silence(limit))) => {
+                self.stop_by.min(self.session.alive_at() + limit)
+            }
+            (Stage::Running { .. }, None) => self.stop_by,
             (Stage::Cancelled { at }, _) => at + self.session.cancel_limit(),
-            _ => Time::NEVER,
+            (Stage::Stuck { .. }, _) => Time::NEVER,
         }
     }
 
-    pub(super) fn cancel(&mut self, now: Time) {
-        self.session.cancel();
-        self.stage = Stage::Cancelled { at: now };
+    /// Whether it is an attempt of a scheduled run that can still end.
+    pub(super) fn is_live_run(&self) -> bool {
+        self.start.due.is_some() && self.stuck_since().is_none()
+    }
+
+    /// Asks a continuous job to stop, and cancels it unless it has done so by `deadline`.
+    pub(super) fn ask_to_stop(&mut self, deadline: Time) {
+        if self.start.due.is_none() {
+            self.session.ask_to_stop(LossCause::WorkEnded);
+            self.stop_by = self.stop_by.min(deadline);
+        }
+    }
+
+    /// Cancels the attempt, which has passed its deadline.
+    pub(super) fn time_out(&mut self, now: Time) {
+        self.cancel(if now >= self.stop_by { Reason::PlannedStop } else { Reason::TimedOut }, now);
+    }
+
+    pub(super) fn cancel(&mut self, reason: Reason, now: Time) {
+        if self.cancellation.is_none() {
+            self.session.cancel();
+            self.cancellation = Some(reason);
+            self.stage = Stage::Cancelled { at: now };
+        }
     }
 
     pub(super) fn mark_stuck(&mut self, now: Time) {
@@ -216,34 +256,51 @@ impl Running {
         self.stage = Stage::Stuck { since: now };
     }
 
-    /// Decides the outcome. Returns it with the failure, if it is one.
-    pub(super) fn judge(&self, ending: Ending) -> (End, Option<WorkFailure>) {
+    /// Decides the outcome. Returns it with the failure, if it is one. `is_planned`: a planned stop
+    /// has begun.
+    pub(super) fn judge(&self, ending: Ending, is_planned: bool) -> (End, Option<WorkFailure>) {
         let lease = &self.session.lease;
         let is_continuous = self.start.due.is_none();
         let is_final = matches!(ending, Ending::GaveUp(_));
+        let has_returned = matches!(ending, Ending::Returned | Ending::Late);
+
+        // A continuous job that goes on during a handover can still fail.
+        let goes_on = lease.defers_stop() && matches!(ending, Ending::Failed(_));
+        let is_stopping =
+            self.session.was_asked_to_stop() || !(lease.holds(lease.now()) || goes_on);
 
         // Code that finds its leadership invalid may return early, so that is never a success.
         let (outcome, failure) = match ending {
-            _ if !matches!(self.stage, Stage::Running { .. }) => {
+            _ if self.cancellation == Some(Reason::TimedOut) => {
                 (Outcome::TimedOut, Some(self.timeout_failure()))
             }
-            _ if is_continuous && !lease.holds(lease.now()) => (Outcome::Stopped, None),
-            _ if !lease.is_held(lease.now()) => (Outcome::Interrupted, None),
+            _ if is_continuous && is_stopping => (Outcome::Stopped, None),
+            _ if self.cancellation.is_some() || !lease.is_held(lease.now()) => {
+                (Outcome::Interrupted, None)
+            }
             Ending::Returned if is_continuous => {
                 let text = "it returned, but a continuous job must run until it is asked to stop";
                 (Outcome::Failed, Some(WorkFailure::of_error(text)))
             }
             Ending::Returned => (Outcome::Succeeded, None),
             Ending::Failed(failure) | Ending::GaveUp(failure) => (Outcome::Failed, Some(failure)),
-            Ending::Interrupted | Ending::NotStarted => (Outcome::Interrupted, None),
+            Ending::Interrupted | Ending::NotStarted | Ending::Late => (Outcome::Interrupted, None),
         };
 
+        let reason = self.cancellation.unwrap_or(match outcome {
+            Outcome::Succeeded => Reason::Succeeded,
+            Outcome::Failed => Reason::Failed,
+            _ if is_planned || self.stop_by != Time::NEVER => Reason::PlannedStop,
+            _ => Reason::Crashed,
+        });
         let error = match &failure {
             Some(failure) => Some(WorkFailure::of_error(failure).to_string()),
             None if outcome == Outcome::Interrupted => self.interruption().map(str::to_owned),
             None => None,
         };
-        (End { outcome, error, is_final }, failure)
+        let is_late = has_returned && !is_continuous && outcome != Outcome::Succeeded;
+        let is_unseen = self.stuck_since().is_some();
+        (End { outcome, reason, error, is_final, is_late, is_unseen }, failure)
     }
 
     /// Why the attempt was interrupted, if this member knows.
@@ -260,7 +317,8 @@ impl Running {
     }
 
     pub(super) fn timeout_failure(&self) -> WorkFailure {
-        let cause = match self.limit {
+        let limit = if self.cancellation == Some(Reason::TimedOut) { self.limit } else { None };
+        let cause = match limit {
             Some(Limit::Duration(limit)) => {
                 format!("it ran longer than {}", format_duration(limit))
             }

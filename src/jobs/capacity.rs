@@ -3,17 +3,29 @@
 //! The table (`job_table.rs`) is replicated as that value. `admit` reserves room for each job's
 //! essential fields, and `encode` drops the optional ones if needed. A job is `undeclared` since
 //! the time that the leader's application stopped listing it.
+//!
+//! A leader of release 0.1.2 cannot drop the *added* fields: history, details and orders. So those
+//! stay out of the room that it reserves, or could reserve for a list of the largest size.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::job_table::{Entry, Table, WallTime};
+use super::history::keep_last;
+use crate::job_table::{Entry, Outcome, Table, WallTime};
 use crate::record::PROCLAIMED_LEN_MAX;
 
 /// The bytes reserved for an entry without its name and the parts that `encode` can leave out.
 const ENTRY_LEN: usize = 244;
 const HEADER_LEN: usize = 256;
+/// The bytes reserved for 128 jobs with names of 64 bytes.
+const LARGEST_LIST_LEN: usize = HEADER_LEN + 128 * (64 + ENTRY_LEN);
+/// The bytes reserved for an order's record and its run.
+const ORDER_LEN: usize = 1024;
+/// The finished orders that even a full table keeps, for their senders.
+const ORDERS_MIN: usize = 4;
+/// The most by which the keys of an entry's added fields exceed the same values in a list.
+const ADDED_KEYS_LEN: usize = 16;
 /// A rollback is unlikely to bring back a job that no leader has declared for this long.
 const EVICT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -24,7 +36,8 @@ impl Table {
             return true;
         }
 
-        while self.reserved_len() + name.len() + ENTRY_LEN > PROCLAIMED_LEN_MAX {
+        while self.reserved_len() + self.orders_len() + name.len() + ENTRY_LEN > PROCLAIMED_LEN_MAX
+        {
             let undeclared =
                 self.jobs.iter().filter_map(|(name, job)| Some((job.undeclared?, name)));
             let evicted = match undeclared.min() {
@@ -42,11 +55,56 @@ impl Table {
         HEADER_LEN + self.jobs.keys().map(|name| name.len() + ENTRY_LEN).sum::<usize>()
     }
 
-    /// Serializes the table. While it is too large, the least important parts are dropped: error
-    /// texts, schedule texts and trace contexts. Then `merge_ranges` reduces each job's history of
-    /// started due times to two ranges, and then to one.
+    /// The bytes reserved for pauses and orders, which are never dropped.
+    fn orders_len(&self) -> usize {
+        let open = self.orders.iter().filter(|order| order.is_open()).count();
+        let finished = (self.orders.len() - open).min(ORDERS_MIN);
+        let pauses = self.jobs.values().filter_map(|entry| entry.paused.as_ref());
+        (open + finished) * ORDER_LEN
+            + pauses.map(|it| json(it).len() + ADDED_KEYS_LEN).sum::<usize>()
+    }
+
+    pub(super) fn has_room_for_order(&self) -> bool {
+        self.orders_len() + ORDER_LEN <= self.room_for_added()
+    }
+
+    fn room_for_added(&self) -> usize {
+        PROCLAIMED_LEN_MAX.saturating_sub(self.reserved_len().max(LARGEST_LIST_LEN))
+    }
+
+    fn crowds_older_leaders(&self) -> bool {
+        let added = self.jobs.values().map(|entry| {
+            let Entry { run, success, lost, paused, ordered, .. } = entry;
+            json(&(run, success, lost, paused, ordered)).len() + ADDED_KEYS_LEN
+        });
+        json(&self.orders).len() + added.sum::<usize>() > self.room_for_added()
+    }
+
+    /// Drops the oldest finished orders, until `count` of them are left.
+    pub(super) fn trim_orders(&mut self, count: usize) {
+        let mut finished = self.orders.iter().filter(|order| !order.is_open()).count();
+        self.orders.retain(|order| {
+            let is_dropped = finished > count && !order.is_open();
+            finished -= usize::from(is_dropped);
+            !is_dropped
+        });
+    }
+
+    /// Serializes the table. While it is too large, the least important parts are dropped.
     pub(super) fn encode(&mut self) -> Bytes {
-        const REDUCTIONS: [fn(&mut Entry); 5] = [
+        const HISTORY: [fn(&mut Entry); 4] = [
+            |entry| entry.lost.iter_mut().for_each(|loss| loss.error = None),
+            |entry| drop(entry.run.take_if(|_| entry.outcome == Some(Outcome::Succeeded))),
+            |entry| keep_last(&mut entry.lost, 3),
+            |entry| keep_last(&mut entry.lost, 1),
+        ];
+        const ADDED: [fn(&mut Entry); 4] = [
+            |entry| entry.lost.clear(),
+            |entry| entry.success = None,
+            |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
+            |entry| drop(entry.run.take_if(|details| !details.excused)),
+        ];
+        const OPTIONAL: [fn(&mut Entry); 5] = [
             |entry| entry.error = None,
             |entry| entry.schedule = None,
             |entry| entry.span = None,
@@ -54,16 +112,39 @@ impl Table {
             |entry| entry.merge_ranges(1),
         ];
 
-        let mut reductions = REDUCTIONS.iter();
-        loop {
-            // Serializing strings and numbers cannot fail.
-            let value = serde_json::to_vec(self).unwrap_or_default();
-            match reductions.next() {
-                Some(reduce) if value.len() > PROCLAIMED_LEN_MAX => {
-                    self.jobs.values_mut().for_each(reduce);
-                }
-                _ => return value.into(),
+        let value = json(self);
+        let fits = value.len() <= PROCLAIMED_LEN_MAX;
+        if value.len() <= self.room_for_added() || (fits && !self.crowds_older_leaders()) {
+            return value.into();
+        }
+
+        self.reduce(&HISTORY, |table| table.is_too_long() || table.crowds_older_leaders());
+        if self.crowds_older_leaders() {
+            self.trim_orders(ORDERS_MIN);
+        }
+
+        // This leader goes on counting with what its successor will lack.
+        let mut stored = self.clone();
+        stored.reduce(&ADDED, Table::crowds_older_leaders);
+        stored.reduce(&OPTIONAL, Table::is_too_long);
+        json(&stored).into()
+    }
+
+    fn reduce(&mut self, reductions: &[fn(&mut Entry)], is_needed: fn(&Table) -> bool) {
+        for reduction in reductions {
+            if !is_needed(self) {
+                return;
             }
+            self.jobs.values_mut().for_each(reduction);
         }
     }
+
+    fn is_too_long(&self) -> bool {
+        json(self).len() > PROCLAIMED_LEN_MAX
+    }
+}
+
+fn json(value: &impl serde::Serialize) -> Vec<u8> {
+    // Serializing strings and numbers cannot fail.
+    serde_json::to_vec(value).unwrap_or_default()
 }

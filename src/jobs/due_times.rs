@@ -85,6 +85,14 @@ impl Entry {
         missed
     }
 
+    /// Records that an order has made up a due time, so that no step of the clock repeats it.
+    pub(super) fn mark_started(&mut self, due: WallTime, term: u64) {
+        let position = self.ran.partition_point(|range| range.last < due);
+        if self.ran.get(position).is_none_or(|range| due < range.first) {
+            self.ran.insert(position, DueRange { first: due, last: due, term, missed: 0 });
+        }
+    }
+
     /// Records that a draining leader does not start this job when it is due, so that its
     /// successor makes up every due time. Returns whether the entry has changed.
     pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime) -> bool {

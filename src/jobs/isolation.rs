@@ -1,13 +1,11 @@
 //! Keeps a job that kills its process from using up the attempts of the others. Nobody knows which
 //! job caused a crash, so every job that it interrupted is a *suspect*, and suspects take turns.
-//!
-//! A *scheduled* job has a *run* for each due time, with at most `Spec::attempts` attempts. A
-//! *continuous* job has no schedule, and no last attempt.
 
 use std::time::Duration;
 
 use super::plan::Spec;
-use crate::job_table::{Entry, Outcome};
+use super::policy::Budget;
+use crate::job_table::{Entry, Outcome, Reason, WallTime};
 
 /// Most crashes have another cause, so a long or hung attempt holds up the others only this long.
 const TURN_MAX: Duration = Duration::from_secs(30);
@@ -16,7 +14,7 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Risk {
     suspicion: Suspicion,
-    is_last_attempt: bool,
+    pub(super) is_last_attempt: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -33,14 +31,19 @@ enum Suspicion {
 
 impl Risk {
     /// Assesses a job from its declaration, and its `entry` in the replicated `job_table.rs`.
-    pub(super) fn of(spec: &Spec, entry: &Entry) -> Risk {
+    pub(super) fn of(spec: &Spec, entry: &Entry, now: WallTime) -> Risk {
         let is_scheduled = spec.schedule.is_some();
         // A run is unfinished until it succeeds or gives up.
         let is_retry = entry.unfinished().is_some();
 
-        // A crash leaves one of these two outcomes. `failures` counts the unsuccessful attempts in
-        // a row.
-        let suspicion = if !matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted)) {
+        // The table has no reason for a continuous job, or from an older release.
+        let has_crashed = match entry.reason() {
+            Some(reason) => reason == Reason::Crashed,
+            None => matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted)),
+        };
+
+        // `failures` counts the unsuccessful attempts in a row.
+        let suspicion = if !has_crashed {
             Suspicion::None
         } else if !is_scheduled {
             Suspicion::Continuous
@@ -52,8 +55,12 @@ impl Risk {
             Suspicion::None
         };
 
-        let used = if is_retry { entry.attempt } else { 0 };
-        Risk { suspicion, is_last_attempt: is_scheduled && used >= spec.attempts.unwrap_or(3) - 1 }
+        let is_last_attempt = if is_retry {
+            Budget::of(spec, entry).is_last(Reason::Crashed, now, Duration::ZERO)
+        } else {
+            spec.attempts == Some(1)
+        };
+        Risk { suspicion, is_last_attempt }
     }
 
     /// Whether this attempt must wait for another, which has run for `elapsed`.

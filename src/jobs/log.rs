@@ -4,11 +4,12 @@
 //! it ends without success. `Session` is the leadership under which the jobs run, `Table` their
 //! replicated state, and `Plan` the jobs that this process declares.
 
-use super::machine::Report;
+use super::machine::{Report, short_error};
 use super::plan::Plan;
-use crate::driver::Session;
-use crate::job_table::{Outcome, Table, WallTime};
-use crate::types::Millis;
+use crate::driver::{Command, Session};
+use crate::job_table::{Loss, OrderRecord, Outcome, Table, WallTime};
+use crate::observer::{JobAttempt, ReportKind};
+use crate::types::{Millis, TraceContext};
 
 pub(super) fn warn(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
@@ -32,8 +33,37 @@ pub(super) fn describe(job: &str, due: Option<WallTime>, attempt: u32) -> String
     }
 }
 
+/// Reports the end of an attempt to the log and the observers.
+pub(super) fn attempt(session: &Session, report: &Report) {
+    outcome(session, report);
+
+    let attempt = JobAttempt {
+        job: report.job.clone(),
+        due: report.due.map(Into::into),
+        attempt: report.attempt,
+        outcome: report.outcome.code(),
+        error: report.error.as_deref().map(short_error),
+        gave_up: report.gave_up,
+        missed: report.missed,
+        ran: report.duration,
+    };
+    session.send(Command::Report(ReportKind::JobAttempt(Box::new(attempt))));
+}
+
+pub(super) fn loss(session: &Session, job: &str, loss: &Loss) {
+    let Loss { first, due, count, reason, .. } = loss;
+    let reason = reason.code();
+    info(session, format!("job {job} has lost {count} due times from {first} to {due}: {reason}"));
+}
+
+/// Reports a committed order. `_caller` is the span in which it was given.
+pub(super) fn order(session: &Session, order: &OrderRecord, _caller: TraceContext) {
+    let OrderRecord { id, job, by, action, .. } = order;
+    info(session, format!("order {id} by {by:?}: {} job {job}", action.code()));
+}
+
 /// Logs how an attempt ended, and the earlier due times that its run skipped.
-pub(super) fn outcome(session: &Session, report: &Report) {
+fn outcome(session: &Session, report: &Report) {
     let attempt = describe(&report.job, report.due, report.attempt);
     if report.missed > 0 {
         let missed = report.missed;

@@ -1,6 +1,9 @@
 //! Drives the state machine under one leadership: commits its table, hands out attempts, and times
 //! them out. Rust tasks, a command and a socket's client all receive their attempts from here.
 
+mod handover;
+mod orders;
+
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::Pin;
@@ -8,16 +11,17 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
+pub use handover::defers_stop;
+
 use super::attempt::{Attempt, Ending, Running, Stage};
 use super::log;
-use super::machine::{End, Machine, Now, Report, Start, short_error};
+use super::machine::{End, Machine, Now, Start, short_error};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
 use crate::driver::{self, ProclaimError};
 use crate::elector::{Leadership, WorkFailure};
-use crate::job_table::Outcome;
-use crate::observer::{JobAttempt, ReportKind};
+use crate::job_table::{Outcome, Reason};
 use crate::types::Time;
 
 /// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
@@ -41,7 +45,13 @@ struct Scheduler<'a> {
     running: BTreeMap<usize, Running>,
     attempts: UnboundedSender<Attempt>,
     endings: UnboundedSender<(usize, Ending)>,
-    /// The reason to move leadership.
+    /// The orders that wait for the write in flight.
+    accepted: Vec<orders::Accepted>,
+    last_failures: BTreeMap<usize, WorkFailure>,
+    /// Since when a move of leadership has waited for scheduled runs.
+    move_wanted_since: Option<Time>,
+    has_seen_handover: bool,
+    /// The reason to move leadership, once that is decided.
     failure: Option<WorkFailure>,
 }
 
@@ -50,7 +60,7 @@ struct Scheduler<'a> {
 /// if it can be.
 ///
 /// # Errors
-/// The last failure, if all jobs have failed.
+/// A job's failure, if another member should try it.
 pub async fn schedule(
     lead: &Leadership,
     plan: &Plan,
@@ -65,18 +75,22 @@ pub async fn schedule(
             scheduler.end(job, ending);
         }
 
+        scheduler.survey_members().await;
+
         let now = read_clocks(lead);
+        let was_valid = lead.is_valid();
+        let was_open = !attempts.is_closed();
         scheduler.time_out(now);
         scheduler.hand_over_if_stuck(now);
-        let is_stopping = scheduler.is_stopping();
         if scheduler.write.is_none() {
             scheduler.propose(now);
         }
-        for outcome in scheduler.machine.reports.drain(..) {
-            report(lead, &outcome);
-        }
+        scheduler.drive_handover(now);
+        scheduler.report();
+
+        let is_stopping = !was_valid || !was_open || scheduler.failure.is_some();
         if is_stopping && scheduler.write.is_none() && scheduler.finish_drain() {
-            return scheduler.failure.map_or(Ok(()), Err);
+            return scheduler.failure.take().map_or(Ok(()), Err);
         }
 
         let wake_at = scheduler.wake_at(now);
@@ -84,8 +98,9 @@ pub async fn schedule(
             biased;
             result = written(&mut scheduler.write) => scheduler.finish_write(result),
             Some((job, ending)) = ended.recv() => scheduler.end(job, ending),
-            _ = lead.lost(), if !is_stopping => {}
-            () = attempts.closed(), if !is_stopping => {}
+            _ = lead.lost(), if was_valid => {}
+            () = attempts.closed(), if was_open => {}
+            () = lead.session.handle.gauges.running_work().orders.arrival() => {}
             () = driver::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
@@ -105,7 +120,13 @@ impl<'a> Scheduler<'a> {
 
         let table = store.load();
         log::dropped_jobs(session, &table, plan);
-        let machine = Machine::new(plan, &table, session.lease.term.0, read_clocks(lead));
+        let machine = Machine::new(
+            plan,
+            &table,
+            session.who.node.clone(),
+            session.lease.term.0,
+            read_clocks(lead),
+        );
         if let [first, others @ ..] = machine.excluded().as_slice() {
             let others = others.len();
             let problem = format!("the job table has no room for job {first} and {others} more");
@@ -128,6 +149,10 @@ impl<'a> Scheduler<'a> {
             running: BTreeMap::new(),
             attempts,
             endings,
+            accepted: Vec::new(),
+            last_failures: BTreeMap::new(),
+            move_wanted_since: None,
+            has_seen_handover: false,
             failure: None,
         })
     }
@@ -145,19 +170,18 @@ impl<'a> Scheduler<'a> {
             self.resign();
         }
 
-        if self.is_stopping() {
-            self.machine.hold(now);
-        } else {
-            let may_schedule = self.store.is_usable && self.lead.is_exclusive();
-            for start in self.machine.propose(now, may_schedule) {
-                let span = AttemptSpan::begin(self.lead, &self.plan.jobs[start.job].name, &start);
-                self.machine.set_span(start.job, span.context());
-                self.proposed.push((start, span));
-            }
-        }
+        self.accept_orders(now);
 
-        if let Some(value) = self.machine.take_write() {
-            self.write = Some(Box::pin(self.store.write(value)));
+        for start in self.admit(now) {
+            let span = AttemptSpan::begin(self.lead, &self.plan.jobs[start.job].name, &start);
+            self.machine.set_span(start.job, span.context());
+            self.proposed.push((start, span));
+        }
+        self.record_planned_stop();
+
+        match self.machine.take_write() {
+            Some(value) => self.write = Some(Box::pin(self.store.write(value))),
+            None => self.acknowledge_orders(now),
         }
     }
 
@@ -173,12 +197,17 @@ impl<'a> Scheduler<'a> {
             Err(_) => self.abandon_table(),
         }
 
+        let now = read_clocks(self.lead);
+        self.acknowledge_orders(now);
+
         for (start, span) in std::mem::take(&mut self.proposed) {
-            // The commit may have taken longer than the lease, so check that again.
-            let is_permitted =
-                start.due.is_none() || (self.store.is_usable && self.lead.is_exclusive());
-            if !is_permitted || self.is_stopping() || !self.start(start, &span) {
-                self.withdraw(start.job, &span);
+            // The commit may have outlasted the lease, or a handover may have begun.
+            let job = start.job;
+            let admission = self.admission(now);
+            if self.machine.admits(job, admission) && self.start(start, &span) {
+                self.machine.confirm(job, now);
+            } else {
+                self.withdraw(job, &span);
             }
         }
     }
@@ -201,7 +230,11 @@ impl<'a> Scheduler<'a> {
         let begun = Running::begin(self.lead, self.plan, start, span, claim, self.endings.clone());
         let Some((running, attempt)) = begun else { return false };
 
-        self.running.insert(start.job, running);
+        // A handover may begin as soon as the run does.
+        if running.is_live_run() && !self.has_seen_handover {
+            self.lead.session.lease.set_awaits_runs(true);
+        }
+        self.running.insert(attempt.job, running);
         if let Err(refused) = self.attempts.send(attempt) {
             refused.0.end(Ending::NotStarted);
         }
@@ -209,42 +242,59 @@ impl<'a> Scheduler<'a> {
     }
 
     fn withdraw(&mut self, job: usize, span: &AttemptSpan) {
-        self.machine.withdraw(job);
-        span.end(&End { outcome: Outcome::Stopped, error: None, is_final: false }, false);
+        self.machine.withdraw(job, read_clocks(self.lead));
+        span.end(&End::new(Outcome::Stopped, Reason::PlannedStop), false);
     }
 
     /// Handles the end of an attempt's code. A stuck attempt already has its outcome.
     fn end(&mut self, job: usize, ending: Ending) {
-        let Some(running) = self.running.remove(&job) else { return };
+        let Some(running) = self.running.get(&job) else { return };
         match ending {
             _ if running.stuck_since().is_some() => self.machine.set_stuck(job, false),
-            Ending::NotStarted => self.withdraw(job, &running.span),
-            ending => {
-                let failure = record(self.lead, self.plan, &mut self.machine, &running, ending);
+            Ending::NotStarted => self.withdraw(job, &running.span.clone()),
+            ending => self.record(job, ending),
+        }
+        self.running.remove(&job);
+    }
 
-                // A stuck attempt has its own handover. While that is deferred, the others retry.
-                let is_any_stuck = self.running.values().any(|it| it.stuck_since().is_some());
-                if self.machine.have_all_failed() && self.lead.is_valid() && !is_any_stuck {
-                    self.failure = failure;
-                }
-            }
+    /// Records the outcome of a job's attempt.
+    fn record(&mut self, job: usize, ending: Ending) {
+        let is_planned = self.record_planned_stop();
+        let running = &self.running[&job];
+        let (end, failure) = running.judge(ending, is_planned);
+
+        let gave_up = self.machine.end(job, end.clone(), read_clocks(self.lead));
+        running.span.end(&End { error: end.error.as_deref().map(short_error), ..end }, gave_up);
+        if let Some(failure) = failure {
+            self.last_failures.insert(job, name_attempt(self.plan, running, failure));
+        }
+    }
+
+    fn report(&mut self) {
+        let session = &self.lead.session;
+        for report in self.machine.reports.drain(..) {
+            log::attempt(session, &report);
+        }
+        for (job, loss) in self.machine.losses.drain(..) {
+            log::loss(session, &job, &loss);
         }
     }
 
     /// Cancels the attempts that are past their limit, and gives up on those that do not end.
     fn time_out(&mut self, now: Now) {
-        for running in self.running.values_mut() {
-            if now.monotonic < running.deadline() {
-                continue;
-            }
+        let mut stuck = Vec::new();
+        for running in self.running.values_mut().filter(|it| now.monotonic >= it.deadline()) {
             if matches!(running.stage, Stage::Running { .. }) {
-                running.cancel(now.monotonic);
-                continue;
+                running.time_out(now.monotonic);
+            } else {
+                running.mark_stuck(now.monotonic);
+                stuck.push(running.start.job);
             }
+        }
 
-            running.mark_stuck(now.monotonic);
-            record(self.lead, self.plan, &mut self.machine, running, Ending::Interrupted);
-            self.machine.set_stuck(running.start.job, true);
+        for job in stuck {
+            self.record(job, Ending::Interrupted);
+            self.machine.set_stuck(job, true);
         }
     }
 
@@ -291,23 +341,18 @@ impl<'a> Scheduler<'a> {
         };
 
         let wait = self.machine.next_ready_in(now).map_or(interval, |wait| wait.min(interval));
-        self.running.values().map(Running::deadline).fold(now.monotonic + wait, Time::min)
+        let stop_at = lease.defers_stop().then(|| self.continuous_stop_at());
+        let deadlines = self.running.values().map(Running::deadline).chain(stop_at);
+        deadlines.fold(now.monotonic + wait, Time::min)
     }
 }
 
-/// Records an attempt's outcome. If it failed, returns that as a failure of the member's work.
-fn record(
-    lead: &Leadership,
-    plan: &Plan,
-    machine: &mut Machine,
-    running: &Running,
-    ending: Ending,
-) -> Option<WorkFailure> {
-    let (end, failure) = running.judge(ending);
-    let gave_up = machine.end(running.start.job, end.clone(), read_clocks(lead));
-    running.span.end(&End { error: end.error.as_deref().map(short_error), ..end }, gave_up);
-
-    failure.map(|failure| name_attempt(plan, running, failure))
+impl Drop for Scheduler<'_> {
+    fn drop(&mut self) {
+        let session = &self.lead.session;
+        session.lease.set_awaits_runs(false);
+        session.handle.gauges.running_work().run_gate.lock().is_busy = false;
+    }
 }
 
 /// Puts the job and the attempt before the text of an error.
@@ -316,22 +361,6 @@ fn name_attempt(plan: &Plan, running: &Running, failure: WorkFailure) -> WorkFai
     let Start { job, due, attempt, .. } = running.start;
     let attempt = log::describe(&plan.jobs[job].name, due, attempt);
     WorkFailure::of_error(format!("{attempt}: {text}"))
-}
-
-fn report(lead: &Leadership, report: &Report) {
-    log::outcome(&lead.session, report);
-
-    let attempt = JobAttempt {
-        job: report.job.clone(),
-        due: report.due.map(Into::into),
-        attempt: report.attempt,
-        outcome: report.outcome.code(),
-        error: report.error.as_deref().map(short_error),
-        gave_up: report.gave_up,
-        missed: report.missed,
-        ran: report.duration,
-    };
-    lead.session.send(driver::Command::Report(ReportKind::JobAttempt(Box::new(attempt))));
 }
 
 fn read_clocks(lead: &Leadership) -> Now {

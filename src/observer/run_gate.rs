@@ -1,7 +1,7 @@
 //! Lets failback and balancing wait for a moment at which no scheduled run is in progress.
 //!
-//! The mover asks again and again. The scheduler decides its starts under the same lock, so that
-//! none slips in between the answer and the handover.
+//! The mover asks again and again. The scheduler marks the gate as busy before it decides, so that
+//! no start slips in between the answer and the handover.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

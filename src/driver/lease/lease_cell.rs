@@ -51,6 +51,9 @@ pub(crate) enum OnHandover {
     /// half done, and would count as a success.
     #[cfg_attr(not(feature = "jobs"), allow(dead_code))]
     Finish,
+    /// It is asked to stop once the handover no longer waits for scheduled runs.
+    #[cfg_attr(not(feature = "jobs"), allow(dead_code))]
+    StopAfterRuns,
 }
 
 /// Only the driver extends the lease. A reader, the watchdog or the driver may latch its end.
@@ -77,6 +80,8 @@ pub(crate) struct LeaseCell {
     /// The user has resigned. The core learns it from a command and not from `over`, so that
     /// earlier commands are handled first.
     resigned: AtomicBool,
+    /// A planned stop would wait for scheduled runs, and continuous jobs go on meanwhile.
+    awaits_runs: AtomicBool,
     /// The work's transfer and resign commands whose outcome it has not learned yet.
     pending_commands: AtomicUsize,
     stop_cause: OnceLock<LossCause>,
@@ -114,6 +119,7 @@ impl LeaseCell {
             end: AtomicU64::new(0),
             over: AtomicBool::new(false),
             resigned: AtomicBool::new(false),
+            awaits_runs: AtomicBool::new(false),
             pending_commands: AtomicUsize::new(0),
             stop_cause: OnceLock::new(),
             stop_token: CancellationToken::new(),
@@ -211,9 +217,28 @@ impl LeaseCell {
     /// Why work with that response to a handover must stop, once it must.
     pub(crate) fn stop_cause_for(&self, on_handover: OnHandover) -> Option<LossCause> {
         match on_handover {
-            OnHandover::Stop => self.stop_cause(),
+            OnHandover::StopAfterRuns if self.defers_stop() => self.loss(),
+            OnHandover::Stop | OnHandover::StopAfterRuns => self.stop_cause(),
             OnHandover::Finish => self.loss(),
         }
+    }
+
+    /// Whether the work was asked to stop for a deploy, a transfer or the like, and not for a fault.
+    pub(crate) fn is_stop_planned(&self) -> bool {
+        use LossCause::{Resigning, ShuttingDown, Transferring};
+        matches!(self.stop_cause(), Some(Resigning | Transferring | ShuttingDown))
+    }
+
+    /// Whether continuous jobs go on although a handover has begun.
+    pub(crate) fn defers_stop(&self) -> bool {
+        self.is_stop_planned()
+            && self.awaits_runs.load(Ordering::Acquire)
+            && self.is_held(self.now())
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn set_awaits_runs(&self, awaits_runs: bool) {
+        self.awaits_runs.store(awaits_runs, Ordering::Release);
     }
 
     pub(crate) fn has_resigned(&self) -> bool {

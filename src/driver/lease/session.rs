@@ -56,6 +56,8 @@ pub(crate) struct Session {
     /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
+    /// This attempt of a continuous job was asked to stop, even if the lease is not revoked.
+    was_asked_to_stop: AtomicBool,
     began: Time,
     /// When the work was first seen to run although it must have ended.
     overrun_since: OnceLock<Time>,
@@ -165,6 +167,7 @@ impl Session {
             loss: OnceLock::new(),
             loss_token: guard.lease.loss_token().child_token(),
             over: AtomicBool::new(false),
+            was_asked_to_stop: AtomicBool::new(false),
             began: guard.lease.now(),
             overrun_since: OnceLock::new(),
             work_end: OnceLock::new(),
@@ -192,7 +195,27 @@ impl Session {
         match self.on_handover {
             OnHandover::Stop => !self.over.load(Ordering::Acquire) && self.lease.holds(now),
             OnHandover::Finish => self.holds_lease(),
+            OnHandover::StopAfterRuns => {
+                if !self.lease.holds(now) && !self.lease.defers_stop() {
+                    self.ask_to_stop(LossCause::LeaseLapsed);
+                }
+                !self.was_asked_to_stop() && !self.over.load(Ordering::Acquire)
+            }
         }
+    }
+
+    /// Asks an attempt of a continuous job to stop, for `cause` unless the lease has one. Other
+    /// work follows its lease alone.
+    pub(crate) fn ask_to_stop(&self, cause: LossCause) {
+        if self.on_handover == OnHandover::StopAfterRuns {
+            let _ = self.stop_cause.set(self.lease.stop_cause().unwrap_or(cause));
+            self.was_asked_to_stop.store(true, Ordering::Release);
+            self.stop_token.cancel();
+        }
+    }
+
+    pub(crate) fn was_asked_to_stop(&self) -> bool {
+        self.was_asked_to_stop.load(Ordering::Acquire)
     }
 
     /// Whether the session is open and the lease not gone, even if the work was asked to stop.
@@ -220,7 +243,7 @@ impl Session {
         let end = self.lease.end();
         match self.on_handover {
             OnHandover::Stop if !self.over.load(Ordering::Acquire) => self.lease.valid_until(),
-            OnHandover::Finish if self.holds_lease() => end,
+            OnHandover::Finish | OnHandover::StopAfterRuns if self.holds(self.lease.now()) => end,
             _ => Time::ZERO,
         }
     }
@@ -247,6 +270,7 @@ impl Session {
         self.lease.tick(self.lease.now());
 
         self.lease.resign();
+        self.ask_to_stop(LossCause::Resigning);
         self.send(Command::Resign { reason, term: Some(self.lease.term), caller: None });
     }
 

@@ -19,6 +19,7 @@ use crate::driver::peers::{Peers, is_member, members};
 use crate::message::{ReplyBody, RequestBody, RequestId, Willingness};
 use crate::node::{Input, Node};
 use crate::observer::HandoverReason;
+use crate::observer::run_gate::RunGate;
 use crate::types::{NodeId, Term, Time};
 
 /// After failbacks that did not last, the wait grows to at most this many stable periods.
@@ -163,6 +164,7 @@ impl Maintenance {
         now: Time,
         node: &Node,
         peers: &Peers,
+        runs: &RunGate,
     ) -> Option<NodeId> {
         let failback = self.failback?;
         let lease = node.lease()?;
@@ -186,7 +188,7 @@ impl Maintenance {
             }
             _ => (streak.since, period),
         };
-        if streak.latest.since(since) < wait || node.is_changing_members() {
+        if streak.latest.since(since) < wait || node.is_changing_members() || !runs.may_move(now) {
             return None;
         }
 

@@ -63,7 +63,9 @@ impl GroupMut<'_> {
             return self.hand_over(to, HandoverReason::Failure);
         }
 
-        match self.group.maintenance.take_failback(now, &self.group.node, &self.group.peers) {
+        let Group { node, peers, maintenance, heartbeats, .. } = &mut *self.group;
+        let runs = &heartbeats.gauges().running_work().run_gate;
+        match maintenance.take_failback(now, node, peers, runs) {
             Some(to) => self.hand_over(to, HandoverReason::Failback),
             None => Ok(()),
         }

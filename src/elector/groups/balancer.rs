@@ -298,11 +298,13 @@ impl Balancer {
         for Move { to, group, .. } in moves {
             // A move without a group is another donor's.
             let Some(group) = group else { continue };
-            let count = given.entry(to.clone()).or_default();
-            if *count >= self.allowance(&to, stable) {
+            if given.get(&to).copied().unwrap_or(0) >= self.allowance(&to, stable) {
                 continue;
             }
-            *count += 1;
+            if !self.groups[group].gauges.running_work().run_gate.may_move(self.clock.now()) {
+                continue;
+            }
+            *given.entry(to.clone()).or_default() += 1;
 
             let (caller, outcome) = Caller::new();
             self.groups[group].send(Command::Transfer(Transfer {

@@ -34,12 +34,9 @@ impl OwnedSession {
     ) -> Option<OwnedSession> {
         let guard = parent.guard.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         // The parent's stop token fires when a handover begins, and its loss token only when the
-        // lease is gone. A scheduled run (`Finish`) is asked to stop only by the latter: it could
-        // otherwise return half done, and count as a success.
-        let stop_token = match on_handover {
-            OnHandover::Stop => parent.stop_token.child_token(),
-            OnHandover::Finish => parent.loss_token.child_token(),
-        };
+        // lease is gone. A scheduled run that was asked to stop could return half done, and count
+        // as a success. The scheduler tells a continuous job when to stop.
+        let stop_token = parent.loss_token.child_token();
 
         // The `None` is the `owner` field, which only a session of `campaign` needs.
         let session = Arc::new(Session {

@@ -1,0 +1,152 @@
+//! Writes a job's record in the table: how its attempts ended, and which due times are lost.
+
+use super::schedule::Schedule;
+use crate::job_table::{AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime};
+
+const LOSSES_MAX: usize = 10;
+/// A job waits for a victim after this many crashes in a row.
+pub(super) const VICTIMS_MAX: usize = 2;
+/// Cron times are counted one by one, on a thread that may also renew the lease.
+const COUNT_MAX: usize = 2000;
+
+impl Entry {
+    /// Returns the details of the last run, after replacing those that are stale.
+    pub(super) fn details_mut(&mut self) -> &mut RunDetails {
+        if self.run_details().is_none() {
+            self.gave_up = self.given_up();
+            self.run = None;
+        }
+
+        let details = self.run.get_or_insert_default();
+        details.due = self.due;
+        if details.last.term != self.term {
+            // An older release has retried the run, and did not count the planned stop before.
+            let last = AttemptDetails { term: self.term, ..AttemptDetails::default() };
+            let stale = std::mem::replace(&mut details.last, last);
+            details.stops += u32::from(stale.drain_ms.is_some() && stale.reason.is_none());
+        }
+        details
+    }
+
+    /// Counts the end of the last attempt of a scheduled run.
+    pub(super) fn count_end(&mut self, reason: Reason) {
+        let ended = self.at;
+        let details = self.details_mut();
+        details.last.reason = Some(reason);
+
+        match reason {
+            Reason::PlannedStop => details.stops += 1,
+            Reason::Crashed => {
+                details.crashes += 1;
+                details.victims.extend(details.last.node.clone());
+                keep_last(&mut details.victims, VICTIMS_MAX);
+            }
+            Reason::Failed | Reason::TimedOut => {
+                details.first_failure = details.first_failure.or(ended);
+                details.victims.clear();
+            }
+            _ => details.victims.clear(),
+        }
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.run_details().is_some_and(|details| details.cancelled)
+    }
+
+    /// Ends the last run for every release, without making it one that gave up.
+    pub(super) fn mark_cancelled(&mut self) {
+        let given_up = self.given_up();
+        self.details_mut().cancelled = true;
+        self.gave_up = self.due;
+        self.set_given_up(given_up);
+    }
+
+    /// Sets what `given_up` returns, without making the last run unfinished.
+    pub(super) fn set_given_up(&mut self, due: Option<WallTime>) {
+        let is_closed_by_it = self.due.is_some() && self.gave_up == self.due;
+        if is_closed_by_it && self.outcome != Some(Outcome::Succeeded) {
+            let details = self.details_mut();
+            details.excused = true;
+            details.gave_up = due;
+        } else {
+            self.gave_up = due;
+        }
+    }
+
+    pub(super) fn loss_of(&self, due: WallTime) -> Option<&Loss> {
+        self.lost.iter().rfind(|loss| (loss.first..=loss.due).contains(&due))
+    }
+
+    pub(super) fn record_loss(&mut self, loss: Loss) {
+        let position = self.lost.partition_point(|other| other.first <= loss.first);
+        self.lost.insert(position, loss);
+        keep_last(&mut self.lost, LOSSES_MAX);
+    }
+
+    /// Removes one due time from the losses, which may split a range. Returns the loss that had it.
+    pub(super) fn forget_loss(&mut self, due: WallTime, schedule: &Schedule) -> Option<Loss> {
+        let position = self.lost.iter().rposition(|loss| loss.has(due, schedule))?;
+        let loss = self.lost.remove(position);
+
+        let first = schedule.after(due).min(loss.due);
+        let later = match due {
+            _ if due == loss.due => 0,
+            _ if due == loss.first => loss.count.saturating_sub(1),
+            _ => schedule.count(first, loss.due, COUNT_MAX) + 1,
+        };
+        if due > loss.first {
+            let due = schedule.before(due).max(loss.first);
+            let count = loss.count.saturating_sub(later + 1).max(1);
+            self.record_loss(Loss { due, count, ..loss.clone() });
+        }
+        if later > 0 {
+            self.record_loss(Loss { first, count: later, ..loss.clone() });
+        }
+        Some(loss)
+    }
+
+    /// Passes over the due times of a paused job, so that no leader makes them up. Returns whether
+    /// there were any.
+    pub(super) fn skip_paused(&mut self, schedule: &Schedule, now: WallTime, term: u64) -> bool {
+        let Some(first) = self.next.filter(|next| self.paused.is_some() && *next <= now) else {
+            return false;
+        };
+        let due = schedule.newest(now).max(first);
+        let count = schedule.count(first, due, COUNT_MAX) + 1;
+        self.next = None;
+        self.held = None;
+        self.align(schedule, now);
+
+        match self.lost.iter_mut().rfind(|loss| loss.reason == Reason::Paused) {
+            Some(loss) if schedule.after(loss.due) == first => {
+                loss.due = due;
+                loss.count += count;
+            }
+            _ => self.record_loss(Loss { first, count, ..Loss::of(due, Reason::Paused, term) }),
+        }
+        true
+    }
+}
+
+impl Loss {
+    pub(super) fn of(due: WallTime, reason: Reason, term: u64) -> Loss {
+        Loss { first: due, due, count: 1, term, reason, uncertain: false, error: None }
+    }
+
+    /// Whether `due` is one of its due times, and not merely between them.
+    pub(super) fn has(&self, due: WallTime, schedule: &Schedule) -> bool {
+        let is_inside = self.first < due && due < self.due && schedule.newest(due) == due;
+        is_inside || due == self.first || due == self.due
+    }
+}
+
+impl Schedule {
+    /// The last due time that is earlier than `time`.
+    pub(super) fn before(&self, time: WallTime) -> WallTime {
+        self.newest(WallTime(time.0.saturating_sub(1)))
+    }
+}
+
+pub(super) fn keep_last<T>(items: &mut Vec<T>, count: usize) {
+    items.drain(..items.len().saturating_sub(count));
+}

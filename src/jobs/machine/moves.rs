@@ -1,0 +1,149 @@
+//! Decides what depends on the other members: when failures move leadership, and when a job that
+//! keeps crashing may try again.
+
+use std::time::Duration;
+
+use super::{Lane, Machine, Now, Slot, entry_of};
+use crate::job_table::{Entry, Reason};
+use crate::jobs::due_times::FAR;
+use crate::jobs::history::VICTIMS_MAX;
+use crate::jobs::plan::RARE_PERIOD;
+use crate::jobs::policy::Budget;
+
+/// A job that is due this soon will show whether the host is at fault.
+const EVIDENCE_WAIT: Duration = Duration::from_secs(10);
+/// One failure may be chance, so a rare run is retried in place if it can afford that.
+const FAILURES_BEFORE_MOVE: u32 = 2;
+/// The longest time that a last attempt is kept for another member.
+const MOVE_WAIT_MAX: Duration = Duration::from_secs(3600);
+/// The bounds of the wait for a victim. For a moment after a crash, its member still looks able.
+const VICTIM_WAIT_MIN: Duration = Duration::from_secs(1);
+const VICTIM_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// A reason to give the jobs to another member, with the job that has failed.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(in crate::jobs) enum Move {
+    /// Every job that has run since the failures began is failing.
+    AllFailing(usize),
+    /// A rare run keeps failing, and another member has not tried it.
+    RareRun(usize),
+}
+
+impl Machine {
+    /// Returns the reason to move leadership once no scheduled run is in progress.
+    pub(in crate::jobs) fn wanted_move(&self, now: Now) -> Option<Move> {
+        // A stuck attempt has its own handover. While that is deferred, the others retry.
+        if self.slots.iter().any(|slot| slot.is_stuck) {
+            return None;
+        }
+
+        let rare = || self.slots.iter().position(|slot| self.wants_other_member(slot, now));
+        self.all_failing(now).map(Move::AllFailing).or_else(|| rare().map(Move::RareRun))
+    }
+
+    /// Records that this member hands over because of its failing jobs.
+    pub(in crate::jobs) fn record_move(&mut self) {
+        self.is_moving = true;
+        for slot in self.slots.iter().filter(|slot| slot.streak.is_some()) {
+            let entry = entry_of(&mut self.table, slot);
+            entry.held = None;
+
+            let run = Lane::next(entry).unwrap_or(Lane::Schedule).of_mut(entry);
+            if run.unfinished().is_some() && !run.details_mut().failed_on.contains(&self.node) {
+                run.details_mut().failed_on.push(self.node.clone());
+            }
+            self.is_dirty = true;
+        }
+    }
+
+    /// Whether a decision depends on `able_members`.
+    pub(in crate::jobs) fn needs_members(&self, now: Now) -> bool {
+        self.jobs().any(|(slot, entry)| {
+            let is_suspect = |lane: Lane| has_victims(lane.of(entry));
+            failing_rare_run(slot, entry).is_some()
+                || slot.ready(entry, now).is_some_and(is_suspect)
+        })
+    }
+
+    /// Whether a job that is ready keeps its attempt for another member, or waits for a victim.
+    pub(super) fn waits_for_member(&self, slot: &Slot, lane: Lane, now: Now) -> bool {
+        let run = lane.of(&self.table.jobs[&slot.spec.name]);
+        let idle_since = slot.last_end.map_or(self.took_over.monotonic, |(at, _)| at);
+        let waited =
+            now.monotonic.since(idle_since).max(now.wall.since(run.at.unwrap_or(now.wall)));
+
+        // A third crash in a row could leave the service without any replica.
+        if has_victims(run) {
+            let mut victims = run.run_details().into_iter().flat_map(|details| &details.victims);
+            let is_back =
+                victims.any(|node| *node == self.node || self.able_members.contains(node));
+            return waited < if is_back { VICTIM_WAIT_MIN } else { VICTIM_WAIT_MAX };
+        }
+
+        let has_time = waited < MOVE_WAIT_MAX && run.next > Some(now.wall + FAR);
+        has_time && self.wants_other_member(slot, now) && is_last_chance(slot, run, now)
+    }
+
+    /// Returns the job that failed last, if no job speaks for this host.
+    fn all_failing(&self, now: Now) -> Option<usize> {
+        // Count from the newest streak, or a job that is broken for good would make old runs count.
+        let began = self.slots.iter().filter_map(|slot| Some(slot.streak?.since)).max()?;
+        let is_urgent = self.jobs().any(|(slot, entry)| is_about_to_lose(slot, entry, now));
+
+        let may_be_healthy = self.jobs().any(|(slot, entry)| match (slot.started(), slot.streak) {
+            // A retry that lasts much longer than the attempt before has got past its fault.
+            (Some(retry), Some(_)) => now.monotonic.since(retry.at) > slot.last_duration() * 2,
+            (Some(_), None) => true,
+            (None, Some(_)) => false,
+            (None, None) => {
+                let has_run = slot.last_end.is_some_and(|(at, _)| at >= began);
+                let wait = slot.next_start(entry, now).map_or(Duration::MAX, |(_, wait)| wait);
+                has_run || (wait <= EVIDENCE_WAIT && !is_urgent)
+            }
+        });
+        if may_be_healthy {
+            return None;
+        }
+
+        // While all of them retry, none has to wait for another member.
+        let failed = self.slots.iter().enumerate().filter(|(_, slot)| slot.streak.is_some());
+        let idle = failed.filter(|(_, slot)| slot.started().is_none());
+        idle.max_by_key(|(_, slot)| slot.last_end).map(|(job, _)| job)
+    }
+
+    fn wants_other_member(&self, slot: &Slot, now: Now) -> bool {
+        let entry = self.table.jobs.get(&slot.spec.name);
+        let Some(run) = entry.and_then(|entry| failing_rare_run(slot, entry)) else { return false };
+
+        let tried = run.run_details().map_or(&[][..], |details| &details.failed_on);
+        let has_target = self.able_members.iter().any(|node| !tried.contains(node));
+        let keeps_failing = slot.streak.is_some_and(|it| it.in_run >= FAILURES_BEFORE_MOVE);
+        has_target
+            && !tried.contains(&self.node)
+            && (keeps_failing || is_last_chance(slot, run, now))
+    }
+}
+
+/// Returns the run of a rare job, if it has failed on this member and waits for its retry.
+fn failing_rare_run<'a>(slot: &Slot, entry: &'a Entry) -> Option<&'a Entry> {
+    let is_failing = slot.streak?.in_run > 0 && slot.started().is_none();
+    let run = Lane::next(entry)?.of(entry);
+    (is_failing && slot.period >= RARE_PERIOD && run.unfinished().is_some()).then_some(run)
+}
+
+/// Whether a failing run has only one attempt left.
+fn is_about_to_lose(slot: &Slot, entry: &Entry, now: Now) -> bool {
+    let is_waiting = slot.streak.is_some() && slot.started().is_none();
+    is_waiting && entry.unfinished().is_some() && is_last_chance(slot, entry, now)
+}
+
+/// Whether the run gives up if its next attempt fails like the last.
+fn is_last_chance(slot: &Slot, run: &Entry, now: Now) -> bool {
+    let ended = now.wall + slot.last_duration();
+    Budget::of(&slot.spec, run).is_last(Reason::Failed, ended, slot.period)
+}
+
+fn has_victims(run: &Entry) -> bool {
+    let is_repeated = run.run_details().is_some_and(|it| it.victims.len() >= VICTIMS_MAX);
+    is_repeated && run.reason() == Some(Reason::Crashed)
+}

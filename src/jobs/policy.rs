@@ -1,0 +1,126 @@
+//! Decides whether and when a run starts again. This is the table in `docs/jobs.md`.
+
+use std::time::Duration;
+
+use super::plan::Spec;
+use crate::elector::{RETRY_MAX, RETRY_MIN};
+use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, Reason, WallTime};
+
+const ATTEMPTS_DEFAULT: u32 = 3;
+/// Under `retry_for`, a run that kills its process must not do so for hours.
+const CRASHES_MAX: u32 = 3;
+const PLANNED_STOPS_MAX: u32 = 10;
+
+/// The attempts of one run, and its job's limits.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Budget {
+    attempts: Option<u32>,
+    retry_for: Option<Duration>,
+    starts: u32,
+    stops: u32,
+    crashes: u32,
+    first_failure: Option<WallTime>,
+    next_due: WallTime,
+}
+
+impl Budget {
+    /// The budget of the last run in `run`.
+    pub(super) fn of(spec: &Spec, run: &Entry) -> Budget {
+        let details = run.run_details();
+        Budget {
+            attempts: spec.attempts,
+            retry_for: spec.retry_for,
+            starts: run.starts(),
+            stops: details.map_or(0, |details| details.stops),
+            crashes: details.map_or(0, |details| details.crashes),
+            first_failure: details.and_then(|details| details.first_failure),
+            next_due: run.next.unwrap_or(WallTime::MAX),
+        }
+    }
+
+    /// The wait after an attempt that `ended` for this reason; `None` if the run gives up.
+    pub(super) fn backoff(
+        self,
+        reason: Reason,
+        ended: WallTime,
+        period: Duration,
+    ) -> Option<Duration> {
+        if self.is_capped() {
+            return None;
+        }
+
+        // A rare job can afford to wait out a short outage, and loses most by giving up.
+        let first = (period / 20).clamp(RETRY_MIN, FIRST_BACKOFF_MAX);
+        let backoff = match reason {
+            Reason::Failed | Reason::TimedOut => doubled(first, self.counted()).min(BACKOFF_MAX),
+            _ => Duration::ZERO,
+        };
+        if self.has_attempts() {
+            return Some(backoff);
+        }
+
+        // The last retry is at the end of `retry_for`, so that any shorter outage is survived.
+        let left = (self.first_failure? + self.retry_for?).since(ended);
+        let backoff = backoff.min(left);
+        let is_in_time = !left.is_zero() || reason == Reason::PlannedStop;
+        (is_in_time && !self.has_expired(ended + backoff)).then_some(backoff)
+    }
+
+    /// Whether only `retry_for` keeps the run going, and the next one is due.
+    pub(super) fn has_expired(self, now: WallTime) -> bool {
+        !self.has_attempts() && now >= self.next_due
+    }
+
+    /// Whether the run would give up if one more attempt `ended` in a failure or a crash.
+    pub(super) fn is_last(mut self, reason: Reason, ended: WallTime, period: Duration) -> bool {
+        self.starts = self.starts.saturating_add(1);
+        self.crashes = self.crashes.saturating_add(u32::from(reason == Reason::Crashed));
+        self.backoff(reason, ended, period).is_none()
+    }
+
+    fn is_capped(self) -> bool {
+        let has_crashed = self.retry_for.is_some() && self.crashes >= CRASHES_MAX;
+        match self.attempts {
+            Some(attempts) => has_crashed || self.starts >= attempts,
+            None => has_crashed || self.stops >= PLANNED_STOPS_MAX,
+        }
+    }
+
+    /// Whether the run gets another attempt however late it is, unless it is capped.
+    fn has_attempts(self) -> bool {
+        let is_only_capped = self.attempts.is_some() && self.retry_for.is_none();
+        is_only_capped || self.counted() < ATTEMPTS_DEFAULT
+    }
+
+    fn counted(self) -> u32 {
+        self.starts.saturating_sub(self.stops)
+    }
+}
+
+impl Entry {
+    /// Sets `attempt`, by which a leader of release 0.1.2 decides whether the run has given up.
+    pub(super) fn charge(&mut self, spec: &Spec) {
+        let budget = Budget::of(spec, self);
+        let is_running = self.outcome == Some(Outcome::Running);
+        let is_stopping = is_running && self.details_mut().last.drain_ms.is_some();
+
+        let counted = budget.counted().saturating_sub(u32::from(is_stopping));
+        let crashes = budget.crashes.saturating_add(u32::from(is_running && !is_stopping));
+        self.attempt = match (spec.attempts, spec.retry_for) {
+            (Some(_), _) => budget.starts,
+            (None, None) => counted,
+            // Such a leader knows no `retry_for`, so leave it one attempt.
+            (None, Some(_)) => counted.min(crashes.max(ATTEMPTS_DEFAULT - 1)),
+        };
+        self.details_mut().uncharged = budget.starts - self.attempt;
+    }
+}
+
+/// The wait before a continuous job starts again.
+pub(super) fn restart_backoff(failures: u32) -> Duration {
+    doubled(RETRY_MIN, failures).min(RETRY_MAX)
+}
+
+fn doubled(first: Duration, failures: u32) -> Duration {
+    first.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)))
+}

@@ -1,0 +1,149 @@
+//! Decides what goes on while leadership is about to pass to another member.
+//!
+//! A *handover* has begun, and ends at the drain limit at the latest. A *move* (failback, balancing,
+//! or a try of a failing run elsewhere) can wait, and begins only when no run is in progress.
+
+use std::time::Duration;
+
+use super::{Scheduler, read_clocks};
+use crate::driver::{Command, LossCause, Obstacle, target};
+use crate::elector::Leadership;
+use crate::jobs::attempt::Running;
+use crate::jobs::machine::{Admission, Move, Now, Start};
+use crate::types::Time;
+
+/// The time that continuous jobs get to stop, unless the drain limit is very short or long.
+const STOP_TIME: Duration = Duration::from_secs(10);
+/// A move waits this long for a moment without runs, and then holds new ones back.
+const HOLD_AFTER: Duration = Duration::from_secs(30);
+/// The held runs start after all when the move has waited this long, since a run may hang for ever.
+const HOLD_MAX: Duration = Duration::from_secs(3600);
+
+/// Whether the continuous jobs go on although `lead` was asked to stop.
+#[must_use]
+pub fn defers_stop(lead: &Leadership) -> bool {
+    lead.session.lease.defers_stop()
+}
+
+impl Scheduler<'_> {
+    /// Tells the state machine which other members could run the jobs, if it needs to know.
+    pub(super) async fn survey_members(&mut self) {
+        if self.is_stopping() || !self.machine.needs_members(read_clocks(self.lead)) {
+            return;
+        }
+
+        let handle = &self.lead.session.handle;
+        let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await else {
+            return;
+        };
+        self.machine.able_members = target::candidates(&state, None)
+            .filter(|member| matches!(Obstacle::to_work(member), None | Some(Obstacle::Failed)))
+            .map(|member| member.node.clone())
+            .collect();
+    }
+
+    /// Begins a move for failing jobs if it is time, and proposes the attempts that may start.
+    pub(super) fn admit(&mut self, now: Now) -> Vec<Start> {
+        let wanted = if self.is_stopping() { None } else { self.machine.wanted_move(now) };
+        if let Some(Move::AllFailing(job) | Move::RareRun(job)) = wanted
+            && !self.machine.has_runs()
+        {
+            self.machine.record_move();
+            self.failure = self.last_failures.remove(&job);
+        }
+
+        // The driver takes this lock too, so it is not held while the attempts are chosen.
+        let gate = &self.lead.session.handle.gauges.running_work().run_gate;
+        let (is_requested, is_closed) = {
+            let mut gate = gate.lock();
+            gate.is_busy = true;
+            (gate.is_requested(now.monotonic), gate.is_closed(now.monotonic))
+        };
+        let must_hold = self.must_hold(wanted.is_some() || is_requested, now.monotonic);
+
+        let admission = match self.admission(now) {
+            Admission::All if is_closed => Admission::Continuous,
+            Admission::All if matches!(wanted, Some(Move::AllFailing(_))) => Admission::Continuous,
+            Admission::All if must_hold && self.machine.has_long_run(now) => Admission::Short,
+            Admission::All if must_hold => Admission::Continuous,
+            admission => admission,
+        };
+        let starts = self.machine.propose(now, admission);
+        gate.lock().is_busy = self.machine.has_runs();
+        starts
+    }
+
+    /// Whether a move has waited so long that new runs are held for it.
+    fn must_hold(&mut self, is_move_wanted: bool, now: Time) -> bool {
+        self.move_wanted_since.take_if(|since| !is_move_wanted || now.since(*since) >= HOLD_MAX);
+        is_move_wanted && now.since(*self.move_wanted_since.get_or_insert(now)) >= HOLD_AFTER
+    }
+
+    /// The attempts that the state of the leadership allows.
+    pub(super) fn admission(&mut self, now: Now) -> Admission {
+        let lease = &self.lead.session.lease;
+        if !self.is_stopping() {
+            let is_ready = self.store.is_usable && self.lead.is_exclusive();
+            return if is_ready { Admission::All } else { Admission::NotReady };
+        }
+
+        self.drive_handover(now);
+        let awaits_run = self.running.values().any(|it| it.is_awaited && it.is_live_run());
+        let can_run = self.store.is_usable && self.lead.holds_lease() && !self.attempts.is_closed();
+        if !(awaits_run && can_run && lease.is_stop_planned()) {
+            return Admission::Nothing;
+        }
+        let left = self.drained_at().since(now.monotonic);
+        Admission::Fitting { left, may_restart: lease.defers_stop() }
+    }
+
+    /// Lets the continuous jobs go on while runs are in progress, and stops them in time.
+    pub(super) fn drive_handover(&mut self, now: Now) {
+        let lease = &self.lead.session.lease;
+        let is_valid = self.lead.is_valid();
+        if !is_valid && !std::mem::replace(&mut self.has_seen_handover, true) {
+            self.running.values_mut().for_each(|running| running.is_awaited = true);
+        }
+
+        let has_time = now.monotonic < self.continuous_stop_at();
+        lease.set_awaits_runs(has_time && self.running.values().any(Running::is_live_run));
+
+        // In a handover, the drain limit ends a job that does not stop.
+        let stop_by = match self.failure {
+            Some(_) => now.monotonic + self.stop_limit(),
+            None if !is_valid && !lease.defers_stop() => Time::NEVER,
+            None => return,
+        };
+        self.running.values_mut().for_each(|running| running.ask_to_stop(stop_by));
+    }
+
+    /// Marks the runs in progress if a planned stop has begun, and returns whether one has.
+    pub(super) fn record_planned_stop(&mut self) -> bool {
+        // The other runs are not to blame for a stuck one.
+        let lease = &self.lead.session.lease;
+        let is_for_stuck = lease.stop_cause() == Some(LossCause::WorkStalled)
+            && self.running.values().any(|running| running.stuck_since().is_some());
+
+        let is_planned = lease.is_stop_planned() || is_for_stuck;
+        if is_planned {
+            self.machine.plan_stop(lease.drain_limit().saturating_sub(self.plan.cleanup));
+        }
+        is_planned
+    }
+
+    /// When a handover stops the continuous jobs at the latest.
+    pub(super) fn continuous_stop_at(&self) -> Time {
+        let half = self.lead.session.lease.drain_limit() / 2;
+        self.drained_at().before(self.stop_limit().min(half))
+    }
+
+    /// The time that a continuous job gets to stop.
+    pub(super) fn stop_limit(&self) -> Duration {
+        let drain_limit = self.lead.session.lease.drain_limit();
+        STOP_TIME.min(drain_limit).max(drain_limit / 10)
+    }
+
+    fn drained_at(&self) -> Time {
+        self.lead.session.lease.drained_at(Duration::ZERO).before(self.plan.cleanup)
+    }
+}

@@ -1,0 +1,66 @@
+//! Takes an operator's orders, and acknowledges and acts on them once they are committed.
+
+use super::Scheduler;
+use crate::job_table::{OrderRecord, Reason};
+use crate::jobs::log;
+use crate::jobs::machine::Now;
+use crate::observer::order_box::OrderReply;
+use crate::types::TraceContext;
+
+pub(super) struct Accepted {
+    record: OrderRecord,
+    /// It is not the repetition of an order that the table had already.
+    is_new: bool,
+    caller: TraceContext,
+    reply: OrderReply,
+}
+
+impl Scheduler<'_> {
+    /// Applies the waiting orders to the table that is committed next.
+    pub(super) fn accept_orders(&mut self, now: Now) {
+        if !self.lead.holds_lease() || (!self.store.is_usable && self.is_stopping()) {
+            return;
+        }
+
+        for (request, reply) in self.lead.session.handle.gauges.running_work().orders.take() {
+            let is_new = !self.machine.has_order(&request.id);
+            let result = if self.store.is_usable {
+                self.machine.order(&request, now)
+            } else {
+                Err("the leader cannot use the job table: see `hustings status`".to_owned())
+            };
+
+            match result {
+                Ok(record) => {
+                    self.accepted.push(Accepted { record, is_new, caller: request.context, reply });
+                }
+                Err(refusal) => drop(reply.send(Err(refusal))),
+            }
+        }
+    }
+
+    /// Call when no write is in flight. After a failed write, the senders get no reply: a successor
+    /// may yet commit their orders.
+    pub(super) fn acknowledge_orders(&mut self, now: Now) {
+        let accepted = std::mem::take(&mut self.accepted);
+        if accepted.is_empty() || !self.store.is_usable {
+            return;
+        }
+
+        let stop_by = now.monotonic + self.stop_limit();
+        for (job, running) in &mut self.running {
+            if self.machine.is_cancelled(*job) {
+                running.cancel(Reason::Cancelled, now.monotonic);
+            } else if self.machine.is_paused(*job) {
+                running.ask_to_stop(stop_by);
+            }
+        }
+
+        for Accepted { record, is_new, caller, reply } in accepted {
+            if is_new {
+                log::order(&self.lead.session, &record, caller);
+            }
+            let _ = reply.send(Ok(record));
+        }
+    }
+}
