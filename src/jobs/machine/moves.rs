@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Lane, Machine, Now, Slot, entry_of};
-use crate::job_table::{Entry, Reason};
+use crate::job_table::{Entry, MOVE_WAIT_MAX, Reason, VICTIM_WAIT_MAX};
 use crate::jobs::due_times::FAR;
 use crate::jobs::history::VICTIMS_MAX;
 use crate::jobs::plan::RARE_PERIOD;
@@ -14,11 +14,8 @@ use crate::jobs::policy::Budget;
 const EVIDENCE_WAIT: Duration = Duration::from_secs(10);
 /// One failure may be chance, so a rare run is retried in place if it can afford that.
 const FAILURES_BEFORE_MOVE: u32 = 2;
-/// The longest time that a last attempt is kept for another member.
-const MOVE_WAIT_MAX: Duration = Duration::from_secs(3600);
-/// The bounds of the wait for a victim. For a moment after a crash, its member still looks able.
+/// The shortest wait for a victim. For a moment after a crash, its member still looks able.
 const VICTIM_WAIT_MIN: Duration = Duration::from_secs(1);
-const VICTIM_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A reason to give the jobs to another member, with the job that has failed.
 #[derive(Debug, Clone, Copy, PartialEq)]
