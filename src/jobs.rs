@@ -19,6 +19,7 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::ready;
 use std::pin::Pin;
@@ -27,7 +28,7 @@ use std::time::{Duration, SystemTime};
 
 pub use plan::JobError;
 
-use crate::elector::{BoxError, Leadership};
+use crate::elector::{BoxError, Elector, Leadership};
 use plan::Plan;
 
 /// The scheduler, for `hustings run`. Not part of the API.
@@ -75,6 +76,8 @@ pub struct Run {
 pub struct Jobs {
     plan: Arc<Plan>,
     work: Arc<[Work]>,
+    /// A member declares these jobs for as long as this lives.
+    names: Arc<BTreeSet<String>>,
 }
 
 impl Job {
@@ -182,7 +185,16 @@ impl Jobs {
         if work.is_empty() {
             return Err(JobError("the list of jobs is empty: declare at least one".to_owned()));
         }
-        Ok(Jobs { plan: Arc::new(plan), work: work.into() })
+        let names = Arc::new(plan.names().map(str::to_owned).collect());
+        Ok(Jobs { plan: Arc::new(plan), work: work.into(), names })
+    }
+
+    /// Tells a member that it would run these jobs, until this list and its clones are dropped. It
+    /// then raises the condition `job_undeclared` if its leader lacks one of them.
+    ///
+    /// `Service::run_jobs` calls this. Without it, a member knows its jobs only once it has led.
+    pub fn declare(&self, elector: &Elector) {
+        elector.declare_jobs(&self.names);
     }
 
     /// Runs the jobs under one leadership. Pass `|lead| jobs.run(lead)` as the work of
@@ -199,6 +211,7 @@ impl Jobs {
         &self,
         lead: Leadership,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<> {
+        lead.session.handle.gauges.running_work().declare_jobs(&self.names);
         tasks::run(self.clone(), lead)
     }
 }

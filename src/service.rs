@@ -126,7 +126,10 @@ impl Service {
         let jobs = Jobs::new(jobs);
         async move {
             match jobs {
-                Ok(jobs) => self.run(move |lead| jobs.run(lead)).await,
+                Ok(jobs) => {
+                    jobs.declare(&self.elector);
+                    self.run(move |lead| jobs.run(lead)).await
+                }
                 Err(invalid) => {
                     self.close().await;
                     Err(invalid.into())

@@ -5,11 +5,13 @@
 //! from a `Server` on a local socket, and the command, if any, runs on every member.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{Cause, DRAIN_LIMIT, Elector, Unready};
 use hustings::event::StopCause;
+use hustings::jobs::internal::Plan;
 use hustings::settings::RunSettings;
 use hustings::telemetry::{self, Exporter, Init};
 
@@ -54,6 +56,9 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let victims = Victims::default();
     let builder = if settings.kill_holder { builder.observer(victims.clone()) } else { builder };
     let elector = builder.start().await.map_err(|error| error.to_string())?;
+
+    let job_names = Arc::new(plan.iter().flat_map(Plan::names).map(str::to_owned).collect());
+    elector.declare_jobs(&job_names);
 
     // Start the `lease-guard` process and the socket's server. Both need the running elector.
     let prepared = async {

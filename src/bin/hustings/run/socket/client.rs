@@ -108,8 +108,9 @@ impl Client {
                     }
 
                     // Warns if another client has declared different jobs. Later clients are
-                    // compared with this one while `_declared` lives.
-                    let _declared = policy.compare_jobs(&self.plan);
+                    // compared with this one while `declared` lives.
+                    let declared = policy.compare_jobs(&self.plan);
+                    elector.declare_jobs(&declared);
                     match self.lead(&elector, &policy, &slot).await {
                         LeadOutcome::Answered => {}
                         LeadOutcome::Interrupted(request) => {
