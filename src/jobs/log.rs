@@ -7,8 +7,9 @@
 use super::machine::{Report, short_error};
 use super::plan::Plan;
 use crate::driver::{Command, Session};
-use crate::job_table::{Loss, OrderRecord, Outcome, Table, WallTime};
+use crate::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
 use crate::observer::{JobAttempt, ReportKind};
+use crate::status::{JobLossStatus, JobOrderStatus};
 use crate::types::{Millis, TraceContext};
 
 pub(super) fn warn(session: &Session, text: String) {
@@ -46,47 +47,74 @@ pub(super) fn attempt(session: &Session, report: &Report) {
         gave_up: report.gave_up,
         missed: report.missed,
         ran: report.duration,
+        reason: report.reason.code(),
+        late: report.is_late,
+        order: report.order.clone(),
     };
     session.send(Command::Report(ReportKind::JobAttempt(Box::new(attempt))));
 }
 
+/// Reports due times that did not succeed.
 pub(super) fn loss(session: &Session, job: &str, loss: &Loss) {
     let Loss { first, due, count, reason, .. } = loss;
-    let reason = reason.code();
-    info(session, format!("job {job} has lost {count} due times from {first} to {due}: {reason}"));
-}
-
-/// Reports a committed order. `_caller` is the span in which it was given.
-pub(super) fn order(session: &Session, order: &OrderRecord, _caller: TraceContext) {
-    let OrderRecord { id, job, by, action, .. } = order;
-    info(session, format!("order {id} by {by:?}: {} job {job}", action.code()));
-}
-
-/// Logs how an attempt ended, and the earlier due times that its run skipped.
-fn outcome(session: &Session, report: &Report) {
-    let attempt = describe(&report.job, report.due, report.attempt);
-    if report.missed > 0 {
-        let missed = report.missed;
-        warn(
-            session,
-            format!(
-                "{attempt} was late: downtime or a long run made it miss {missed} earlier due times"
-            ),
-        );
+    let runs = match count {
+        1 => format!("the run due {due}"),
+        _ => format!("{count} runs, due {first} to {due}"),
+    };
+    let text = format!(
+        "job {job} lost {runs}: {}. `hustings job retry` repeats a lost run",
+        reason.code()
+    );
+    match reason {
+        Reason::Paused | Reason::Cancelled => info(session, text),
+        _ => warn(session, text),
     }
+
+    let loss = Box::new(JobLossStatus::new(loss));
+    session.send(Command::Report(ReportKind::JobLost { job: job.to_owned(), loss }));
+}
+
+/// Reports a committed order. `context` is the span in which it was given.
+pub(super) fn order(session: &Session, order: &OrderRecord, context: TraceContext) {
+    let OrderRecord { id, job, by, action, .. } = order;
+    let due = order.due.map(|due| format!(", due {due}")).unwrap_or_default();
+    info(session, format!("order {id} by {by:?}: {} job {job}{due}", action.code()));
+
+    let order = Box::new(JobOrderStatus::new(order));
+    session.send(Command::Report(ReportKind::JobOrdered { order, context }));
+}
+
+/// Logs how an attempt ended.
+fn outcome(session: &Session, report: &Report) {
+    let mut attempt = describe(&report.job, report.due, report.attempt);
+    attempt.extend(report.order.iter().map(|id| format!(" of order {id}")));
 
     let after = report.duration.map(|ran| format!(" after {}", Millis(ran))).unwrap_or_default();
     let error = report.error.as_deref().unwrap_or_default().replace(char::is_control, " ");
-    let text = match report.outcome {
-        Outcome::Succeeded | Outcome::Stopped | Outcome::Running => {
+    let mut text = match (report.outcome, report.reason) {
+        (Outcome::Succeeded | Outcome::Stopped | Outcome::Running, _) => {
             return info(session, format!("{attempt} {}{after}", report.outcome.code()));
         }
-        Outcome::Failed => format!("{attempt} failed{after}: {error}"),
-        Outcome::TimedOut => format!("{attempt} timed out: {error}"),
-        Outcome::Interrupted => format!("{attempt} was interrupted{after}"),
-        Outcome::Unknown => format!("{attempt} has an unknown outcome: its leader committed none"),
+        (_, Reason::Cancelled) => format!("{attempt} was cancelled{after} by an operator"),
+        (_, Reason::PlannedStop) if report.gave_up => {
+            format!("{attempt} was interrupted{after}: {error}")
+        }
+        (_, Reason::PlannedStop) => format!("{attempt} was interrupted{after} by a planned stop"),
+        (Outcome::Failed, _) => format!("{attempt} failed{after}: {error}"),
+        (Outcome::TimedOut, _) => format!("{attempt} timed out: {error}"),
+        (Outcome::Interrupted, _) => format!("{attempt} was interrupted{after}"),
+        (Outcome::Unknown, _) => {
+            format!("{attempt} has an unknown outcome: its leader committed none")
+        }
     };
-    warn(session, if report.gave_up { format!("{text}. The run gave up") } else { text });
+
+    if report.is_late {
+        text += ". It returned late, so it may have done its work";
+    }
+    if report.gave_up {
+        text += ". The run gave up";
+    }
+    warn(session, text);
 }
 
 /// Warns of the jobs that the leader before declared, and this one does not.

@@ -16,7 +16,7 @@ mod traced {
 
     use super::{End, Leadership, Start, TraceContext};
     use crate::driver::{ObserverQueue, Session};
-    use crate::job_table::Outcome;
+    use crate::job_table::{Outcome, Reason};
     use crate::telemetry::{JobAttempt, JobSpan};
 
     /// Clones share the span. Dropping the last one ends it as interrupted.
@@ -50,6 +50,7 @@ mod traced {
                 job,
                 due: start.due,
                 attempt: start.attempt,
+                order: start.order.as_deref(),
                 election: lead.election_context(),
                 previous: start.previous,
             };
@@ -90,13 +91,13 @@ mod traced {
         /// Ends the span, unless it has ended. `gave_up`: no further attempt of this run follows.
         pub(in crate::jobs) fn end(&self, end: &End, gave_up: bool) {
             if let Some(open) = &self.open {
-                open.end(end.outcome, end.error.clone(), gave_up);
+                open.end(end.clone(), gave_up);
             }
         }
     }
 
     impl Open {
-        fn end(&self, outcome: Outcome, error: Option<String>, gave_up: bool) {
+        fn end(&self, end: End, gave_up: bool) {
             if self.has_ended.swap(true, Ordering::Relaxed) {
                 return;
             }
@@ -104,13 +105,17 @@ mod traced {
             // An exporter may block, and the scheduler's thread may also renew the lease.
             let span = self.span.clone();
             let at = SystemTime::now();
-            self.observers.run(move || span.end(at, outcome, error, gave_up));
+            self.observers.run(move || {
+                span.set_reason(end.reason, end.is_late);
+                span.end(at, end.outcome, end.error, gave_up);
+            });
         }
     }
 
     impl Drop for Open {
         fn drop(&mut self) {
-            self.end(Outcome::Interrupted, None, false);
+            // The next leader reports whether a planned stop had begun.
+            self.end(End::new(Outcome::Interrupted, Reason::Unknown), false);
         }
     }
 }
@@ -122,7 +127,7 @@ pub(super) struct AttemptSpan;
 #[cfg(not(feature = "telemetry"))]
 impl AttemptSpan {
     pub(super) fn begin(_lead: &Leadership, _job: &str, start: &Start) -> AttemptSpan {
-        let _ = start.previous;
+        let _ = (start.previous, &start.order);
         AttemptSpan
     }
 

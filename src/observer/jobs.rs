@@ -52,6 +52,11 @@ impl JobSummary {
         jobs.filter(|(_, entry)| entry.undeclared.is_none())
     }
 
+    /// The entries of the declared jobs, and those of their ordered runs.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &Entry> {
+        self.declared().flat_map(|(_, entry)| entry.ordered.as_deref().into_iter().chain([entry]))
+    }
+
     pub(crate) fn problem(&self, kind: ConditionKind) -> Option<&JobProblem> {
         self.problems.iter().find(|problem| problem.kind == kind)
     }

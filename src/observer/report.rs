@@ -184,7 +184,7 @@ pub struct JobAttempt {
     /// The attempt's duration; `None` if it was an earlier leader's.
     pub ran: Option<Duration>,
     /// Why it ended, as in [`JobStatus::reason`](crate::status::JobStatus::reason).
-    pub reason: Option<&'static str>,
+    pub reason: &'static str,
     /// Whether it returned without an error after it was cancelled.
     pub late: bool,
     /// The id of the operator's order that started its run.

@@ -9,7 +9,7 @@ use opentelemetry::{Context, KeyValue};
 use super::Spans;
 use super::context::{span_context, trace_context};
 use super::keys::{self, link};
-use crate::job_table::{Outcome, WallTime};
+use crate::job_table::{Outcome, Reason, WallTime};
 use crate::message::Identity;
 use crate::observer::DriverGauges;
 use crate::types::{Term, TraceContext};
@@ -21,6 +21,8 @@ pub(crate) struct JobAttempt<'a> {
     pub(crate) job: &'a str,
     pub(crate) due: Option<WallTime>,
     pub(crate) attempt: u32,
+    /// The id of the order that started its run.
+    pub(crate) order: Option<&'a str>,
     /// The span of the election that made this member the leader.
     pub(crate) election: TraceContext,
     /// The span of the previous attempt, if it is known.
@@ -77,6 +79,7 @@ impl JobAttempt<'_> {
             keys::count("raft.job.attempt", self.attempt.into()),
         ]);
         attributes.extend(self.due.map(|due| KeyValue::new("raft.job.due", due.to_string())));
+        attributes.extend(self.order.map(|id| keys::text("raft.job.order.id", id)));
 
         // Link to the election and to the previous attempt. Some viewers hide a link's attributes,
         // so a *mirror* attribute of the span repeats its type and target.
@@ -113,6 +116,12 @@ impl JobSpan {
     /// Sets OpenTelemetry's current context for `work`. The `tracing` layer reads that too.
     pub(crate) fn instrument<F: Future>(&self, work: F) -> impl Future<Output = F::Output> {
         work.with_context(self.0.clone())
+    }
+
+    /// Records why the attempt ended. `is_late`: it returned after it was cancelled.
+    pub(crate) fn set_reason(&self, reason: Reason, is_late: bool) {
+        self.0.span().set_attribute(keys::code("raft.job.reason", reason.code()));
+        self.0.span().set_attribute(keys::flag("raft.job.late", is_late));
     }
 
     /// Ends the span. `gave_up`: no further attempt of this run follows. Blocks if the provider

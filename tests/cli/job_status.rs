@@ -1,7 +1,7 @@
 //! `hustings status` and `resign --clear-jobs` against a member that runs jobs.
 
 use hustings::Elector;
-use hustings::jobs::{Job, Jobs};
+use hustings::jobs::{Job, JobOrder, Jobs};
 use hustings::observer::ConditionKind;
 
 use super::commands::ask;
@@ -46,4 +46,31 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
     let problems = "; all jobs failed their last attempt; job report gave up";
     assert!(out.lines().next().unwrap().ends_with(problems), "{out}");
     assert!(out.contains("next due") && out.contains("database") && !out.contains('\x1b'), "{out}");
+}
+
+#[tokio::test]
+async fn status_shows_a_pause_and_a_success_and_passes_while_a_run_is_retried() {
+    let address = ports::free();
+    let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
+    let elector = builder.peers([("a", &*address)]).start().await.unwrap();
+    let mail = Job::scheduled("mail", "1s", |_, run| async move {
+        if run.attempt <= 3 { Err("no server".into()) } else { std::future::pending().await }
+    });
+    let report = Job::scheduled("report", "@yearly", |_, _| async { Ok(()) });
+    let relay = Job::continuous("relay", |_| std::future::pending());
+    let jobs = Jobs::new([mail.attempts(4), report, relay]).unwrap();
+    tokio::spawn(jobs.run(patiently(elector.campaign()).await.unwrap()));
+
+    elector.order_job(JobOrder::pause("report").by("ann")).await.unwrap();
+    let run = elector.order_job(JobOrder::run("report")).await.unwrap();
+    patiently(elector.wait_for_job_order(&run.id)).await.unwrap();
+    let is_retried = || elector.conditions().iter().any(|it| it.kind == ConditionKind::JobRetrying);
+    until("the third attempt fails", is_retried).await;
+
+    let (exit, out, _) = ask(&["status", &address]).await;
+    assert_eq!(exit, 0, "{out}");
+    let success = format!("{} in ", run.due.unwrap());
+    for text in ["; job report paused", "paused by ann", &success, "still being retried"] {
+        assert!(out.contains(text), "{text}: {out}");
+    }
 }

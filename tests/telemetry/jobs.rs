@@ -1,11 +1,15 @@
 //! The spans, status, conditions and metrics of jobs, in virtual time.
 
+pub(crate) mod history;
+mod lists;
+mod waits;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hustings::jobs::{Job, Jobs, Run};
+use hustings::jobs::{Job, JobOrder, Jobs, Run};
 use hustings::observer::ConditionKind::{
     self, JobClock, JobFailing, JobGaveUp, JobOverdue, JobTable,
 };
@@ -158,7 +162,13 @@ async fn a_run_that_gave_up_is_reported_through_restarts_until_a_success() {
             "name": "report", "declared": true, "schedule": "@daily", "attempt": 1,
             "outcome": "failed", "error": "no database", "failures": 1, "missed": 0,
             "due": "2026-01-02T00:00:00Z", "gave_up": "2026-01-02T00:00:00Z",
-            "next_due": "2026-01-03T00:00:00Z",
+            "next_due": "2026-01-03T00:00:00Z", "reason": "failed", "late": false,
+            "running_since": null, "retry_at": null, "last_success": null,
+            "paused": null, "ordered": null,
+            "lost": [{
+                "first": "2026-01-02T00:00:00Z", "due": "2026-01-02T00:00:00Z", "count": 1,
+                "reason": "failed", "uncertain": false, "error": "no database",
+            }],
         }]);
         assert_eq!(serde_json::json!(jobs(&cluster, &member).await), expected);
     }
@@ -396,6 +406,34 @@ async fn start_releases(first: Jobs, later: Option<Jobs>) -> TestCluster {
 async fn go_to(cluster: &TestCluster, date: &str) {
     cluster.set_date(humantime::parse_rfc3339(date).unwrap());
     sleep(6 * SECOND).await;
+}
+
+async fn order(cluster: &TestCluster, order: JobOrder) {
+    cluster.elector(cluster.leader().await).order_job(order).await.unwrap();
+    sleep(SECOND).await;
+}
+
+/// Lets time pass, in which no member may report the condition.
+async fn assert_never(cluster: &TestCluster, kind: ConditionKind, seconds: u32) {
+    for second in 0..seconds {
+        sleep(SECOND).await;
+        assert_eq!(reporters(cluster, kind), 0, "{kind} after {second} s");
+    }
+}
+
+/// Returns a job whose runs succeed after that many seconds.
+fn lasting(name: &str, schedule: &str, seconds: u32) -> Job {
+    Job::scheduled(name, schedule, move |_, _| async move {
+        sleep(seconds * SECOND).await;
+        Ok(())
+    })
+}
+
+fn consumer() -> Job {
+    Job::continuous("consumer", |lead| async move {
+        lead.lost().await;
+        Ok(())
+    })
 }
 
 async fn succeed(_: Leadership, _: Run) -> Result<(), BoxError> {

@@ -77,6 +77,7 @@ const PLAYS: &[fn()] = &[
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
     jobs::an_attempt_is_a_linked_span_above_the_spans_of_its_job,
+    jobs::history::an_order_is_traced_with_its_operator_its_attempts_and_its_loss,
     provider::a_member_reports_its_custom_transport,
 ];
 

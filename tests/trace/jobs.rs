@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use std::time::{Duration, SystemTime};
 
 use hustings::clock::Anchor;
-use hustings::jobs::{Job, Jobs, Run};
+use hustings::jobs::{Job, JobOrder, Jobs, Run};
 use hustings::observer::journal::Journal;
 use hustings::record::HardState;
 use hustings::storage::memory::VolatileStorage;
@@ -229,7 +229,65 @@ async fn why_names_a_run_that_a_deploy_cut_off() {
     sleep(5 * SECOND).await;
 
     let brief = why(&group.journal()).brief();
-    assert!(brief.contains("job report") && brief.contains("attempt 1) was"), "{brief}");
+    assert!(brief.contains("attempt 1) was interrupted by a planned stop"), "{brief}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn orders_and_losses_are_read_back_and_are_no_incident() {
+    let long = Job::scheduled("long", "@daily", |_, _| std::future::pending()).attempts(3);
+    let group = Recorded::start(3, [long, Job::scheduled("sync", "2s", succeed)]).await;
+    let leader = group.cluster.elector(group.cluster.leader().await);
+    for order in [
+        JobOrder::pause("sync"),
+        JobOrder::run("long").id("a1"),
+        JobOrder::cancel("long"),
+        JobOrder::resume("sync"),
+    ] {
+        leader.order_job(order.by("ann")).await.expect("it is committed");
+        sleep(6 * SECOND).await;
+    }
+
+    let describe = |record: Record| match record.fact {
+        Fact::JobOrdered { job, action, by, .. } => Some(format!("{by}: {action} {job}")),
+        Fact::JobLost { job, count, reason, .. } => Some(format!("{job} lost {count}: {reason}")),
+        Fact::JobAttempt(attempt) => Some(format!("{} {}", attempt.order?, attempt.reason?)),
+        _ => None,
+    };
+    for evidence in group.evidence() {
+        let mut facts = Vec::from_iter(records(&evidence).into_iter().filter_map(describe));
+        facts.sort();
+        let expected = [
+            "a1 cancelled",
+            "ann: cancel long",
+            "ann: pause sync",
+            "ann: resume sync",
+            "ann: run long",
+            "long lost 1: cancelled",
+            "sync lost 9: paused",
+        ];
+        assert_eq!(facts, expected);
+
+        let review = why(&evidence);
+        assert!(review.is_nothing_to_do() && !review.brief().contains("job "), "{review}");
+        assert_eq!(check(&evidence).overall(false), Overall::Holds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_or_a_cancel_ends_the_failures_of_a_job() {
+    for order in [JobOrder::pause("mail"), JobOrder::cancel("mail")] {
+        let mail = Job::scheduled("mail", "1m", |_, _| async { Err("no mail server".into()) });
+        let group = Recorded::start(3, [mail, Job::scheduled("sync", "1s", succeed)]).await;
+        sleep(62 * SECOND).await;
+
+        let leader = group.cluster.elector(group.cluster.leader().await);
+        leader.order_job(order).await.expect("it is committed");
+        sleep(20 * SECOND).await;
+
+        let review = why(&group.journal());
+        assert_eq!(review.state.status, Status::Healthy, "{review}");
+        assert!(review.to_json()["gap"]["to"].is_string(), "{review}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

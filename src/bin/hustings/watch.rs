@@ -177,7 +177,8 @@ fn facts(survey: &Survey) -> Facts {
 /// Leaves out successes, which would make a line of every run.
 fn job_fact(job: &JobStatus) -> Option<Fact> {
     let state = jobs::note(job)?;
-    let fields = json!({ "paused": job.paused, "ordered": job.ordered, "lost": job.lost });
+    let fields =
+        json!({ "paused": job.paused, "ordered": job.ordered, "last_loss": jobs::last_loss(job) });
     Some(Fact { topic: Topic::Condition, state, fields })
 }
 

@@ -136,7 +136,8 @@ impl MemberMonitor {
             StatusSource::Application => &self.own.app_status,
             StatusSource::Work(text) => text,
         };
-        let status = Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
+        let status =
+            Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
         if self.own.status() == status.as_ref() {
             return;
         }

@@ -95,7 +95,7 @@ impl AttemptFields {
             error: attempt.error.clone(),
             gave_up: attempt.gave_up,
             missed: (attempt.missed > 0).then_some(attempt.missed),
-            reason: attempt.reason.filter(|reason| *reason != attempt.outcome),
+            reason: (attempt.reason != attempt.outcome).then_some(attempt.reason),
             late: attempt.late,
             order: attempt.order.clone(),
         }

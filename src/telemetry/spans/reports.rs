@@ -155,10 +155,10 @@ fn attempt_attributes(attempt: &JobAttempt) -> Vec<KeyValue> {
         keys::count("raft.job.attempt", attempt.attempt.into()),
         keys::code("raft.job.outcome", attempt.outcome),
         keys::flag("raft.job.gave_up", attempt.gave_up),
+        keys::code("raft.job.reason", attempt.reason),
         keys::flag("raft.job.late", attempt.late),
     ];
     attributes.extend(due.map(|due| KeyValue::new("raft.job.due", due)));
-    attributes.extend(attempt.reason.map(|reason| keys::code("raft.job.reason", reason)));
     attributes.extend(attempt.order.iter().map(|id| keys::text("raft.job.order.id", id)));
     attributes.extend(attempt.ran.map(|ran| keys::seconds("raft.work.duration", ran)));
     attributes.extend(attempt.error.clone().map(|error| KeyValue::new("raft.work.error", error)));

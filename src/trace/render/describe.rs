@@ -233,7 +233,10 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("job {job} lost {count} runs, due {first} to {due}: {}", plain(reason))
         }
         Fact::JobOrdered { job, id, action, by, due } => {
-            format!("commits order {id} by {by}: {action} job {job}{}", clause(", due ", due.as_ref()))
+            format!(
+                "commits order {id} by {by}: {action} job {job}{}",
+                clause(", due ", due.as_ref())
+            )
         }
         Fact::RoutineCommits { .. } => "replicates the job table".to_owned(),
         Fact::Thinned { .. } => "repeats were thinned up to here".to_owned(),

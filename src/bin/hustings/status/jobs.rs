@@ -16,7 +16,16 @@ use crate::survey::Group;
 use crate::table::table;
 
 const HEADER: [&str; 10] = [
-    "job", "schedule", "last due", "attempt", "outcome", "failures", "missed", "next due", "last success", "error",
+    "job",
+    "schedule",
+    "last due",
+    "attempt",
+    "outcome",
+    "failures",
+    "missed",
+    "next due",
+    "last success",
+    "error",
 ];
 
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
@@ -106,13 +115,18 @@ pub(crate) fn note(job: &JobStatus) -> Option<String> {
         let outcome = run.outcome.as_deref().unwrap_or("waiting");
         parts.push(format!("ordered run due {} ({outcome})", run.due));
     }
-    if let Some(JobLossStatus { first, due, count, reason, .. }) = job.lost.last() {
+    if let Some(JobLossStatus { first, due, count, reason, .. }) = last_loss(job) {
         parts.push(match count {
             1 => format!("last lost the run due {due} ({reason})"),
             _ => format!("last lost {count} runs, due {first} to {due} ({reason})"),
         });
     }
     (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// Leaves out the due times of a pause while it lasts, because they keep growing.
+pub(crate) fn last_loss(job: &JobStatus) -> Option<&JobLossStatus> {
+    job.lost.iter().rfind(|loss| job.paused.is_none() || loss.reason != "paused")
 }
 
 fn row(job: &JobStatus) -> Vec<String> {

@@ -138,3 +138,23 @@ fn the_state_of_the_work_follows_from_the_statuses() {
         assert_eq!(Work::of(&survey.groups["demo/main"]), expected, "{survey:?}");
     }
 }
+
+#[test]
+fn a_pause_is_printed_once_and_neither_it_nor_a_deploy_is_a_failure() {
+    let paused = |count: u64| {
+        let jobs = json!([{
+            "name": "report", "declared": true, "attempt": 2, "failures": 2, "missed": 0,
+            "outcome": "failed", "error": "error", "paused": {"at": "noon", "by": "ann"},
+            "lost": [{"first": "noon", "due": "later", "count": count, "reason": "paused"}],
+        }, {
+            "name": "long", "declared": true, "attempt": 2, "failures": 0, "missed": 0,
+            "outcome": "running", "error": "it outlasted the drain_limit",
+        }]);
+        changed(attempt(1, ""), |it| it.jobs = serde_json::from_value(jobs.clone()).expect("jobs"))
+    };
+
+    let first = facts(&paused(1));
+    assert_eq!(first["demo/main job report"].state, "paused by ann at noon");
+    assert_eq!(first, facts(&paused(2)));
+    assert_eq!(Work::of(&paused(1).groups["demo/main"]), Work::Running);
+}

@@ -56,8 +56,9 @@ impl Work {
     }
 
     fn of_job(job: &JobStatus) -> Work {
-        // The error of a planned stop names the drain limit, and is no failure.
-        let is_cancelled = job.reason.as_deref() == Some("cancelled");
+        // A planned stop leaves an error but no failure, and a cancelled run is over.
+        let own_loss = job.lost.iter().find(|loss| Some(&loss.due) == job.due.as_ref());
+        let is_cancelled = own_loss.is_some_and(|loss| loss.reason == "cancelled");
         let has_failed = job.error.is_some() && job.failures > 0 && !is_cancelled;
         match job.outcome.as_deref() {
             _ if !has_failed && job.gave_up.is_none() => Work::Running,

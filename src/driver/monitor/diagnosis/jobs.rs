@@ -139,7 +139,8 @@ impl Jobs {
 
         let had_table = self.summary.stored.is_some();
         let leader_term = node.leader().map(|_| node.term());
-        let has_new_leader = std::mem::replace(&mut self.summary.leader_term, leader_term) != leader_term;
+        let has_new_leader =
+            std::mem::replace(&mut self.summary.leader_term, leader_term) != leader_term;
         if self.record.replace(record.id) == Some(record.id) {
             return had_table && has_new_leader;
         }
@@ -166,7 +167,8 @@ impl Jobs {
             && self.summary.declared().any(|(name, _)| *name == fault.job)
             && date < fault.until
         {
-            let early = (fault.job.clone(), format!(", due {}, found at {}", fault.due, fault.found));
+            let early =
+                (fault.job.clone(), format!(", due {}, found at {}", fault.due, fault.found));
             problems.extend(self.describe(ConditionKind::JobClock, &[early], date));
             scan_date = scan_date.min(fault.until);
         }
@@ -179,15 +181,17 @@ impl Jobs {
         }));
 
         let undeclared = self.undeclared_jobs(work);
-        let ignored = self.ignored_orders();
+        let ignored = self.ignored_orders(date);
         if self.undeclared.has_lasted(&undeclared, now, node) {
             problems.extend(self.describe(ConditionKind::JobUndeclared, &undeclared, date));
         }
         if self.ignored.has_lasted(&ignored, now, node) {
             problems.extend(self.describe(ConditionKind::JobOrderIgnored, &ignored, date));
         }
-        // Nothing announces that a list of jobs was dropped, so a mismatch is checked every time.
-        if !undeclared.is_empty() || !ignored.is_empty() {
+
+        // Nothing announces that a list of jobs was dropped, or that a backoff has ended.
+        let has_ordered_run = self.summary.declared().any(|(_, entry)| entry.ordered.is_some());
+        if !undeclared.is_empty() || !ignored.is_empty() || has_ordered_run {
             scan_date = WallTime(0);
         }
 
@@ -246,12 +250,14 @@ impl Jobs {
 
     /// Returns the jobs that this member declares, and the leader does not.
     fn undeclared_jobs(&self, work: &RunningWork) -> Vec<Affected> {
+        // A leader without any jobs leaves the table as it is. A scheduled job then becomes
+        // overdue, but a continuous one only fails to start in this term.
+        let leader_term = self.summary.leader_term;
+        let runs_jobs = self.summary.runs().any(|run| Some(Term(run.term)) >= leader_term);
+
         let mut own = work.own_jobs();
         for (name, entry) in self.summary.declared() {
-            // A leader without any jobs leaves the table as it is. A scheduled job then becomes
-            // overdue, but a continuous one only fails to start in this term.
-            let should_run = entry.next.is_none() && entry.paused.is_none() && entry.failures == 0;
-            if !should_run || self.summary.leader_term <= Some(Term(entry.term)) {
+            if runs_jobs || entry.next.is_some() || entry.paused.is_some() {
                 own.remove(name);
             }
         }
@@ -259,14 +265,23 @@ impl Jobs {
     }
 
     /// Returns the jobs with a pause or an ordered run that the leader has not taken up.
-    fn ignored_orders(&self) -> Vec<Affected> {
+    fn ignored_orders(&self, date: WallTime) -> Vec<Affected> {
         let Some(Term(term)) = self.summary.leader_term else { return Vec::new() };
+
+        // A leader that knows orders starts the run, or one that it waits for, and leaves details.
+        let knows_orders =
+            self.summary.runs().filter_map(Entry::attempt_details).any(|last| last.term >= term);
+        let waits = |run: &Entry| {
+            let retry_at = run.attempt_details().and_then(|last| last.retry_at);
+            retry_at.max(overdue::victim_awaited_until(run)) > Some(date)
+        };
 
         let mut ignored = Vec::new();
         for (name, entry) in self.summary.declared() {
+            let is_ready = entry.ordered.as_ref().is_some_and(|run| !waits(run) && !waits(entry));
             if entry.paused.as_ref().is_some_and(|pause| pause.term < term) {
                 ignored.push((name.clone(), ", pause".to_owned()));
-            } else if entry.ordered.is_some() && ORDERED {
+            } else if is_ready && !knows_orders {
                 ignored.push((name.clone(), ", ordered run".to_owned()));
             }
         }

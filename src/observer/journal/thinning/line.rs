@@ -251,9 +251,8 @@ impl<'a> Fields<'a> {
         };
         let has_job_failed = !matches!(self.outcome, None | Some("succeeded" | "stopped"))
             && !matches!(self.reason, Some("planned_stop" | "cancelled"));
-        let is_failure = self.work == Some("failed")
-            || self.command == Some("exited")
-            || has_job_failed;
+        let is_failure =
+            self.work == Some("failed") || self.command == Some("exited") || has_job_failed;
 
         let who = self.run?;
         let (wall, at) = (who.wall_unix_ns?, who.at?);

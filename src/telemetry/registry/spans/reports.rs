@@ -205,7 +205,18 @@ pub(super) const JOB_LOST: Span = span(
     Internal,
     "",
     "a run ended without success, or due times passed without a run",
-    &["raft.election.id", "raft.role", "raft.leader.id", "raft.job.name", "raft.job.due", "raft.job.reason", "raft.job.loss.first", "raft.job.loss.count", "raft.job.loss.uncertain", "raft.work.error"],
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.job.name",
+        "raft.job.due",
+        "raft.job.reason",
+        "raft.job.loss.first",
+        "raft.job.loss.count",
+        "raft.job.loss.uncertain",
+        "raft.work.error",
+    ],
     &[],
 );
 
@@ -214,7 +225,16 @@ pub(super) const JOB_ORDERED: Span = span(
     Internal,
     "",
     "the leader committed an operator's order about a job",
-    &["raft.election.id", "raft.role", "raft.leader.id", "raft.job.name", "raft.job.due", "raft.job.order.id", "raft.job.order.action", "raft.job.order.by"],
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.job.name",
+        "raft.job.due",
+        "raft.job.order.id",
+        "raft.job.order.action",
+        "raft.job.order.by",
+    ],
     &["triggered_by"],
 );
 

@@ -93,7 +93,11 @@ impl<'h> Finder<'h> {
             // No success will end these failures, because nothing is retried.
             Fact::JobOrdered { job, action, .. } if matches!(&**action, "pause" | "cancel") => {
                 let Some(failing) = self.open.remove(job) else { return };
-                self.found.push(FailingJob { until: event.at, sequel: Sequel::Recovered, ..failing });
+                self.found.push(FailingJob {
+                    until: event.at,
+                    sequel: Sequel::Recovered,
+                    ..failing
+                });
             }
             Fact::Alive(sign) if !self.open.is_empty() => self.apply_sign(event.at, sign),
             _ => {}

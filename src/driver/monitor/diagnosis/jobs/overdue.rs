@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use super::Affected;
 use crate::event::Role;
-use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, WallTime};
+use crate::job_table::{
+    BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, MOVE_WAIT_MAX, Outcome, Reason, VICTIM_WAIT_MAX,
+    WallTime,
+};
 use crate::observer::JobSummary;
 use crate::types::{Term, Time};
 
@@ -43,6 +46,7 @@ impl Overdue {
             return (Vec::new(), WallTime::MAX);
         }
 
+        let is_busy = jobs.runs().any(|run| run.due.is_some() && run.runs_under(jobs.leader_term));
         let mut late = Vec::new();
         let mut first_deadline = WallTime::MAX;
         let mut skips_confirmation = false;
@@ -52,7 +56,9 @@ impl Overdue {
 
             // The run that should start next, when it should, and why it may not have.
             let (due, expected, cause) = match entry.unfinished() {
-                None if entry.ordered.is_some() => (next, next.max(changed), ", waits for an ordered run"),
+                None if entry.ordered.is_some() => {
+                    (next, next.max(changed), ", waits for an ordered run")
+                }
                 None => (next, next.max(changed), ""),
                 Some(_) if entry.runs_under(jobs.leader_term) => {
                     (next, next.max(changed), ", waits for the run before")
@@ -61,6 +67,11 @@ impl Overdue {
                 Some(due) if entry.outcome == Some(Outcome::Running) => {
                     self.orphaned_at = Some(orphaned_at);
                     (due, orphaned_at, ", is not retried")
+                }
+                // A move or a handover may hold the retry while it waits for another job's run.
+                Some(due) if is_busy => {
+                    let held_until = next.min(changed + MOVE_WAIT_MAX);
+                    (due, retry_at(entry, changed).max(held_until), ", is not retried")
                 }
                 Some(due) => (due, retry_at(entry, changed), ", is not retried"),
             };
@@ -72,7 +83,8 @@ impl Overdue {
             // `deadline`, so the blocked run is judged by its own due time.
             let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
             let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
-            let blocked_at = if is_retried { next.max(excused_until) + grace(entry) } else { WallTime::MAX };
+            let blocked_at =
+                if is_retried { next.max(excused_until) + grace(entry) } else { WallTime::MAX };
             skips_confirmation |= date >= blocked_at;
 
             first_deadline = first_deadline.min(deadline).min(blocked_at);
@@ -95,21 +107,25 @@ impl Overdue {
 
 /// The time until which a handover, a wait for a crashed member or an ordered run holds the job.
 fn excused_until(entry: &Entry, leader_term: Option<Term>, date: WallTime) -> Option<WallTime> {
-    let ordered = entry.ordered.as_deref().and_then(|run| {
+    let begun = entry.ordered.as_deref().filter(|run| run.outcome.is_some());
+    let ordered = begun.and_then(|run| {
         let changed = unless_future(run.at, date)?;
         if !run.runs_under(leader_term) {
-            return Some(retry_at(run, changed)).max(excused_until(run, leader_term, date));
+            return Some(retry_at(run, changed)).max(victim_awaited_until(run));
         }
 
         let usual_ms = entry.last_success().and_then(|success| success.ran_ms).unwrap_or(0);
         Some(changed + ORDERED_RUN_MIN.max(Duration::from_millis(usual_ms) * 2))
     });
 
-    let awaits_victim = entry.outcome != Some(Outcome::Running)
-        && entry.run_details().is_some_and(|run| run.victims.len() > 1);
-    let crashed_at = if awaits_victim { unless_future(entry.at, date) } else { None };
+    let victim = unless_future(entry.at, date).and(victim_awaited_until(entry));
+    unless_future(entry.held, date).max(victim).max(ordered)
+}
 
-    unless_future(entry.held, date).max(crashed_at.map(|at| at + VICTIM_WAIT_MAX)).max(ordered)
+/// The latest end of the wait that follows two crashes in a row.
+pub(super) fn victim_awaited_until(run: &Entry) -> Option<WallTime> {
+    let is_repeated = run.reason()? == Reason::Crashed && run.run_details()?.victims.len() > 1;
+    is_repeated.then_some(run.at? + VICTIM_WAIT_MAX)
 }
 
 /// A stored time in the future is from a wrong clock.

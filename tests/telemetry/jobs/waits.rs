@@ -1,0 +1,84 @@
+//! The waits that the scheduler or an operator intends, which are not overdue.
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_job_is_neither_overdue_nor_failing() {
+    let relay = Job::continuous("relay", |_| async { Err("no broker".into()) });
+    let report = Job::scheduled("report", "5s", fail).attempts(100);
+    let cluster = start(members(), [relay, report, consumer()]).await;
+    sleep(30 * SECOND).await;
+    assert_eq!([JobOverdue, JobFailing].map(|kind| reporters(&cluster, kind)), [1, 3]);
+
+    order(&cluster, JobOrder::pause("relay")).await;
+    order(&cluster, JobOrder::pause("report")).await;
+    cluster.elector(cluster.leader().await).resign().await.unwrap();
+    sleep(60 * SECOND).await;
+
+    assert_eq!(cluster.elector(cluster.leader().await).conditions(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ordered_run_holds_the_schedule_for_an_hour() {
+    let has_run = AtomicBool::new(false);
+    let report = Job::scheduled("report", "10s", move |_, _| {
+        assert!(!has_run.swap(true, Ordering::Relaxed), "only the ordered run starts");
+        pending()
+    });
+    let cluster = start(members(), [report]).await;
+
+    order(&cluster, JobOrder::run("report")).await;
+    assert_never(&cluster, JobOverdue, 60).await;
+
+    go_to(&cluster, "2026-01-01T01:01:00Z").await;
+    let overdue = detail(&cluster, &cluster.leader().await, JobOverdue).unwrap();
+    assert!(overdue.ends_with("waits for an ordered run"), "{overdue}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_holds_runs_and_retries() {
+    let list = [
+        lasting("long", "@daily", 200),
+        lasting("sync", "2s", 0),
+        Job::scheduled("mail", "@daily", fail),
+    ];
+    let cluster = start(members().configure(|_, it| it.drain_limit(300 * SECOND)), list).await;
+    go_to(&cluster, "2026-01-02T00:00:00Z").await;
+    let leader = cluster.leader().await;
+
+    let elector = cluster.elector(&leader);
+    tokio::spawn(async move { elector.resign().await });
+    assert_never(&cluster, JobOverdue, 150).await;
+    assert_eq!(jobs(&cluster, &leader).await[1].attempt, 1, "the retry is held");
+
+    assert_never(&cluster, JobOverdue, 60).await;
+    assert_ne!(cluster.leader().await, leader);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_last_attempt_waits_for_a_move() {
+    let list = [lasting("long", "@daily", 200), Job::scheduled("mail", "@daily", fail)];
+    let cluster = start(members(), list).await;
+    go_to(&cluster, "2026-01-02T00:00:00Z").await;
+
+    assert_never(&cluster, JobOverdue, 150).await;
+    assert_eq!(jobs(&cluster, &cluster.leader().await).await[1].attempt, 2);
+    assert_never(&cluster, JobOverdue, 60).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_waits_for_a_victim_of_its_crashes() {
+    let builder = TestCluster::builder(5).configure(|_, it| it.tolerate_pauses(2 * SECOND));
+    let cluster = start(builder, [lasting("report", "20s", 15)]).await;
+    go_to(&cluster, "2026-01-01T00:00:20Z").await;
+    for _ in 0..2 {
+        cluster.kill(cluster.leader().await).await;
+        sleep(8 * SECOND).await;
+    }
+
+    sleep(45 * SECOND).await;
+
+    let leader = cluster.leader().await;
+    assert_eq!(jobs(&cluster, &leader).await[0].reason.as_deref(), Some("crashed"));
+    assert_eq!(detail(&cluster, &leader, JobOverdue), None);
+}
