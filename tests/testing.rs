@@ -16,4 +16,6 @@ mod testing {
     #[cfg(feature = "jobs")]
     mod stuck_jobs;
     mod time;
+    #[cfg(feature = "jobs")]
+    mod workload;
 }

@@ -15,6 +15,7 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Risk {
     suspicion: Suspicion,
     pub(super) is_last_attempt: bool,
+    period: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
@@ -31,7 +32,7 @@ enum Suspicion {
 
 impl Risk {
     /// Assesses a job from its declaration, and its `entry` in the replicated `job_table.rs`.
-    pub(super) fn of(spec: &Spec, entry: &Entry, now: WallTime) -> Risk {
+    pub(super) fn of(spec: &Spec, period: Duration, entry: &Entry, now: WallTime) -> Risk {
         let is_scheduled = spec.schedule.is_some();
         // A run is unfinished until it succeeds or gives up.
         let is_retry = entry.unfinished().is_some();
@@ -56,11 +57,11 @@ impl Risk {
         };
 
         let is_last_attempt = if is_retry {
-            Budget::of(spec, entry).is_last(Reason::Crashed, now, Duration::ZERO)
+            Budget::of(spec, entry).is_last(Reason::Crashed, now, period)
         } else {
             spec.attempts == Some(1)
         };
-        Risk { suspicion, is_last_attempt }
+        Risk { suspicion, is_last_attempt, period }
     }
 
     /// Whether this attempt must wait for another, which has run for `elapsed`.
@@ -71,6 +72,11 @@ impl Risk {
         // has no attempt to spare, the wait outlasts `TURN_MAX`.
         if self.suspicion >= Suspicion::Once && running.suspicion >= Suspicion::Once {
             return has_turn || self.is_last_attempt || running.is_last_attempt;
+        }
+
+        // A continuous job never ends its turn early, so a frequent job would miss its next run.
+        if running.suspicion == Suspicion::Continuous && elapsed >= self.period / 2 {
+            return false;
         }
         has_turn && (self.avoids(running) || running.avoids(self))
     }

@@ -7,12 +7,13 @@ mod clocks;
 mod promise;
 mod schedules;
 mod table;
+mod workload;
 
 use std::time::Duration;
 
-use super::machine::{End, Machine, Now, Start};
+use super::machine::{Admission, End, Machine, Now, Start};
 use super::plan::Plan;
-use crate::job_table::{Outcome, Table, VERSION, WallTime};
+use crate::job_table::{Outcome, Reason, Table, VERSION, WallTime};
 use crate::types::Time;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -33,6 +34,16 @@ fn plan(jobs: &[(&str, &str)]) -> Plan {
     plan
 }
 
+fn end(outcome: Outcome) -> End {
+    let reason = match outcome {
+        Outcome::Succeeded => Reason::Succeeded,
+        Outcome::Failed => Reason::Failed,
+        Outcome::TimedOut => Reason::TimedOut,
+        _ => Reason::Crashed,
+    };
+    End::new(outcome, reason)
+}
+
 /// Successive leaders, which share nothing but the committed table.
 struct Leaders {
     machine: Machine,
@@ -45,7 +56,7 @@ impl Leaders {
     fn new(plan: &Plan) -> Leaders {
         let now = Now { wall: at("2026-01-01T00:00:00Z"), monotonic: Time::ZERO };
         let committed = Table { version: VERSION, ..Table::default() };
-        let machine = Machine::new(plan, &committed, 1, now);
+        let machine = Machine::new(plan, &committed, "n1".parse().unwrap(), 1, now);
 
         let mut leaders = Leaders { machine, committed, term: 1, now };
         leaders.commit();
@@ -55,7 +66,8 @@ impl Leaders {
     /// Replaces the leader with a new one, which starts from the committed table.
     fn elect(&mut self, plan: &Plan) {
         self.term += 1;
-        self.machine = Machine::new(plan, &self.committed, self.term, self.now);
+        self.machine =
+            Machine::new(plan, &self.committed, "n1".parse().unwrap(), self.term, self.now);
         self.commit();
     }
 
@@ -77,13 +89,13 @@ impl Leaders {
 
     /// Commits and returns the attempts that are due, as a leader that may start scheduled jobs.
     fn start(&mut self) -> Vec<Start> {
-        let starts = self.machine.propose(self.now, true);
+        let starts = self.machine.propose(self.now, Admission::All);
         self.commit();
         starts
     }
 
-    fn end(&mut self, start: Start, outcome: Outcome) {
-        self.machine.end(start.job, End { outcome, error: None, is_final: false }, self.now);
+    fn end(&mut self, start: &Start, outcome: Outcome) {
+        self.machine.end(start.job, end(outcome), self.now);
     }
 
     /// Advances `count` times by `step`, lets every run succeed, and returns the due times.
@@ -92,7 +104,7 @@ impl Leaders {
         for _ in 0..count {
             self.advance(step);
             for start in self.start() {
-                self.end(start, Outcome::Succeeded);
+                self.end(&start, Outcome::Succeeded);
                 due_times.extend(start.due);
             }
             self.commit();

@@ -46,7 +46,7 @@ impl Machine {
             let slot = &self.slots[job];
             let run = lane.of(&self.table.jobs[&slot.spec.name]);
             let rank = (slot.spec.schedule.is_none(), run.unfinished().is_none(), slot.period);
-            ready.push((rank, job, lane, Risk::of(&slot.spec, run, now.wall)));
+            ready.push((rank, job, lane, Risk::of(&slot.spec, slot.period, run, now.wall)));
         }
 
         // Jobs that a crash interrupted may have caused it, so they take turns (`Risk`, in

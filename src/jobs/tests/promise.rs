@@ -4,7 +4,7 @@
 //!
 //! `Leaders` (`jobs/tests.rs`) drives the scheduler's state machine without a cluster. `commit`
 //! stores its job table, `start` proposes and commits the due attempts, and `elect` replaces it
-//! with one that knows only the committed table. `machine.hold` is the step of a leader that is
+//! with one that knows only the committed table. `Admission::Nothing` is that of a leader that is
 //! handing over: it leaves the due runs to its successor.
 
 use std::collections::BTreeMap;
@@ -97,7 +97,7 @@ impl World {
     /// Starts the due attempts. The leader may crash before their commit (fault 0), after it has
     /// withdrawn them (1), or just after they have started (2).
     fn start_due(&mut self) {
-        let starts = self.leaders.machine.propose(self.leaders.now, true);
+        let starts = self.leaders.machine.propose(self.leaders.now, Admission::All);
         let fault = self.random.random_range(0..30);
         if fault == 0 {
             return self.crash();
@@ -105,7 +105,9 @@ impl World {
         self.leaders.commit();
 
         if fault == 1 {
-            starts.iter().for_each(|start| self.leaders.machine.withdraw(start.job));
+            starts
+                .iter()
+                .for_each(|start| self.leaders.machine.withdraw(start.job, self.leaders.now));
             self.leaders.commit();
             return self.crash();
         }
@@ -145,16 +147,16 @@ impl World {
         let start = self.running.swap_remove(self.random.random_range(0..self.running.len()));
         match self.random.random_range(0..12) {
             0 => {
-                self.leaders.end(start, Outcome::Succeeded);
+                self.leaders.end(&start, Outcome::Succeeded);
                 self.crash();
             }
-            1 | 2 => self.commit_end(start, Outcome::Failed),
-            3 => self.commit_end(start, Outcome::Interrupted),
-            _ => self.commit_end(start, Outcome::Succeeded),
+            1 | 2 => self.commit_end(&start, Outcome::Failed),
+            3 => self.commit_end(&start, Outcome::Interrupted),
+            _ => self.commit_end(&start, Outcome::Succeeded),
         }
     }
 
-    fn commit_end(&mut self, start: Start, outcome: Outcome) {
+    fn commit_end(&mut self, start: &Start, outcome: Outcome) {
         self.leaders.end(start, outcome);
         self.leaders.commit();
         let run = self.runs.get_mut(&(start.job, start.due.unwrap())).unwrap();
@@ -170,8 +172,8 @@ impl World {
             self.leaders.advance(SECOND * 5);
             self.running.clear();
             for start in self.leaders.start() {
-                self.record_start(start);
-                self.commit_end(start, Outcome::Succeeded);
+                self.record_start(start.clone());
+                self.commit_end(&start, Outcome::Succeeded);
             }
         }
 
@@ -238,7 +240,7 @@ fn a_job_that_kills_its_process_gives_up_alone() {
             continue;
         }
         for start in starts {
-            leaders.end(start, Outcome::Succeeded);
+            leaders.end(&start, Outcome::Succeeded);
             finished.push((start.job, start.attempt));
         }
     }
@@ -253,15 +255,15 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
     let mut leaders = Leaders::new(&plan);
     let began = leaders.now.wall;
     leaders.advance(SECOND * 3);
-    leaders.machine.hold(leaders.now);
+    leaders.machine.propose(leaders.now, Admission::Nothing);
     leaders.commit();
     leaders.elect(&plan);
 
     let mut seconds = Vec::new();
     for _ in 0..5 {
-        let start = leaders.start()[0];
+        let start = leaders.start().remove(0);
         leaders.advance(SECOND * 2);
-        leaders.end(start, Outcome::Succeeded);
+        leaders.end(&start, Outcome::Succeeded);
         seconds.push(start.due.unwrap().since(began).as_secs());
     }
 
@@ -274,7 +276,7 @@ fn a_handover_that_begins_between_runs_and_outlasts_the_period_skips_none() {
     let mut leaders = Leaders::new(&plan);
     let began = leaders.now.wall;
     leaders.advance(SECOND);
-    leaders.machine.hold(leaders.now);
+    leaders.machine.propose(leaders.now, Admission::Nothing);
     leaders.commit();
 
     leaders.advance(SECOND * 4);
@@ -289,16 +291,16 @@ fn a_hang_or_downtime_after_a_handover_ends_the_making_up_of_due_times() {
         let plan = plan(&[("a", "10s")]);
         let mut leaders = Leaders::new(&plan);
         leaders.advance(SECOND * 10);
-        leaders.machine.hold(leaders.now);
+        leaders.machine.propose(leaders.now, Admission::Nothing);
         leaders.advance(SECOND * 12);
-        leaders.machine.hold(leaders.now);
+        leaders.machine.propose(leaders.now, Admission::Nothing);
         leaders.commit();
         leaders.elect(&plan);
 
-        let held_back = leaders.start()[0];
+        let held_back = leaders.start().remove(0);
         leaders.advance(HOUR);
         if hangs {
-            leaders.end(held_back, Outcome::TimedOut);
+            leaders.end(&held_back, Outcome::TimedOut);
             leaders.commit();
         }
         leaders.elect(&plan);
@@ -318,6 +320,7 @@ fn a_hung_retry_holds_up_another_for_half_a_minute_unless_that_is_its_last() {
 
     for later_starts in [1, 0] {
         leaders.elect(&plan);
+        leaders.advance(SECOND);
         assert_eq!(leaders.start().len(), 1);
         leaders.advance(SECOND * 29);
         assert_eq!(leaders.start().len(), 0);
@@ -340,7 +343,8 @@ fn after_two_crashes_a_run_is_kept_apart_from_continuous_jobs_and_last_attempts(
 
     leaders.advance(HOUR * 2);
     leaders.elect(&plan);
-    let [alone] = leaders.start()[..] else { panic!("several jobs started") };
+    leaders.advance(SECOND);
+    let [alone] = &leaders.start()[..] else { panic!("several jobs started") };
     assert_eq!((alone.job, alone.attempt), (0, 3));
 
     leaders.end(alone, Outcome::Succeeded);

@@ -23,7 +23,7 @@ fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
     let (old, new) = (plan(&[("a", "1h")]), plan(&[("b", "1m"), ("a", "1h")]));
     let mut leaders = Leaders::new(&new);
     leaders.advance(MINUTE);
-    let interrupted = leaders.start()[0];
+    let interrupted = leaders.start().remove(0);
     leaders.committed.unknown.insert("later".into(), 1.into());
     leaders.committed.jobs.get_mut("a").unwrap().unknown.insert("later".into(), 2.into());
 
@@ -31,7 +31,7 @@ fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
     assert_eq!(leaders.run(30, DAY).len(), 30);
     leaders.elect(&new);
 
-    let retry = leaders.start()[0];
+    let retry = leaders.start().remove(0);
     assert_eq!((retry.due, retry.attempt), (interrupted.due, 2));
     assert_eq!(leaders.committed.unknown["later"], 1);
     assert_eq!(leaders.committed.jobs["a"].unknown["later"], 2);
@@ -78,7 +78,7 @@ fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
                 let span = TraceContext { trace_id: 1, span_id: 1, flags: 1 };
                 leaders.machine.set_span(job, span);
                 let error = Some("\u{1}".repeat(256));
-                let end = End { outcome: Outcome::Interrupted, error, is_final: false };
+                let end = End { error, ..end(Outcome::Interrupted) };
                 leaders.machine.end(job, end, leaders.now);
             }
             leaders.commit();
@@ -119,4 +119,47 @@ fn assert_opens_and_retries(stored: &[u8]) {
 
     let starts: Vec<_> = leaders.start().iter().map(|it| (it.job, it.due, it.attempt)).collect();
     assert_eq!(starts, [(1, table.jobs["slow"].due, 2)]);
+}
+
+#[test]
+fn the_stored_attempt_leaves_an_older_leader_a_retry() {
+    let mut plan = Plan::default();
+    plan.add_retrying("a", Some("1d"), None, None, Some(HOUR)).unwrap();
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(DAY);
+
+    for _ in 0..3 {
+        leaders.start();
+        leaders.machine.plan_stop(SECOND);
+        leaders.commit();
+        assert_eq!(leaders.committed.jobs["a"].attempt, 0);
+        leaders.elect(&plan);
+    }
+    for stored in [1, 2, 2, 2] {
+        let start = leaders.start().remove(0);
+        assert_eq!(leaders.committed.jobs["a"].attempt, stored);
+        leaders.end(&start, Outcome::Failed);
+        leaders.advance(MINUTE);
+    }
+}
+
+#[test]
+fn a_planned_stop_does_not_excuse_the_crash_of_an_older_leader_after_it() {
+    let plan = plan(&[("a", "1d")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(DAY);
+    leaders.start();
+    leaders.machine.plan_stop(SECOND);
+    leaders.commit();
+
+    // The older leader starts an attempt, and leaves the details as they are.
+    leaders.term += 1;
+    let entry = leaders.committed.jobs.get_mut("a").unwrap();
+    entry.attempt += 1;
+    entry.term = leaders.term;
+    leaders.elect(&plan);
+
+    let details = leaders.committed.jobs["a"].run_details().unwrap();
+    assert_eq!((details.stops, details.crashes), (1, 1));
+    assert_eq!(leaders.start()[0].attempt, 3);
 }
