@@ -57,6 +57,8 @@ use command::AddressCheck;
 pub use command::{ApplicationEvent, WorkEnd, WorkEvent};
 pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
+#[cfg(feature = "jobs")]
+pub(crate) use error::leader_hint;
 pub use error::{
     BoxError, GiveUp, LeadError, LossCause, MembershipError, ProclaimError, ResignError,
     StartError, StatusError, TransferError,

@@ -17,9 +17,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use history::{Loss, Success};
-#[cfg(feature = "jobs")]
-pub(crate) use order::Action;
-pub(crate) use order::{OrderRecord, Pause};
+pub(crate) use order::{Action, OrderRecord, Pause};
 #[cfg(feature = "jobs")]
 pub(crate) use run::AttemptDetails;
 pub(crate) use run::{Reason, RunDetails};

@@ -27,7 +27,7 @@ debug_as_display!(StartError LeadError ResignError StatusError TransferError Pro
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns the end of a "does not lead" message, which names the leader.
-fn leader_hint(leader: &Option<NodeId>) -> String {
+pub(crate) fn leader_hint(leader: &Option<NodeId>) -> String {
     match leader {
         Some(leader) => format!(": the leader is {leader}"),
         None => ", and no leader is known".to_owned(),
