@@ -57,10 +57,25 @@ def test_the_trial_of_the_manual_notices_one_broken_job(lab, report, status):
     lab.driver([*COMMANDS["python"], json.dumps([report, RELAY])], member.socket)
     wait_until(lambda: member.get("/leader")[0] == 200, "the jobs run")
 
+    assert trial(lab, member) == status
+
+
+def test_the_trial_of_the_manual_accepts_a_long_run_in_progress(lab):
+    member = lab.member(LONG_LEASE)
+    # The trial ends well before the next due time.
+    report = REPORT | {"schedule": "20s"}
+    lab.driver([*COMMANDS["python"], json.dumps([report])], member.socket)
+
+    def outcomes():
+        return [job["outcome"] for job in member.get("/status")[1].get("jobs", [])]
+
+    wait_until(lambda: outcomes() == ["running"], "the run is in progress", timeout=60)
+
+    assert trial(lab, member) == 0
+
+
+def trial(lab, member):
     [functions] = re.findall(r"(?ms)^failures\(\).*?^}", MANUAL.read_text())
     script = f'hustings() {{ "$0" "$@"; }}\n{functions}\ntrial 127.0.0.1:{member.port} a 3'
-    trial = subprocess.run(
-        ["sh", "-c", script, os.fspath(PROGRAM)], env=lab.environment, check=False
-    )
-
-    assert trial.returncode == status
+    command = ["sh", "-c", script, os.fspath(PROGRAM)]
+    return subprocess.run(command, env=lab.environment, check=False).returncode
