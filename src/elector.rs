@@ -43,6 +43,8 @@ mod fence;
 pub(crate) mod gate;
 mod groups;
 mod handover;
+#[cfg(feature = "jobs")]
+pub(crate) mod job_orders;
 pub(crate) mod leadership;
 mod membership;
 mod readiness;

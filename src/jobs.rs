@@ -23,6 +23,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+pub use crate::elector::job_orders::JobOrderError;
+pub use crate::status::JobOrder;
 pub use plan::JobError;
 
 use crate::elector::{BoxError, Leadership};

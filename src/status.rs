@@ -16,10 +16,12 @@
 //!
 //! Releases add fields and never remove them. A reader ignores unknown fields.
 
+mod job_order;
 mod jobs;
 
 use serde::{Deserialize, Serialize};
 
+pub use job_order::JobOrder;
 pub use jobs::{
     JobLossStatus, JobOrderStatus, JobPauseStatus, JobStatus, JobSuccessStatus, OrderedRunStatus,
 };
@@ -301,6 +303,9 @@ pub enum Order {
     HandOverForRemoval,
     /// Discard the proclaimed value, which holds the state of all jobs, and then resign.
     ClearJobs,
+    /// Act on one job: [`Elector::order_job`](crate::Elector::order_job). The reply is JSON: a
+    /// [`JobOrderStatus`], or the code of that method's `error` and its `message`.
+    Job(JobOrder),
 }
 
 impl Order {

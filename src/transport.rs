@@ -190,11 +190,13 @@ pub(crate) trait AdminService: Send + Sync + 'static {
     fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
         None
     }
-    /// Runs an admin command, and returns its success or error message.
+    /// Runs an admin command, and returns its success or error message. `certified` is the
+    /// operator's name, if a certificate proves it.
     fn run_command(
         &self,
         group: Option<String>,
         order: Order,
+        certified: Option<String>,
     ) -> Boxed<'_, Option<Result<String, String>>>;
 }
 

@@ -13,6 +13,7 @@ mod cli {
     mod forwarded;
     mod help;
     mod jaeger;
+    mod job_orders;
     mod job_status;
     mod live;
     mod losses;

@@ -12,6 +12,8 @@ mod testing {
     mod jobs;
     mod lifecycle;
     #[cfg(feature = "jobs")]
+    mod order_api;
+    #[cfg(feature = "jobs")]
     mod schedules;
     #[cfg(feature = "jobs")]
     mod stuck_jobs;

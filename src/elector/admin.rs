@@ -173,11 +173,13 @@ impl AdminService for AdminHandler {
         &self,
         group: Option<String>,
         order: Order,
+        certified: Option<String>,
     ) -> Boxed<'_, Option<Result<String, String>>> {
         Box::pin(async move {
             let elector = self.find_group(group.as_deref())?.elector()?;
+            let all = self.running();
             let done =
-                admin_commands::execute(&elector, group.is_some(), &self.running(), order).await;
+                admin_commands::execute(&elector, group.is_some(), &all, order, certified).await;
 
             // Clear the caches, so that the next status shows the command's effect.
             for served in &self.groups {

@@ -18,12 +18,14 @@ const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Executes `order` in the group of `elector`. `is_named` is whether the operator named that group,
-/// and `all` holds every group that this member runs.
+/// and `all` holds every group that this member runs. `certified` is the operator's proven name.
+#[cfg_attr(not(feature = "jobs"), allow(unused_variables, reason = "only job orders record it"))]
 pub(super) async fn execute(
     elector: &Elector,
     is_named: bool,
     all: &[Elector],
     order: Order,
+    certified: Option<String>,
 ) -> Result<String, String> {
     let me = &elector.shared.handle.node;
     match &order {
@@ -67,6 +69,19 @@ pub(super) async fn execute(
             }
             Ok(format!("{me} may run work again"))
         }
+        #[cfg(feature = "jobs")]
+        Order::Job(order) => {
+            use serde_json::json;
+
+            let done = elector.order_job_as(order.clone(), certified.as_deref()).await;
+            done.map(|record| json!(record).to_string()).map_err(|error| {
+                json!({ "error": error.code(), "message": error.to_string() }).to_string()
+            })
+        }
+        #[cfg(not(feature = "jobs"))]
+        Order::Job(_) => Err(format!(
+            "{me} was built without the feature `jobs`. Nothing was changed: transfer leadership to a member that runs the jobs"
+        )),
     }
 }
 
@@ -321,10 +336,10 @@ mod tests {
         cluster.network().shape(&others[1], &others[0], |link| link.delay = delay..2 * delay);
 
         let handover = Order::Transfer { to: Some(others[0].clone()) };
-        execute(&cluster.elector(&old), true, &[], handover).await.expect("it hands over");
+        execute(&cluster.elector(&old), true, &[], handover, None).await.expect("it hands over");
 
         let successor = cluster.elector(&others[0]);
-        let removal = execute(&successor, true, &[], Order::RemoveMember { node: old });
+        let removal = execute(&successor, true, &[], Order::RemoveMember { node: old }, None);
         cluster.within(Duration::from_secs(3), removal).await
     }
 

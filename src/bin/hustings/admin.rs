@@ -2,9 +2,11 @@
 //!
 //! Each becomes an `Order`, which a member executes in `elector/admin_commands.rs`. Any member's
 //! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
-//! `--all-groups`.
+//! `--all-groups`, and `admin/handover.rs` the wait for the leader's work.
 
 mod groups;
+pub(crate) mod handover;
+mod runs;
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -22,8 +24,8 @@ use super::Verdict;
 use super::output::stderr;
 use super::survey::{ConnectionArgs, check_identity};
 
-/// Extra time for a reply, since the leader first stops its work (its leader-only code).
-const WORK_STOP_MAX: Duration = Duration::from_secs(55);
+/// Extra time for the reply to a command, apart from the wait for the leader's work.
+const REPLY_MAX: Duration = Duration::from_secs(55);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -76,15 +78,15 @@ pub(crate) enum Command {
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The HOST:PORT of a current member.
-    address: String,
+    pub(crate) address: String,
     /// The election group [default: the member's first group].
     #[arg(long, value_name = "GROUP")]
-    group: Option<GroupId>,
+    pub(crate) group: Option<GroupId>,
     /// Send the command to the member at ADDRESS, and contact no other.
     #[arg(long)]
-    alone: bool,
+    pub(crate) alone: bool,
     #[command(flatten)]
-    reach: ConnectionArgs,
+    pub(crate) reach: ConnectionArgs,
 }
 
 pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -102,7 +104,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
     };
 
     let security = reach.security().map_err(io::Error::other)?;
-    let client = AdminClient { address: &address, security: &security, timeout: reach.timeout() };
+    let client = AdminClient::new(&address, &security, reach.timeout());
     let done = match all_groups {
         true => groups::change_all(&client, &order, out).await?,
         false if alone => client
@@ -132,6 +134,8 @@ pub(crate) struct AdminClient<'a> {
     pub(crate) address: &'a str,
     pub(crate) security: &'a Security,
     pub(crate) timeout: Duration,
+    /// Whether to print the progress of a handover to standard error.
+    pub(crate) shows_progress: bool,
 }
 
 /// An admin command failed, or its outcome is unknown.
@@ -147,7 +151,16 @@ pub(crate) enum CommandError {
     Unanswered { address: String, error: CallError },
 }
 
-impl AdminClient<'_> {
+/// Whether the member cannot have got the command. Only a failure to connect proves that.
+pub(crate) fn was_not_sent(error: &CallError) -> bool {
+    matches!(error, CallError::Refused | CallError::Tls(_))
+}
+
+impl<'a> AdminClient<'a> {
+    pub(crate) fn new(address: &'a str, security: &'a Security, timeout: Duration) -> Self {
+        AdminClient { address, security, timeout, shows_progress: true }
+    }
+
     /// Sends `order` to this member, or to its leader if needed. Returns the reply's text.
     pub(crate) async fn execute(
         &self,
@@ -174,12 +187,21 @@ impl AdminClient<'_> {
         order: &Order,
         group: Option<&GroupId>,
     ) -> Result<String, CommandError> {
-        let done =
-            status::order(address, group, self.security, order, self.timeout + WORK_STOP_MAX).await;
+        let done = match order {
+            Order::Transfer { .. }
+            | Order::HandOverForRemoval
+            | Order::Resign
+            | Order::ClearJobs => {
+                handover::send(&AdminClient { address, ..*self }, order, group).await
+            }
+            _ => {
+                status::order(address, group, self.security, order, self.timeout + REPLY_MAX).await
+            }
+        };
+
         let address = address.to_owned();
         done.map_err(|error| match error {
-            // Only a failure to connect proves that the member did not get the command.
-            OrderError::Call(error @ (CallError::Refused | CallError::Tls(_))) => {
+            OrderError::Call(error) if was_not_sent(&error) => {
                 CommandError::NotSent(format!("{address}: {error}"))
             }
             OrderError::Call(error) => CommandError::Unanswered { address, error },
@@ -193,7 +215,7 @@ impl AdminClient<'_> {
     }
 
     /// Returns the address of the leader that `status` names, after checking that it replies there.
-    async fn leader_address(&self, status: &Status) -> Result<String, CommandError> {
+    pub(crate) async fn leader_address(&self, status: &Status) -> Result<String, CommandError> {
         let queried = &status.node;
         let Some(leader) = &status.leader else {
             return Err(CommandError::NotSent(format!(

@@ -1,23 +1,18 @@
 //! `hustings drain` and `undrain`. A drained member votes, but runs no work (leader-only code).
 
 use std::io::{self, Write};
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use hustings::NodeId;
-use hustings::message::CallError;
 use hustings::status::Order;
 use hustings::trace::printable;
 use hustings::transport::grpc::Security;
 use hustings::transport::grpc::status::{self, OrderError};
 
 use crate::Verdict;
+use crate::admin::{AdminClient, handover, was_not_sent};
 use crate::output::stderr;
 use crate::survey::ConnectionArgs;
-
-/// Extra time for a reply. The member replies once its work has stopped, which may take its whole
-/// `drain_limit`. That setting is not known here, so this is generous.
-const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -69,13 +64,13 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
 impl Target {
     async fn execute(&self, order: &Order, security: &Security) -> Result<String, String> {
         let address = self.resolve_address(security).await?;
-        let timeout = self.reach.timeout() + DRAIN_MAX;
-        status::order(&address, None, security, order, timeout).await.map_err(|error| match error {
+        let client = AdminClient::new(&address, security, self.reach.timeout());
+        handover::send(&client, order, None).await.map_err(|error| match error {
             OrderError::Refused(reason) if reason.contains("unknown variant") => format!(
                 "{address}: this member runs an older release without drain and undrain. Nothing was changed: \
                  upgrade it, or move leadership with `hustings transfer`"
             ),
-            OrderError::Call(error @ (CallError::Timeout | CallError::Closed)) => {
+            OrderError::Call(error) if !was_not_sent(&error) => {
                 format!("{address}: {error}. The outcome is unknown: it is safe to repeat the command")
             }
             error => format!("{address}: {error}"),

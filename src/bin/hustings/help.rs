@@ -1,5 +1,6 @@
 //! Adds command groups, examples and exit codes to the `--help` that clap generates.
 
+mod jobs;
 mod table;
 
 use std::fmt::Write as _;

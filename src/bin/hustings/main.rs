@@ -18,6 +18,7 @@ mod drain;
 mod forensics;
 mod help;
 mod input;
+mod job;
 mod output;
 mod render;
 mod run;
@@ -51,6 +52,9 @@ enum Command {
     Order(admin::Command),
     #[command(flatten)]
     Drain(drain::Command),
+    /// List the jobs, or run, retry, pause, resume or cancel one.
+    #[command(subcommand, arg_required_else_help = true)]
+    Job(job::Command),
     /// Verify the safety rules against the votes and events in journals or exported traces.
     Check(check::Check),
     /// Show who won a term according to the recorded votes, and how each member voted.
@@ -111,6 +115,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => block_on(watch::run(arguments, &mut out)),
         Command::Order(command) => block_on(admin::run(command, &mut out)),
         Command::Drain(command) => block_on(drain::run(command, &mut out)),
+        Command::Job(command) => block_on(job::run(command, &mut out)),
         Command::Check(arguments) => check::run(&arguments, &mut out),
         Command::Who(arguments) => check::who(&arguments, &mut out),
         Command::Forensics(command) => forensics::run(command, &mut out),

@@ -7,6 +7,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::body::{Body as _, Incoming};
 use percent_encoding::percent_decode_str;
@@ -18,7 +19,7 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
 use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
-use super::security::Rights;
+use super::security::{LOOPBACK_OPERATOR, Rights};
 use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
 use super::{Security, health};
@@ -33,6 +34,8 @@ pub(super) const METRICS: &str = "/metrics";
 
 /// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
+/// The timeout for receiving an admin command. Running it may take the whole drain limit.
+const ORDER_ARRIVAL_MAX: Duration = Duration::from_secs(60);
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /ready/work, /live, /status, /journal and /metrics";
 const NO_METRICS: &str = "only `hustings run` and `Service` serve /metrics: this member reports to its application's OpenTelemetry meter provider, so scrape the application";
 const NOT_RENDERED: &str =
@@ -184,7 +187,9 @@ async fn run_admin_command(
         Err(reason) => return text_response(StatusCode::FORBIDDEN, reason),
     };
 
-    let order = status::read_body(body, ORDER_LEN_MAX).await;
+    let order =
+        tokio::time::timeout(ORDER_ARRIVAL_MAX, status::read_body(body, ORDER_LEN_MAX)).await;
+    let order = order.unwrap_or_else(|elapsed| Err(elapsed.into()));
     let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
     let order = match order {
         Ok(order) => order,
@@ -197,8 +202,9 @@ async fn run_admin_command(
     };
 
     log_order(inbox, operator, group.as_deref(), &order);
+    let certified = (operator != LOOPBACK_OPERATOR).then(|| operator.to_owned());
     let done = match inbox.admin_service() {
-        Some(admin_service) => admin_service.run_command(group, order).await,
+        Some(admin_service) => admin_service.run_command(group, order, certified).await,
         None => None,
     };
     match done {

@@ -18,6 +18,8 @@ const NO_CERTIFICATE: &str =
     "this member requires TLS: present a client certificate signed by its CA";
 const NO_ADMIN: &str = "this member runs with `insecure` and cannot authenticate callers, so it refuses admin commands from every address: use TLS with an operator certificate, or set `local_admin` to accept them from its own host";
 const NOT_LOCAL: &str = "this member accepts admin commands from 127.0.0.1 and ::1 only: run the command on its host, or through a forwarded port";
+/// Stands for the name of an operator who needs no certificate.
+pub(super) const LOOPBACK_OPERATOR: &str = "(loopback client)";
 
 /// The encryption and authentication of connections between members.
 #[derive(Debug, Clone, Default)]
@@ -141,10 +143,10 @@ impl Security {
             from.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
 
         match (self, caller) {
-            (Security::Loopback, _) => Rights::Admin("(loopback client)".into()),
+            (Security::Loopback, _) => Rights::Admin(LOOPBACK_OPERATOR.into()),
             (Security::Insecure, _) => Rights::Read(NO_ADMIN),
             (Security::InsecureLocalAdmin, _) if is_local => {
-                Rights::Admin("(loopback client)".into())
+                Rights::Admin(LOOPBACK_OPERATOR.into())
             }
             (Security::InsecureLocalAdmin, _) => Rights::Read(NOT_LOCAL),
             #[cfg(feature = "tls-no-provider")]

@@ -44,6 +44,7 @@ use super::net::{Listener, Stream};
 use super::peers::Peers;
 use super::security::{Caller, Rights};
 use super::service::kind_at;
+use super::status::ORDER;
 use super::tasks::{ConnectionTasks, Spawner};
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use super::{health, response, routes};
@@ -255,8 +256,11 @@ impl Router {
         let is_grpc = routes::is_grpc(&request);
 
         let answer = if let Some(permit) = self.client.begin_request() {
+            // A handover takes as long as the drain limit allows. The route refuses all but
+            // operators at once, and limits the time that a command takes to arrive.
+            let limit = if request.uri().path() == ORDER { Duration::MAX } else { REQUEST_MAX };
             let answer = self.dispatch(request, is_grpc, permit);
-            Some(Box::pin(tokio::time::timeout(REQUEST_MAX, answer)))
+            Some(Box::pin(tokio::time::timeout(limit, answer)))
         } else {
             drop(request);
             self.inbox.driver_gauges().count_turned_away();

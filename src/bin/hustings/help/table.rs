@@ -5,11 +5,13 @@
 //! subcommand has no `summary`, because its parent lists it.
 
 use super::Entry;
+use super::jobs::JOBS;
 
 pub(super) const GROUPS: &[(&str, &[Entry])] = &[
     ("Run", RUN),
     ("Inspect", INSPECT),
     ("Admin", ADMIN),
+    ("Jobs", JOBS),
     ("Incidents", INCIDENTS),
     ("Agents", AGENTS),
     ("Storage", STORAGE),
@@ -18,8 +20,8 @@ pub(super) const GROUPS: &[(&str, &[Entry])] = &[
 ];
 
 const INVALID: (u8, &str) = (2, "invalid arguments");
-const INVALID_OR_TLS: (u8, &str) = (2, "invalid arguments or unusable --tls files");
-const NOT_DONE: (u8, &str) =
+pub(super) const INVALID_OR_TLS: (u8, &str) = (2, "invalid arguments or unusable --tls files");
+pub(super) const NOT_DONE: (u8, &str) =
     (1, "refused, not delivered, or the outcome is unknown; the error says which");
 const PRINTED: (u8, &str) = (0, "the report was printed");
 const NO_EVENTS: (u8, &str) = (2, "invalid arguments, unreadable input, or no matching events");
@@ -113,7 +115,9 @@ const ADMIN: &[Entry] = &[
     Entry {
         name: "transfer",
         summary: "Hand leadership over to another member",
-        notes: "",
+        notes: "\
+Waits for the runs in progress, at most for the leader's drain limit, which cuts them off. It names
+them on standard error. Ctrl-C ends only the wait; `hustings job cancel` ends a run.",
         examples: &[("transfer planner-0:7300 --to-member planner-2", "")],
         exits: &[(0, "leadership was handed over"), NOT_DONE, INVALID_OR_TLS],
     },
@@ -163,8 +167,8 @@ Start the new member with --join (the setting `join`), before or after this comm
         name: "drain",
         summary: "Keep work off a member, for example during maintenance",
         notes: "\
-If the member leads, it hands leadership over. It still votes, and stays drained across restarts
-until `hustings undrain`. It is safe to repeat this command.",
+If the member leads, it hands leadership over, and waits as `hustings transfer` does. It still
+votes, and stays drained across restarts until `hustings undrain`. It is safe to repeat this.",
         examples: &[
             ("drain planner-1:7300", ""),
             ("drain planner-0:7300 planner-1", "look up the address of planner-1 at planner-0"),

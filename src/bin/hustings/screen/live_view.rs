@@ -131,7 +131,12 @@ impl Poller {
             (self.security.clone(), self.timeout, self.updates.clone());
         let Some(address) = address.or_else(|| self.addresses.first().cloned()) else { return };
         tokio::spawn(async move {
-            let client = admin::AdminClient { address: &address, security: &security, timeout };
+            let client = admin::AdminClient {
+                address: &address,
+                security: &security,
+                timeout,
+                shows_progress: false,
+            };
             let done = client.execute(&order, Some(&group)).await;
             let _ = updates.send(Update::Done(done.unwrap_or_else(|failure| failure.to_string())));
         });
