@@ -157,11 +157,15 @@ fn run_to_cancel(status: &Status, name: &str, id: &str) -> Result<Option<SystemT
     let scheduled = status.jobs.iter().find(|job| job.name == name && job.next_due.is_some());
     let Some(job) = scheduled else { return Ok(None) };
 
-    let repeated = status.job_orders.iter().find(|order| order.id == id);
+    // An ordered run waits for a scheduled one that has begun, unless a pause holds its retries.
+    let is_retrying = job.retry_at.is_some() && job.paused.is_none();
     let current = match &job.ordered {
-        Some(ordered) if job.running_since.is_none() => Some(&ordered.due),
+        Some(run) if run.running_since.is_some() => Some(&run.due),
+        Some(run) if job.running_since.is_none() && !is_retrying => Some(&run.due),
         _ => job.due.as_ref(),
     };
+
+    let repeated = status.job_orders.iter().find(|order| order.id == id);
     let Some(due) = repeated.and_then(|order| order.due.as_ref()).or(current) else {
         let reason = format!("job {name} has no run in progress. Nothing was changed");
         return Err(Failure::NotDone(reason));
