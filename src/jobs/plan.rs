@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::schedule::{Schedule, TEXT_LEN_MAX};
+use crate::job_table::WallTime;
 
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;
@@ -120,6 +121,25 @@ impl Plan {
         self.jobs.iter().map(|job| job.name.as_str())
     }
 
+    /// The warnings about the job that was added last, which its user should see at the start.
+    #[must_use]
+    pub fn warnings_of_last(&self) -> Vec<String> {
+        let Some(job @ Spec { name, schedule: Some(schedule), .. }) = self.jobs.last() else {
+            return Vec::new();
+        };
+
+        let lacks_retries = job.attempts.is_none() && job.retry_for.is_none();
+        let early_loss = (lacks_retries && is_always_rare(schedule)).then_some(
+            "a failing run gives up after three attempts in about 30 s, long before the next is \
+             due. Set retry_for to the longest outage that a run should survive, or set attempts",
+        );
+
+        let zone = schedule.ignored_zone();
+        let causes = [schedule.ambiguity(), zone.as_deref(), early_loss].into_iter().flatten();
+        let text = &schedule.text;
+        causes.map(|cause| format!("job {name:?} has the schedule {text:?}: {cause}")).collect()
+    }
+
     /// Declares that runs are stopped this long before the member's drain limit.
     pub fn reserve_cleanup(&mut self, cleanup: Duration) {
         self.cleanup = cleanup;
@@ -129,6 +149,12 @@ impl Plan {
     pub fn ignore_work_timeout(&mut self) {
         self.ignores_work_timeout = true;
     }
+}
+
+/// Checks two periods in a row, since one may be the night of a job such as `*/5 9-17 * * *`.
+fn is_always_rare(schedule: &Schedule) -> bool {
+    let times = [WallTime(0), schedule.after(WallTime(0))];
+    times.into_iter().all(|time| schedule.period_at(time) >= RARE_PERIOD)
 }
 
 fn shortened(text: &str) -> String {

@@ -4,10 +4,11 @@
 //! due at its multiples since the Unix epoch, so every leader computes the same times. A `WallTime`
 //! is in milliseconds since that epoch.
 
+mod cron;
+
 use std::time::Duration;
 
 use croner::Cron;
-use croner::parser::{CronParser, FixedTimeRule};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
@@ -18,6 +19,7 @@ const PERIOD_MIN: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 const EXAMPLES: &str =
     "Use five cron fields such as `30 2 * * *`, a name such as `@daily`, or a period such as `15m`";
+const DAY_MS: u64 = 24 * 3600 * 1000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Schedule {
@@ -85,6 +87,58 @@ impl Schedule {
         let next = self.after(time);
         self.after(next).since(next)
     }
+
+    /// Corrects a due time that another leader has stored. Release 0.1.2 reads `*/1` in a day field
+    /// as every day, whatever the other day field says.
+    pub(super) fn corrected(&self, stored: WallTime) -> WallTime {
+        match &self.rule {
+            Rule::Cron(cron, _) if cron::needs_both_days(cron) => {
+                self.after(WallTime(stored.0.saturating_sub(1)))
+            }
+            _ => stored,
+        }
+    }
+
+    /// Describes how the text is read, with a remedy, if other schedulers read it differently.
+    pub(super) fn ambiguity(&self) -> Option<&'static str> {
+        let mut units = self.text.split(|letter: char| !letter.is_alphabetic());
+        match &self.rule {
+            Rule::Period { .. } if units.any(|unit| unit == "M") => {
+                Some("`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month")
+            }
+            Rule::Cron(cron, _) if cron::has_disputed_days(cron) => Some(
+                "cron implementations disagree on its days. Here it is due if either the day of the \
+                 month or the weekday matches. To confirm that, write both without `*`, as in `1-31/2`",
+            ),
+            _ => None,
+        }
+    }
+
+    /// Describes a zone in the environment that the user may expect to apply, with a remedy.
+    pub(super) fn ignored_zone(&self) -> Option<String> {
+        let words: Vec<&str> = self.text.split(' ').collect();
+        let could_be_local = match self.rule {
+            Rule::Period { millis } => millis.is_multiple_of(DAY_MS),
+            Rule::Cron(..) => split_zone(&words).1.is_none(),
+        };
+        if !could_be_local {
+            return None;
+        }
+
+        ["CRON_TZ", "TZ"].into_iter().find_map(|variable| {
+            let zone = std::env::var(variable).ok().filter(|zone| !is_utc(zone))?;
+            Some(format!(
+                "it is read in UTC, and the variable {variable}={zone:?} is ignored. Name the zone in \
+                 the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`"
+            ))
+        })
+    }
+}
+
+/// Whether a value of `TZ` means UTC.
+fn is_utc(zone: &str) -> bool {
+    let name = zone.trim().rsplit([':', '/']).next().unwrap_or_default().to_ascii_lowercase();
+    matches!(name.trim_end_matches(['+', '-', '0']), "" | "utc" | "gmt" | "universal" | "zulu")
 }
 
 /// Splits off a zone that comes first, as in a crontab, or last, as in a systemd timer.
@@ -127,31 +181,7 @@ fn parse_rule(text: &str, zone: Option<&str>) -> Result<Rule, String> {
         1 | 2 | 5 => return Err(format!("it is neither cron nor a period. {EXAMPLES}")),
         count => return Err(format!("it has {count} fields. {EXAMPLES}")),
     }
-    check_steps(fields)?;
-
-    // When daylight saving changes, jobs at fixed times are treated differently from wildcard jobs.
-    // As in Vixie cron, a list or a range of times counts as fixed.
-    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
-    let cron = parser.parse(fields).map_err(|error| {
-        format!(
-            "{}. The fields are minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-7)",
-            error.to_string().trim_start_matches("Component error: ").trim_end_matches('.').replace(char::is_control, "?")
-        )
-    })?;
-    Ok(Rule::Cron(Box::new(cron), zone.map_or(Ok(TimeZone::UTC), time_zone)?))
-}
-
-/// Refuses a step that exceeds its field: cron would run `*/90` every 60 minutes.
-fn check_steps(fields: &str) -> Result<(), String> {
-    for (field, (max, unit)) in fields.split(' ').zip([(60, 'm'), (24, 'h'), (31, 'd')]) {
-        let step = field.strip_prefix("*/").and_then(|step| step.parse::<u32>().ok());
-        if let Some(step) = step.filter(|step| *step > max) {
-            return Err(format!(
-                "this cron field cannot step by {step}. Use the period {step}{unit}"
-            ));
-        }
-    }
-    Ok(())
+    Ok(Rule::Cron(Box::new(cron::parse(fields)?), zone.map_or(Ok(TimeZone::UTC), time_zone)?))
 }
 
 fn period_rule(length: Duration) -> Result<Rule, String> {

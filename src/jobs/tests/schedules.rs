@@ -83,6 +83,8 @@ fn an_invalid_schedule_is_refused_with_its_cause() {
         ("* * * * * *", "6 fields"),
         ("61 * * * *", "minute (0-59)"),
         ("*/90 * * * *", "period 90m"),
+        ("0/90 * * * *", "period 90m"),
+        ("0 0 * * mon/2", "reaches Sunday"),
         ("0 0 30 2 *", "no such date"),
         ("@daily Mars/Olympus", "time zone \"Mars/Olympus\" is unknown"),
         ("TZ=Etc/Unknown @daily", "is unknown"),
@@ -94,6 +96,18 @@ fn an_invalid_schedule_is_refused_with_its_cause() {
         let error = Schedule::parse(text).unwrap_err();
         assert!(error.contains(cause), "{text:?}: {error}");
     }
+}
+
+#[test]
+fn a_day_that_an_older_leader_misread_starts_no_run() {
+    let plan = plan(&[("a", "0 9 */1 * mon")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.committed.jobs.get_mut("a").unwrap().next = Some(at("2026-01-01T09:00:00Z"));
+
+    leaders.advance(HOUR * 10);
+    leaders.elect(&plan);
+
+    assert_eq!(leaders.run(7 * 24, HOUR), [at("2026-01-05T09:00:00Z")]);
 }
 
 /// `add` takes a name, a schedule (`None` for a continuous job), a timeout and a limit on attempts.
@@ -123,12 +137,18 @@ fn the_cases_of_the_clients_agree() {
         schedule: String,
         after: String,
         next: Vec<String>,
+        /// A part of the warning about the text, if it gets one.
+        warning: Option<String>,
     }
 
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/conformance/schedules.json");
     let cases: Vec<Case> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-    for Case { schedule, after, next } in cases {
+    for Case { schedule, after, next, warning } in cases {
         let expected: Vec<WallTime> = next.iter().map(|due| at(due)).collect();
         assert_eq!(due_times(&schedule, &after, next.len()), expected, "{schedule}");
+
+        let ambiguity = Schedule::parse(&schedule).unwrap().ambiguity();
+        assert_eq!(ambiguity.is_some(), warning.is_some(), "{schedule}");
+        assert!(ambiguity.unwrap_or_default().contains(&warning.unwrap_or_default()), "{schedule}");
     }
 }
