@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from harness import SHORT_LEASE, TIMEOUT, Connection, now, wait_until
+from harness import SHORT_LEASE, TIMEOUT, Connection, Lab, now, wait_until
 from test_member import IDLE
 
 DRAIN_LIMIT = 0.5
@@ -109,6 +109,31 @@ def test_a_stuck_job_is_killed_long_before_the_drain_limit(lab):
     wait_until(lambda: holder.ask("renew") == IDLE, "the lease ends")
 
     assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("renews", [False, True])
+@pytest.mark.parametrize("drains", [False, True])
+def test_a_long_drain_limit_does_not_delay_the_kill(lab: Lab, drains: bool, renews: bool) -> None:
+    _, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=600)
+    holder.ask("renew", progress=True, stop=drains)
+
+    if renews:
+        wait_until(lambda: holder.ask("renew") == IDLE, "the lease ends")
+
+    assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+
+@pytest.mark.long
+def test_a_holder_that_drains_with_progress_lives(lab: Lab) -> None:
+    _, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=600)
+
+    # A holder without progress is killed within 14 s.
+    until = now() + 16
+    while now() < until:
+        assert holder.ask("renew", progress=True, stop=True)["state"] == "leading"
+
+    assert process.poll() is None
 
 
 def test_the_log_explains_a_holder_that_stops_renewing(lab):

@@ -45,7 +45,11 @@ use super::deadline::TICK;
 pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
 /// Without a `work_timeout`, a holder is replaced once it has not renewed for this long.
 pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+/// Work that hangs or has lost its lease gets this long to end, if the drain limit is longer.
+const HANG_LIMIT: Duration = Duration::from_secs(10);
 const CLIENTS_MAX: usize = 128;
+/// The most warnings about jobs that are logged. Clients still get the others.
+const WARNINGS_MAX: usize = 512;
 /// A single member's lease never ends, so its clients get `tolerate_pauses` plus this to renew.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
 /// The interval at which the socket is checked, and made again if it was removed.
@@ -81,6 +85,8 @@ struct Policy {
     single_lease: Duration,
     /// The user's `work_timeout`, which only a renewal with `progress` resets.
     work_timeout: Option<Duration>,
+    /// The longest time without that progress, or else without a renewal, including pauses.
+    stall_limit: Duration,
     kills_holder: bool,
     victims: Victims,
     completion: Completion,
@@ -88,6 +94,8 @@ struct Policy {
     pending_kills: watch::Sender<()>,
     /// The names of the jobs of each client that waits or leads.
     declared: std::sync::Mutex<Vec<Weak<BTreeSet<String>>>>,
+    /// The warnings about jobs that have been logged.
+    warnings: std::sync::Mutex<BTreeSet<String>>,
     leases: std::sync::Mutex<LeaseRecord>,
 }
 
@@ -109,7 +117,8 @@ impl Listener {
         victims: Victims,
     ) -> Result<Server, String> {
         let Listener { endpoint, mut leases } = self;
-        let single_lease = settings.tolerate_pauses.unwrap_or(TOLERATE_PAUSES) + SINGLE_SLACK;
+        let tolerance = settings.tolerate_pauses.unwrap_or(TOLERATE_PAUSES);
+        let single_lease = tolerance + SINGLE_SLACK;
 
         if let Some(data) = &settings.data {
             leases.open_copy(data)?;
@@ -137,18 +146,21 @@ impl Listener {
         };
         leases.allocate(usual_lease).map_err(|error| cannot_listen(endpoint.path(), &error))?;
 
+        let work_timeout = settings.work_timeout.filter(|limit| !limit.is_zero());
         let policy = Arc::new(Policy {
             cluster: status.cluster.to_string(),
             group: status.group.to_string(),
             node: status.node.to_string(),
             drain_limit: settings.drain_limit.unwrap_or(DRAIN_LIMIT),
             single_lease,
-            work_timeout: settings.work_timeout.filter(|limit| !limit.is_zero()),
+            work_timeout,
+            stall_limit: work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT) + tolerance,
             kills_holder: settings.kill_holder,
             victims,
             completion: Completion::default(),
             pending_kills: watch::Sender::new(()),
             declared: std::sync::Mutex::default(),
+            warnings: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
         });
         let slot = Arc::default();
@@ -254,6 +266,16 @@ impl Policy {
     fn count_clients(&self) -> usize {
         let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
         declared.iter().filter(|names| names.strong_count() > 0).count()
+    }
+
+    /// Logs the warnings that are new. Each worker of a server declares the same jobs.
+    fn warn_once(&self, warnings: &[String]) {
+        let mut logged = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        for warning in warnings {
+            if logged.len() < WARNINGS_MAX && logged.insert(warning.clone()) {
+                warn!("{warning}");
+            }
+        }
     }
 
     /// Warns if another client has declared other jobs than `plan`. Later clients are compared with

@@ -22,8 +22,8 @@ use tracing::{info, warn};
 
 use super::connection::Connection;
 use super::process::Process;
-use super::protocol::{self, Request, Response};
-use super::{Policy, holder, sparing};
+use super::protocol::{self, Declaration, Request, Response};
+use super::{HANG_LIMIT, Policy, holder, sparing};
 use crate::run::deadline::Timestamp;
 
 /// The kernel closes a process's connections a moment before it reports the exit.
@@ -89,13 +89,8 @@ impl Client {
         let mut next = self.connection.next().await;
         while let Some(request) = next {
             match request {
-                Ok(Request::Job { name, schedule, timeout_ms, attempts }) => {
-                    let timeout = timeout_ms.map(Duration::from_millis);
-                    let response =
-                        match self.plan.add(&name, schedule.as_deref(), timeout, attempts) {
-                            Ok(()) => Response::Idle,
-                            Err(error) => Response::refused("invalid_job", error.to_string()),
-                        };
+                Ok(Request::Job(job)) => {
+                    let response = self.declare(&job, &policy);
                     self.connection.send(&response);
                 }
                 Ok(Request::Lead {}) => {
@@ -135,6 +130,20 @@ impl Client {
 
             next = self.connection.next().await;
         }
+    }
+
+    fn declare(&mut self, job: &Declaration, policy: &Policy) -> Response {
+        let schedule = job.schedule.as_deref();
+        let timeout = job.timeout_ms.map(Duration::from_millis);
+        let retry_for = job.retry_for_ms.map(Duration::from_millis);
+        let added = self.plan.add_retrying(&job.name, schedule, timeout, job.attempts, retry_for);
+        if let Err(error) = added {
+            return Response::refused("invalid_job", error.to_string());
+        }
+
+        let warnings = self.plan.warnings_of_last();
+        policy.warn_once(&warnings);
+        Response::Declared { warnings }
     }
 
     /// Reports a waiting client whose process has ended without a release. An application server
@@ -300,14 +309,18 @@ async fn campaign<'a>(
 }
 
 /// Completes when work that was just asked to stop should have ended: after `drain_limit`, or as soon
-/// as the member declares the drain over, which it does earlier for a stuck job.
+/// as the member declares the drain over, which it does earlier for a hang. Work that has lost its
+/// lease in another way does not drain, and gets at most [`HANG_LIMIT`] from then on.
 async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
-    let Some(lead) = lead else { return sleep(drain_limit).await };
-
-    tokio::select! {
-        () = sleep(drain_limit) => {}
-        LossCause::DrainLimit = lead.lease_lost() => {}
-    }
+    let ended_early = async {
+        if let Some(lead) = lead
+            && lead.lease_lost().await == LossCause::DrainLimit
+        {
+            return;
+        }
+        sleep(HANG_LIMIT).await;
+    };
+    let _ = timeout(drain_limit, ended_early).await;
 }
 
 pub(super) fn cancel_watch(release_watch: &mut Option<AbortHandle>) {

@@ -15,21 +15,22 @@ use std::future::pending;
 use std::time::Duration;
 
 use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
-use hustings::jobs::internal::schedule;
+use hustings::jobs::internal::{defers_stop, schedule};
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::client::{Client, cancel_watch};
 use super::connection::Connection;
 use super::jobs::RemoteJobs;
 use super::process::Process;
-use super::protocol::{Grant, Renewal, Request, Response, millis};
+use super::protocol::{FEATURES, Grant, Renewal, Request, Response, millis};
 use super::sparing::Sparing;
-use super::{Policy, RENEWAL_TIMEOUT_DEFAULT};
+use super::{HANG_LIMIT, Policy, RENEWAL_TIMEOUT_DEFAULT};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
+use crate::run::signals::SIGNAL_SKEW;
 
 /// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
 /// This is below the longest usual heartbeat interval, so the client's lease survives the same
@@ -51,9 +52,10 @@ enum Renewals {
 }
 
 /// The member's request that the client stop its work.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 struct Stop {
     cause: LossCause,
+    since: Time,
     /// A response has passed the request on to the client.
     is_sent: bool,
 }
@@ -83,6 +85,8 @@ pub(super) struct Holder<'a> {
     last_stretch: Duration,
     /// The time of the last response with a lease.
     answered_at: Time,
+    /// When the work counts as stalled. The elector acts on that only until a handover begins.
+    stalls_at: Time,
     has_renewed: bool,
     renewals: Renewals,
     /// Set once the leadership is lost or being handed over.
@@ -108,6 +112,7 @@ pub(super) async fn hold(
         node: lead.node().to_string(),
         traceparent: lead.election_context().to_traceparent(),
         drain_limit_ms: millis(policy.drain_limit),
+        features: FEATURES,
         work_timeout_ms: policy.work_timeout.map(millis),
     };
     let may_be_killed = policy.kills_holder && client.process.kill_handle().is_ok();
@@ -121,6 +126,7 @@ pub(super) async fn hold(
         granted: None,
         last_stretch: Duration::ZERO,
         answered_at: hustings::clock::now(),
+        stalls_at: hustings::clock::now() + policy.stall_limit,
         has_renewed: false,
         renewals: Renewals::Timely,
         stop: None,
@@ -158,7 +164,7 @@ impl Holder<'_> {
             self.connection.send(&Response::Idle);
         }
 
-        if self.stop == Some(Stop { cause: LossCause::WorkStalled, is_sent: false }) {
+        if end == WorkEnd::Stopped && self.has_stalled() && self.is_silent() {
             let limit = self.policy.work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT);
             warn!(
                 "the client has stopped renewing its lease: it is frozen, or its event loop is \
@@ -200,21 +206,21 @@ impl Holder<'_> {
             tokio::select! {
                 biased;
                 cause = self.lead.lost(), if self.stop.is_none() => {
-                    self.stop = Some(Stop { cause, is_sent: false });
+                    self.stop = Some(Stop { cause, since: hustings::clock::now(), is_sent: false });
                 }
                 request = self.connection.next(), if self.connection.is_open() => match request {
                     Some(Ok(Request::Release { error, finished })) => {
                         return self.release(error, finished);
                     }
                     Some(Ok(Request::Renew(renewal))) => self.renew(renewal),
-                    Some(Ok(Request::Lead {} | Request::Leader {} | Request::Job { .. })) => {
+                    Some(Ok(Request::Lead {} | Request::Leader {} | Request::Job(_))) => {
                         let remedy = "send release first, or use another connection";
                         self.refuse(&Response::refused("already_leading", remedy));
                     }
                     Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
                     None => {}
                 },
-                () = process.ended() => return self.end_of_process(),
+                () = process.ended() => return self.end_of_process().await,
                 () = receive_attempts(self.jobs.as_mut()) => {}
                 () = sleep(tick) => self.check_silence(),
             }
@@ -258,7 +264,7 @@ impl Holder<'_> {
             lease_ms: millis(Duration::from_nanos(
                 deadline.terminate.0.saturating_sub(requested_at.0),
             )),
-            stop: self.stop.is_some(),
+            stop: self.stop.is_some_and(|stop| stop.is_sent),
             grant: self.grant.take(),
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
@@ -267,9 +273,17 @@ impl Holder<'_> {
 
     fn mark_answered(&mut self) {
         self.requested_at = None;
-        if let Some(stop) = &mut self.stop {
+        if self.is_stop_due()
+            && let Some(stop) = &mut self.stop
+        {
             stop.is_sent = true;
         }
+    }
+
+    /// Whether the client is to learn of the stop now. Its continuous jobs go on while the handover
+    /// waits for a scheduled run.
+    fn is_stop_due(&self) -> bool {
+        self.stop.is_some_and(|stop| !stop.is_sent) && !defers_stop(self.lead)
     }
 
     /// Whether a response with `deadline` would bring the client a longer lease or an order.
@@ -278,9 +292,8 @@ impl Holder<'_> {
         let has_grown =
             self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
         let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
-        let has_unsent_stop = self.stop.is_some_and(|stop| !stop.is_sent);
 
-        has_grown || has_orders || has_unsent_stop
+        has_grown || has_orders || self.is_stop_due()
     }
 
     /// Whether the client asked in time, and its lease is running out while it waits.
@@ -302,20 +315,29 @@ impl Holder<'_> {
 
     /// Records, once, that a frozen or blocked client has let its lease run out.
     fn check_silence(&mut self) {
-        let owes_renewal = self.requested_at.is_none() && self.connection.is_open();
-        if owes_renewal
-            && self.renewals == Renewals::Timely
-            && self.granted.is_some_and(|granted| granted.kill.has_passed())
-            && self.may_work()
-        {
+        if self.is_silent() && self.renewals == Renewals::Timely && self.may_work() {
             self.renewals = Renewals::Missed;
             self.lead.report_work(WorkEvent::FellSilent);
         }
     }
 
-    /// With `kill_holder`, hands over if the work hangs, unless the client is spared.
+    fn is_silent(&self) -> bool {
+        let owes_renewal = self.requested_at.is_none() && self.connection.is_open();
+        owes_renewal && self.granted.is_some_and(|granted| granted.kill.has_passed())
+    }
+
+    /// With `kill_holder`, hands over if the work hangs, unless the client is spared. Ends a drain
+    /// in which it hangs, since a long drain limit is meant for work that makes progress.
     async fn check_hang(&mut self) {
         let Some(sparing) = &mut self.sparing else { return };
+
+        if let Some(stop) = self.stop
+            && hustings::clock::now() >= stop.since.max(self.stalls_at) + HANG_LIMIT
+            && self.lead.holds_lease()
+        {
+            warn!("the client's work shows no progress, so it does not get the whole drain_limit");
+            self.lead.report_work(WorkEvent::DrainStalled);
+        }
 
         let has_lease = self.granted.is_some_and(|granted| !granted.kill.has_passed());
         let is_renewing = self.connection.is_open() && (has_lease || self.requested_at.is_some());
@@ -328,7 +350,9 @@ impl Holder<'_> {
     }
 
     fn has_stalled(&self) -> bool {
-        self.stop.is_some_and(|stop| stop.cause == LossCause::WorkStalled)
+        self.stop.is_some_and(|stop| {
+            stop.cause == LossCause::WorkStalled || hustings::clock::now() >= self.stalls_at
+        })
     }
 
     /// Responds to the pending request now, since each request gets one response, in order.
@@ -346,8 +370,12 @@ impl Holder<'_> {
 
         // A renewal alone resets the elector's work timeout if the user has set none, or if there
         // are jobs, whose attempts are timed separately.
-        if self.policy.work_timeout.is_none() || self.jobs.is_some() {
+        let is_excused = self.policy.work_timeout.is_none() || self.jobs.is_some();
+        if is_excused {
             self.lead.report_work(WorkEvent::Excused);
+        }
+        if is_excused || renewal.progress {
+            self.stalls_at = hustings::clock::now() + self.policy.stall_limit;
         }
         self.record(renewal);
 
@@ -409,14 +437,20 @@ impl Holder<'_> {
     }
 
     /// The process may have sent outcomes or a release just before it ended.
-    fn end_of_process(&mut self) -> WorkEnd {
+    async fn end_of_process(&mut self) -> WorkEnd {
         let requests: Vec<Request> = self.connection.last_requests().collect();
         for request in requests {
             match request {
                 Request::Release { error, finished } => return self.release(error, finished),
                 Request::Renew(renewal) => self.record(renewal),
-                Request::Lead {} | Request::Leader {} | Request::Job { .. } => {}
+                Request::Lead {} | Request::Leader {} | Request::Job(_) => {}
             }
+        }
+
+        // A signal to all processes may have ended the client first. For its runs, that is a
+        // planned stop and no crash.
+        if self.jobs.as_ref().is_some_and(RemoteJobs::has_scheduled_run) {
+            let _ = timeout(SIGNAL_SKEW, self.lead.lost()).await;
         }
         self.end_unreleased("the holder's process ended without a release")
     }

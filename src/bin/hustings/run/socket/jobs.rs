@@ -3,15 +3,17 @@
 //! and the client's reports of progress and outcomes go back to it.
 //!
 //! The scheduler cancels an attempt, for example at its timeout, by ending the attempt's own
-//! `Leadership`. So `!attempt.lead.holds_lease()` means that the attempt is cancelled.
+//! `Leadership`. So `!attempt.lead.holds_lease()` means that the attempt is cancelled. A
+//! continuous attempt is usually asked to stop before that, which `!attempt.lead.is_valid()` shows.
 
 use std::collections::BTreeMap;
 use std::future::pending;
 
-use hustings::elector::{WorkEvent, WorkFailure};
+use hustings::elector::{LossCause, WorkEvent, WorkFailure};
 use hustings::jobs::internal::{Attempt, Ending, Plan};
 use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::JoinSet;
 
 use super::protocol::{EndedAttempt, JobOrders, StartOrder, millis};
 
@@ -24,6 +26,8 @@ pub(super) struct RemoteJobs<'a> {
     incoming: UnboundedReceiver<Attempt>,
     /// The attempts that have not ended, by the id that the client knows.
     attempts: BTreeMap<u64, (Attempt, Sent)>,
+    /// Each task ends when an attempt is asked to stop, so that its order waits for no tick.
+    stops: JoinSet<LossCause>,
     last_id: u64,
     scheduler: SchedulerState,
 }
@@ -33,6 +37,7 @@ pub(super) struct RemoteJobs<'a> {
 enum Sent {
     Nothing,
     Start,
+    Stop,
     Cancel,
 }
 
@@ -47,20 +52,27 @@ enum SchedulerState {
 impl<'a> RemoteJobs<'a> {
     pub(super) fn new(plan: &'a Plan, incoming: UnboundedReceiver<Attempt>) -> RemoteJobs<'a> {
         let scheduler = SchedulerState::Running;
-        RemoteJobs { plan, incoming, attempts: BTreeMap::new(), last_id: 0, scheduler }
+        let stops = JoinSet::new();
+        RemoteJobs { plan, incoming, attempts: BTreeMap::new(), stops, last_id: 0, scheduler }
     }
 
-    /// Waits for new attempts, or for the scheduler's end. Cancel safe.
+    /// Waits for new attempts, for a request to stop one, or for the scheduler's end. Cancel safe.
     pub(super) async fn receive(&mut self) {
         if self.is_done() {
             return pending().await;
         }
 
         let mut attempts = Vec::new();
-        if self.incoming.recv_many(&mut attempts, usize::MAX).await == 0 {
-            self.scheduler = SchedulerState::Finished;
+        tokio::select! {
+            count = self.incoming.recv_many(&mut attempts, usize::MAX) => if count == 0 {
+                self.scheduler = SchedulerState::Finished;
+            },
+            Some(_) = self.stops.join_next() => {}
         }
+
         for attempt in attempts {
+            let lead = attempt.lead.clone();
+            self.stops.spawn(async move { lead.lost().await });
             self.last_id += 1;
             self.attempts.insert(self.last_id, (attempt, Sent::Nothing));
         }
@@ -70,11 +82,16 @@ impl<'a> RemoteJobs<'a> {
         self.scheduler != SchedulerState::Running
     }
 
+    pub(super) fn has_scheduled_run(&self) -> bool {
+        self.attempts.values().any(|(attempt, _)| attempt.due_ms().is_some())
+    }
+
     /// Whether [`RemoteJobs::take_orders`] has anything to do.
     pub(super) fn has_orders(&self) -> bool {
         let is_due = |(attempt, sent): &(Attempt, Sent)| match sent {
             Sent::Nothing => true,
-            Sent::Start => !attempt.lead.holds_lease(),
+            Sent::Start => !attempt.lead.is_valid(),
+            Sent::Stop => !attempt.lead.holds_lease(),
             Sent::Cancel => false,
         };
         self.scheduler == SchedulerState::Finished || self.attempts.values().any(is_due)
@@ -88,10 +105,11 @@ impl<'a> RemoteJobs<'a> {
         }
 
         for (id, (attempt, mut sent)) in std::mem::take(&mut self.attempts) {
+            let is_valid = attempt.lead.is_valid();
             match sent {
-                // Cancelled before the client fetched it, as when the client is blocked for the
+                // Stopped before the client fetched it, as when the client is blocked for the
                 // attempt's whole timeout.
-                Sent::Nothing if !attempt.lead.holds_lease() => {
+                Sent::Nothing if !is_valid => {
                     attempt.end(Ending::NotStarted);
                     continue;
                 }
@@ -99,9 +117,13 @@ impl<'a> RemoteJobs<'a> {
                     orders.start.push(self.start_order(id, &attempt));
                     sent = Sent::Start;
                 }
-                Sent::Start if !attempt.lead.holds_lease() => {
+                Sent::Start | Sent::Stop if !attempt.lead.holds_lease() => {
                     orders.cancel.push(id);
                     sent = Sent::Cancel;
+                }
+                Sent::Start if !is_valid => {
+                    orders.stop_attempts.push(id);
+                    sent = Sent::Stop;
                 }
                 _ => {}
             }
@@ -128,10 +150,12 @@ impl<'a> RemoteJobs<'a> {
             attempt.lead.report_work(WorkEvent::Progressed(alive_at));
         }
 
-        for EndedAttempt { id, error, interrupted } in ended {
+        for EndedAttempt { id, error, interrupted, late } in ended {
             let Some((attempt, _)) = self.attempts.remove(&id) else { continue };
             attempt.end(match error {
                 Some(text) => Ending::Failed(WorkFailure::Error(text.into())),
+                // The client may have cancelled it without an order, as at the end of its lease.
+                None if late => Ending::Late,
                 None if interrupted => Ending::Interrupted,
                 None => Ending::Returned,
             });

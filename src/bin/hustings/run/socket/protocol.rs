@@ -11,17 +11,14 @@ use serde::{Deserialize, Serialize};
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
+/// The additions to this version that a client may use only if its grant names them.
+pub(super) const FEATURES: &[&str] = &["deferred_stop", "late"];
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Request {
     /// Declares a job for this connection's leaderships.
-    Job {
-        name: String,
-        schedule: Option<String>,
-        timeout_ms: Option<u64>,
-        attempts: Option<u32>,
-    },
+    Job(Declaration),
     Lead {},
     /// Asks which member leads.
     Leader {},
@@ -34,6 +31,16 @@ pub(super) enum Request {
         #[serde(default)]
         finished: bool,
     },
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Declaration {
+    pub(super) name: String,
+    pub(super) schedule: Option<String>,
+    pub(super) timeout_ms: Option<u64>,
+    pub(super) attempts: Option<u32>,
+    pub(super) retry_for_ms: Option<u64>,
 }
 
 #[derive(Debug, Default, PartialEq, Deserialize)]
@@ -55,6 +62,9 @@ pub(super) struct EndedAttempt {
     pub(super) error: Option<String>,
     #[serde(default)]
     pub(super) interrupted: bool,
+    /// The code returned without an error after it was cancelled.
+    #[serde(default)]
+    pub(super) late: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -62,6 +72,12 @@ pub(super) struct EndedAttempt {
 pub(super) enum Response {
     /// The connection holds no leadership, and does not wait for one.
     Idle,
+    /// The response to a valid `job`.
+    #[serde(rename = "idle")]
+    Declared {
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        warnings: Vec<String>,
+    },
     /// The response to `leader`, which only an idle connection gets.
     #[serde(rename = "idle")]
     Leader {
@@ -92,15 +108,18 @@ pub(super) struct Grant {
     pub(super) node: String,
     pub(super) traceparent: Option<String>,
     pub(super) drain_limit_ms: u64,
+    pub(super) features: &'static [&'static str],
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) work_timeout_ms: Option<u64>,
 }
 
-/// The attempts of jobs that the client is to start or cancel.
+/// The attempts of jobs that the client is to start, ask to stop, or cancel.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct JobOrders {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) start: Vec<StartOrder>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) stop_attempts: Vec<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) cancel: Vec<u64>,
     /// All attempts have ended, and the client is to release.

@@ -1,0 +1,115 @@
+"""The member's side of jobs: warnings, deferred stops, and why it thinks that an attempt ended."""
+
+import json
+import signal
+import subprocess
+from typing import Any
+
+import pytest
+
+from harness import PROGRAM, TIMEOUT, Connection, Lab, Member, wait_until
+from test_kill_holder import connect_from_process
+from test_member import IDLE
+
+
+class Holder:
+    """A client that leads, with a continuous job and a scheduled run in progress."""
+
+    def __init__(self, lab: Lab, *arguments: str) -> None:
+        self.member: Member = lab.member("--drain-limit=10m", *arguments)
+        self.member.connect()
+        self.connection, self.process = connect_from_process(lab, self.member)
+        assert self.connection.ask("job", name="relay") == IDLE
+        assert self.connection.ask("job", name="report", schedule="1s") == IDLE
+        self.grant = self.connection.ask("lead")
+
+        self.ids: dict[str, int] = {}
+        while len(self.ids) < 2:
+            self.ids |= {it["job"]: it["id"] for it in self.await_field("start")}
+
+    def await_field(self, name: str, **renewal: object) -> Any:
+        """Renews until an answer has that field, and returns its value."""
+        return wait_until(lambda: self.connection.ask("renew", **renewal).get(name), name)
+
+    def order(self, action: str, job: str) -> None:
+        address = f"127.0.0.1:{self.member.port}"
+        subprocess.run([PROGRAM, "job", action, address, job], check=True, timeout=TIMEOUT)
+
+
+def first_run(lab: Lab) -> dict[str, Any]:
+    """Waits for the journal's report of the first scheduled attempt."""
+
+    def find() -> dict[str, Any] | None:
+        lines = (lab.directory / "a/hustings.journal").read_text().split("\n")[:-1]
+        reports = map(json.loads, lines)
+        return next((it for it in reports if it.get("job") == "report"), None)
+
+    return wait_until(find, "an attempt ends")
+
+
+def test_every_client_gets_a_warning_and_the_member_logs_it_once(lab: Lab) -> None:
+    member = lab.member(environment={"TZ": "UTC"})
+    for _ in range(3):
+        client: Connection = member.connect()
+        [warning] = client.ask("job", name="a", schedule="@daily")["warnings"]
+        assert client.ask("job", name="b", schedule="@daily", retry_for_ms=60_000) == IDLE
+
+    member.signal(signal.SIGTERM)
+    member.process.wait(TIMEOUT)
+    assert "retry_for" in warning and lab.logs().count(warning) == 1
+
+
+@pytest.mark.parametrize("who", ["client", "sidecar", "standby"])
+def test_the_stop_waits_for_the_run(lab: Lab, who: str) -> None:
+    standby = ["--standby", f"--socket={lab.directory}/a.sock", "--", "sleep", "600"]
+    holder = Holder(lab, *(standby if who == "standby" else []))
+    if who != "client":
+        holder.member.signal(signal.SIGTERM)
+
+    def is_draining() -> bool:
+        answer = holder.connection.ask("renew", stop=who == "client")
+        assert not answer["stop"] and "stop_attempts" not in answer
+        return holder.member.work()["state"] == "stopping"
+
+    for _ in range(5):
+        wait_until(is_draining, "the handover begins")
+    assert "the command stopped" not in lab.logs()
+
+    holder.await_field("stop", ended=[{"id": holder.ids["report"]}])
+    holder.await_field("done", ended=[{"id": holder.ids["relay"], "interrupted": True}])
+    assert first_run(lab)["outcome"] == "succeeded"
+    assert "deferred_stop" in holder.grant["features"]
+
+
+@pytest.mark.parametrize("before", ["nothing", "release", "stop", "SIGTERM"])
+def test_a_holder_that_ends_has_crashed_unless_a_stop_had_begun(lab: Lab, before: str) -> None:
+    holder = Holder(lab)
+    if before == "release":
+        holder.connection.request("release")
+    elif before == "stop":
+        holder.connection.request("renew", stop=True)
+    elif before == "SIGTERM":
+        holder.member.signal(signal.SIGTERM)
+
+    holder.process.terminate()
+
+    assert first_run(lab)["reason"] == ("crashed" if before == "nothing" else "planned_stop")
+
+
+def test_a_late_return_is_no_success_even_if_the_member_cancelled_nothing(lab: Lab) -> None:
+    holder = Holder(lab)
+
+    ended = {"id": holder.ids["report"], "interrupted": True, "late": True}
+    assert holder.connection.ask("renew", ended=[ended])["state"] == "leading"
+
+    assert first_run(lab)["outcome"] == "interrupted" and first_run(lab)["late"]
+
+
+def test_an_order_reaches_only_the_attempt_that_it_names(lab: Lab) -> None:
+    holder = Holder(lab)
+
+    holder.order("pause", "relay")
+    assert holder.await_field("stop_attempts") == [holder.ids["relay"]]
+
+    holder.order("cancel", "report")
+    assert holder.await_field("cancel") == [holder.ids["report"]]
