@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tracing::subscriber::NoSubscriber;
+
 const QUEUE_BYTES_MAX: usize = 1 << 20;
 /// The nominal size of a deferred call, for the queue's limit.
 const CALL_BYTES: usize = 1024;
@@ -33,6 +35,16 @@ pub(crate) fn defer(line: impl FnOnce() + Send + 'static) {
 /// Like [`defer`], for the application's own tasks: waits briefly unless the log is behind.
 pub(crate) fn log_and_wait(line: impl FnOnce() + Send + 'static) {
     CALLS.push(call(line), LINE_WAIT);
+}
+
+/// Warns of a mistake in the set-up. The application may not have installed its subscriber yet, and
+/// the warning then goes to standard error.
+pub(crate) fn warn_at_start(warning: &str) {
+    if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
+        let _ = writeln!(io::stderr(), "hustings: warning: {warning}");
+    } else {
+        tracing::warn!(target: "hustings::election", "{warning}");
+    }
 }
 
 fn call(line: impl FnOnce() + Send + 'static) -> Entry {

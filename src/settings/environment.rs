@@ -2,9 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::io::Write;
-
-use tracing::subscriber::NoSubscriber;
 
 use super::{Key, Settings, SettingsError, Source};
 
@@ -101,20 +98,13 @@ impl Settings {
 
     /// Warns of each variable that was ignored. Its value may be a secret, and is not shown.
     pub(super) fn warn_of_foreign_variables(&self) {
-        let lacks_subscriber =
-            tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>);
-
         for name in &self.origins.foreign_variables {
             let warning = format!(
                 "the variable {} is not a setting of this release, and is ignored. If it is meant as one, \
                  look up its name in docs/configuration.md",
                 name.escape_debug()
             );
-            if lacks_subscriber {
-                let _ = writeln!(std::io::stderr(), "hustings: warning: {warning}");
-            } else {
-                tracing::warn!(target: "hustings::election", "{warning}");
-            }
+            crate::logging::warn_at_start(&warning);
         }
     }
 }

@@ -86,13 +86,15 @@ static KEYS: &[Key] = keys! {
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
     restart in run as Restart: "always", "on-failure", "After exit 0, run the command again with backoff (always), or do not (on-failure). If this is not set, a standby command runs again unless its work function has finished";
     schedule in run as ScheduleOrOff: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
-    attempts in run: "3", "3", "Start a failed or interrupted scheduled run this often in all; 1 is at most once";
+    attempts in run: "3", "3", "Start a scheduled run at most this often; 1 is at most once. If this is not set, planned stops use no attempt";
+    retry_for in run: "2h", "none", "Keep retrying a scheduled run for this long after its first failure, but not past its next due time";
+    timeout in run as OrOff: "30m", "off", "Stop an attempt of a scheduled run after this long, and count it as failed";
     standby in run: "true", "false", "Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET";
     socket in run: "/run/planner/socket", "none", "Serve leadership on this Unix socket; without a command, as a sidecar";
     socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
     stop_signal as StopSignal: "INT", "TERM", "The signal that asks the command to stop";
     stop_target as StopTarget: "command", "group", "group signals the command's process group, command only its own process";
-    kill_holder: "true", "false", "Kill a socket client's process if its work outlasts drain_limit; spare the last application for up to 5m while an earlier victim is down";
+    kill_holder: "true", "false", "Kill a socket client's process if its work hangs or outlasts drain_limit; spare the last application for up to 5m while an earlier victim is down";
 };
 
 /// Other names that are accepted: those of the builder and of `Timing`.

@@ -1,16 +1,19 @@
 //! The settings that say when and where `hustings run` runs its command.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
 use super::value::{Field, Value, one_of, quoted};
 
 /// The keys that only `hustings run` acts on. An embedded member warns of them.
-pub(super) const RUN_KEYS: [&str; 9] = [
+pub(super) const RUN_KEYS: [&str; 11] = [
     "restart",
     "schedule",
     "attempts",
+    "retry_for",
+    "timeout",
     "standby",
     "socket",
     "socket_mode",
@@ -27,6 +30,8 @@ pub struct RunSettings {
     pub restart: Option<String>,
     pub schedule: Option<String>,
     pub attempts: Option<u32>,
+    pub retry_for: Option<Duration>,
+    pub timeout: Option<Duration>,
     pub standby: bool,
     pub socket: Option<PathBuf>,
     pub socket_mode: Option<u32>,

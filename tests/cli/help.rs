@@ -62,7 +62,7 @@ fn the_summary_of_run_fits_a_screen() {
 
     assert!(help.lines().count() <= 24 && flags(&help).len() <= 12, "{help}");
     assert!(help.lines().all(|line| line.len() <= 100), "{help}");
-    assert!(help.contains("hustings run --help"), "{help}");
+    assert!(help.contains("hustings run --help") && help.contains("--timeout"), "{help}");
 }
 
 #[test]

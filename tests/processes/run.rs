@@ -10,6 +10,7 @@ mod log_lines;
 mod logs;
 mod metrics;
 mod orphans;
+mod outcomes;
 mod parent;
 mod proxies;
 mod rollout;

@@ -98,6 +98,10 @@ fn invalid_flags_are_refused_before_anything_is_written() {
         (&["--schedule", "0 0 30 2 *"][..], "no such date"),
         (&["--schedule", "1m", "--attempts", "0"], "0 attempts"),
         (&["--attempts", "2"], "--schedule"),
+        (&["--timeout", "1m"], "--timeout needs --schedule"),
+        (&["--retry-for", "1h"], "--retry-for needs --schedule"),
+        (&["--schedule", "1m", "--retry-for", "0s"], "--retry-for: "),
+        (&["--schedule", "1m", "--retry-for", "1h", "--attempts", "1"], "has no effect"),
         (&["--schedule", "1m", "--standby"], "hustings.Job"),
         (&["--schedule", "1m", "--restart", "always"], "Remove --restart"),
     ] {

@@ -8,13 +8,15 @@
 use std::env;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::StartWhen;
 use hustings::jobs::internal::Plan;
-use hustings::settings::Source;
+use hustings::settings::{RunSettings, Source};
 use tracing::warn;
 
+use super::attempt::RUN_CLEANUP;
 use super::{activation, command, socket};
 
 /// The name of the scheduled job. It is fixed, because a deploy may change the command's path and
@@ -62,10 +64,12 @@ impl Arguments {
 
     /// Returns the job that `schedule` declares.
     pub(super) fn plan(&self, settings: &Settings) -> Result<Option<Plan>, String> {
-        let attempts = settings.run.attempts;
+        let RunSettings { attempts, retry_for, .. } = settings.run;
+        let timeout = settings.run.timeout.filter(|limit| !limit.is_zero());
         let Some(schedule) = &settings.run.schedule else {
-            return match attempts {
-                Some(_) => Err(format!("{} needs --schedule", cite(settings, "attempts"))),
+            let option = attempts.and(Some("attempts")).or(retry_for.and(Some("retry_for")));
+            return match option.or(timeout.and(Some("timeout"))) {
+                Some(key) => Err(format!("{} needs --schedule", cite(settings, key))),
                 None => Ok(None),
             };
         };
@@ -84,10 +88,23 @@ impl Arguments {
         }
 
         let mut plan = Plan::default();
-        plan.add(JOB, Some(schedule), None, attempts).map_err(|error| match attempts {
-            Some(0) => format!("{}: {error}", cite(settings, "attempts")),
-            _ => format!("{cited}: {error}"),
+        plan.reserve_cleanup(RUN_CLEANUP);
+        plan.add_retrying(JOB, Some(schedule), timeout, attempts, retry_for).map_err(|error| {
+            let key = match (attempts, retry_for) {
+                (Some(0), _) => "attempts",
+                (Some(1), Some(_)) | (_, Some(Duration::ZERO)) => "retry_for",
+                _ => "schedule",
+            };
+            format!("{}: {error}", cite(settings, key))
         })?;
+
+        for warning in plan.warnings_of_last() {
+            warn!("{warning}");
+        }
+        if timeout.is_some() && settings.work_timeout.is_some_and(|limit| !limit.is_zero()) {
+            let ignored = cite(settings, "work_timeout");
+            warn!("{ignored} has no effect beside {}: remove one", cite(settings, "timeout"));
+        }
         Ok(Some(plan))
     }
 

@@ -18,15 +18,19 @@ use tracing::{error, info, warn};
 use super::alive_file::{self, AliveFile};
 use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch, StopPolicy};
 use super::deadline::{Deadline, TICK, Timestamp};
+use super::guard::LEFTOVER_LIMIT;
 use super::guard_handle::GuardHandle;
 use super::reaper::{Reaper, SWEEP_LIMIT};
-use super::signals::{STOP_SIGNALS, Signals};
+use super::signals::Signals;
 
 /// The guard's time to report after the drain limit (the command's time to stop) has passed.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 /// A scheduled run may use the whole drain limit. It then gets the stop signal, and this time to
 /// clean up. With `--schedule`, the elector's drain limit is extended by as much.
 pub(super) const RUN_CLEANUP: Duration = Duration::from_secs(1);
+/// The longest time that a run has after its stop signal, as at its timeout. After 10 s the scheduler
+/// would take it for stuck, and move leadership.
+const RUN_STOP_MAX: Duration = Duration::from_secs(9);
 /// The interval at which the alive file is checked for progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -79,10 +83,9 @@ impl Runner {
         launch: Launch,
     ) -> Ending {
         let is_valid = purpose.leadership(lead).is_valid();
-        let Some(lease_end) = lead.lease_end() else { return Ending::Stopped };
-        if !is_valid {
-            return Ending::Stopped;
-        }
+        let (true, Some(lease_end)) = (is_valid, lead.lease_end()) else {
+            return Ending::Stopped { is_late: false };
+        };
         let Some(mut guard) = self.guard.take() else {
             return Ending::Error("there is no guard process".to_owned());
         };
@@ -134,7 +137,7 @@ impl Runner {
     }
 
     pub(super) fn is_stop_signal(&self, signal: Signal) -> bool {
-        STOP_SIGNALS.contains(&signal) || signal.as_raw() == self.stop.signal
+        self.stop.is_stop_signal(signal)
     }
 
     /// Returns the signal that asks the command to stop, after this process has `received` one.
@@ -185,7 +188,8 @@ impl Runner {
                 alive_file::ENV_VAR
             );
         }
-        guard.send(&GuardCommand::Start { launch, stop: self.stop, deadline: attempt.sent })?;
+        let stop = purpose.stop_policy(self.stop);
+        guard.send(&GuardCommand::Start { launch, stop, deadline: attempt.sent })?;
 
         loop {
             // Read the clock before the reports, so that a pause of this process is not blamed on
@@ -212,7 +216,7 @@ impl Runner {
                     self.handle_signal(signal, elector, guard, attempt).await?;
                 }
                 () = &mut must_stop, if attempt.drain_deadline.is_none() => {
-                    guard.send(&attempt.stop(self.stop.signal, self.stop))?;
+                    guard.send(&attempt.stop(stop.signal, stop))?;
                 }
                 () = guard.readable() => {}
                 () = self.reaper.reap_next() => {}
@@ -262,6 +266,16 @@ impl<'a> Purpose<'a> {
         }
     }
 
+    fn stop_policy(self, member: StopPolicy) -> StopPolicy {
+        match self {
+            Purpose::Work => member,
+            Purpose::Run(_) => {
+                let drain_limit = member.drain_limit.min(RUN_STOP_MAX);
+                StopPolicy { drain_limit, is_run: true, ..member }
+            }
+        }
+    }
+
     /// Completes when the command is to get the stop signal. For `Work` that is as soon as the
     /// member begins to give up leadership. A scheduled run may go on for `drain_limit` after that,
     /// unless its own leadership is lost first.
@@ -292,6 +306,7 @@ impl Attempt<'_> {
                     info!(pid, fence = self.lead.fence().get(), "the command started");
                 }
                 GuardReport::Renewed(deadline) => self.confirmed = deadline,
+                GuardReport::KilledLeftovers => warn_of_leftovers(),
                 GuardReport::Ended { ending, survivors } => return Ok(Some((ending, survivors))),
             }
         }
@@ -340,4 +355,11 @@ impl Attempt<'_> {
         let lease = self.sent.backstop.min(self.confirmed.backstop);
         lease.min(self.drain_deadline.unwrap_or(Timestamp::NEVER))
     }
+}
+
+pub(super) fn warn_of_leftovers() {
+    warn!(
+        "killed the processes that the command left behind, so their work may be incomplete. They get \
+         at most {LEFTOVER_LIMIT:?} after its exit: make the command wait for them, or end them"
+    );
 }

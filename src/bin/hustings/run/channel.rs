@@ -10,13 +10,14 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rustix::process::geteuid;
+use rustix::process::{Signal, geteuid};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
+use super::signals::STOP_SIGNALS;
 
 /// The environment variable that gives the guard its secret.
 pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
@@ -56,6 +57,14 @@ pub(super) struct StopPolicy {
     pub(super) drain_limit: Duration,
     /// The time that a command without a lease deadline may outlive the supervisor.
     pub(super) orphan_limit: Duration,
+    /// The command is a scheduled run, whose outcome is recorded.
+    pub(super) is_run: bool,
+}
+
+impl StopPolicy {
+    pub(super) fn is_stop_signal(&self, signal: Signal) -> bool {
+        STOP_SIGNALS.contains(&signal) || signal.as_raw() == self.signal
+    }
 }
 
 /// A message from the guard to the supervisor.
@@ -67,6 +76,8 @@ pub(super) enum GuardReport {
     Started(i32),
     /// Confirms that the guard now enforces this deadline.
     Renewed(Deadline),
+    /// The command has exited by itself, and the processes that it left behind are killed.
+    KilledLeftovers,
     /// Sent once the command's processes are gone, or `survivors` could not be killed.
     Ended { ending: Ending, survivors: bool },
 }
@@ -80,8 +91,10 @@ pub(super) enum Ending {
     Signaled(i32),
     /// Could not be started or monitored, for this reason.
     Error(String),
-    /// Exited after a stop request.
-    Stopped,
+    /// Exited after a stop request; `is_late` if its status was 0.
+    Stopped { is_late: bool },
+    /// As `Stopped`, for a scheduled run after a stop signal that was sent to all processes.
+    Interrupted { is_late: bool },
     /// Had to be killed after a stop request.
     Killed,
     /// The lease was not renewed in time.

@@ -23,10 +23,12 @@ pub(super) const ROLE: &str = "__exec";
 
 /// The variables that the command does not inherit. A nested `hustings run` would apply them to its
 /// own command, and a command that embeds release 0.1.1 would refuse them as unknown.
-const NOT_INHERITED: [&str; 8] = [
+const NOT_INHERITED: [&str; 10] = [
     "HUSTINGS_RESTART",
     "HUSTINGS_SCHEDULE",
     "HUSTINGS_ATTEMPTS",
+    "HUSTINGS_RETRY_FOR",
+    "HUSTINGS_TIMEOUT",
     "HUSTINGS_STANDBY",
     "HUSTINGS_SOCKET_MODE",
     "HUSTINGS_KILL_HOLDER",

@@ -12,6 +12,7 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::time::Duration;
 
 use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
@@ -21,11 +22,14 @@ use super::channel::{
 };
 use super::deadline::{Deadline, TICK, Timestamp};
 use super::reaper::Reaper;
-use super::signals::Signals;
+use super::signals::{Dispositions, SIGNAL_SKEW, Signals};
 use super::{alive_file, command, runtime_dir};
 
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
+/// The time for *leftovers*, the processes that outlive the command, to end by themselves. A shell
+/// does not wait for the `gzip` in `exec > >(gzip > file)`.
+pub(super) const LEFTOVER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs as the guard, until the supervisor and the command have both ended.
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
@@ -36,8 +40,8 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     // Signals for the supervisor's process group miss the new session. It also has no controlling
     // terminal, so the command can use one without being stopped by SIGTTIN or SIGTTOU.
     process::setsid()?;
-    // Ignore signals: systemd sends them to every process of a unit, and the guard must survive.
-    let _ignored = Signals::catch()?;
+    // Catch signals: systemd sends them to every process of a unit, and the guard must survive.
+    let signals = Signals::catch()?;
     // A kill by the name `hustings` must miss the guard.
     #[cfg(target_os = "linux")]
     let _ = std::fs::write("/proc/self/comm", "lease-guard");
@@ -53,7 +57,7 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
 
     // The secret shows the supervisor that this connection comes from its own guard.
     channel.send(&GuardReport::Hello(secret))?;
-    Guard { channel, reaper, is_orphan: false }.serve(command).await;
+    Guard { channel, reaper, signals, is_orphan: false }.serve(command).await;
 
     // The supervisor was killed, and could not remove its temporary directory.
     if let Some(directory) = directory {
@@ -65,6 +69,7 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
 struct Guard {
     channel: Channel,
     reaper: Reaper,
+    signals: Signals,
     /// The supervisor has ended.
     is_orphan: bool,
 }
@@ -81,13 +86,26 @@ struct Child {
     has_lapsed: bool,
     /// Set once the command's own process has been reaped.
     status: Option<ExitStatus>,
+    /// When leftovers are killed. Set if the command exits without a stop request.
+    leftovers_until: Timestamp,
+    /// Read at each tick of a scheduled run, since a signal may end it at once.
+    dispositions: Dispositions,
+    /// A stop signal that the command does not ignore has reached the guard. Nothing signals the
+    /// guard alone, so it has reached the command too.
+    was_signalled: bool,
 }
 
 impl Guard {
     /// Runs the command once for each `Start`, until the supervisor closes the channel.
     async fn serve(&mut self, command: &[OsString]) {
         while !self.is_orphan {
-            match self.channel.next().await {
+            let received = tokio::select! {
+                biased;
+                // A signal from before its start does not concern a command.
+                _ = self.signals.next() => continue,
+                received = self.channel.next() => received,
+            };
+            match received {
                 Ok(GuardCommand::Start { launch, stop, deadline }) => {
                     let report = self.start(command, launch, stop, deadline).await;
                     self.report(&report);
@@ -120,28 +138,53 @@ impl Guard {
         };
         self.report(&GuardReport::Started(pid.as_raw_pid()));
 
-        let mut child =
-            Child { pid, policy, deadline, drain_until: None, has_lapsed: false, status: None };
-        let ending = self.watch(&mut child).await;
+        let mut child = Child {
+            pid,
+            policy,
+            deadline,
+            drain_until: None,
+            has_lapsed: false,
+            status: None,
+            leftovers_until: Timestamp::NEVER,
+            dispositions: Dispositions::default(),
+            was_signalled: false,
+        };
+        let mut ending = self.watch(&mut child).await;
 
         // Kill whatever the command has left behind. `sweep` returns whether all of it is gone.
         let survivors = !self.reaper.sweep(Some(pid)).await;
-        GuardReport::Ended {
-            ending: if child.has_lapsed { Ending::Lapsed } else { ending },
-            survivors,
+
+        if child.has_lapsed {
+            ending = Ending::Lapsed;
+        } else if policy.is_run
+            && child.drain_until.is_none()
+            && self.was_signalled(&mut child).await
+        {
+            ending = Ending::Interrupted { is_late: child.has_succeeded() };
         }
+        GuardReport::Ended { ending, survivors }
+    }
+
+    /// Whether a signal to all processes has ended the command, which may have got it first.
+    async fn was_signalled(&mut self, child: &mut Child) -> bool {
+        // Exit 0 answers a signal only through a handler. The shortest wait still lets the runtime
+        // deliver a signal that has arrived.
+        let is_suspect = !child.has_succeeded() || child.dispositions.catches(Signal::TERM);
+        let wait = if is_suspect { SIGNAL_SKEW } else { Duration::from_millis(1) };
+
+        let signalled = async {
+            while !child.was_signalled {
+                child.note_signal(self.signals.next().await);
+            }
+        };
+        tokio::time::timeout(wait, signalled).await.is_ok()
     }
 
     /// Applies the supervisor's messages and the deadlines until the command has exited or must be
     /// killed. The caller kills the remaining processes.
     async fn watch(&mut self, child: &mut Child) -> Ending {
         loop {
-            self.reaper.reap(|pid, status| {
-                if pid == child.pid {
-                    child.status = Some(ExitStatus::from_raw(status.as_raw()));
-                }
-            });
-            if let Some(ending) = child.ending() {
+            if let Some(ending) = self.reap(child) {
                 return ending;
             }
 
@@ -159,13 +202,47 @@ impl Guard {
                 return Ending::Killed;
             }
 
+            if child.policy.is_run && child.status.is_none() {
+                child.dispositions.update(child.pid);
+            }
+
             // Timers do not count a system suspend, so the clock is read at least every `TICK`.
             tokio::select! {
+                biased;
+                signal = self.signals.next() => child.note_signal(signal),
                 () = self.reaper.exited() => {}
                 () = self.channel.readable(), if !self.is_orphan => {}
                 () = tokio::time::sleep(next.remaining().min(TICK)) => {}
             }
         }
+    }
+
+    /// Returns how the command has ended, or `None` while it or its leftovers may run on.
+    fn reap(&mut self, child: &mut Child) -> Option<Ending> {
+        let has_children = self.reaper.reap(|pid, status| {
+            if pid == child.pid {
+                child.note_exit(ExitStatus::from_raw(status.as_raw()));
+            }
+        });
+        let status = child.status?;
+        let has_group = process::test_kill_process_group(child.pid).is_ok();
+
+        let (ending, must_wait) = if child.drain_until.is_some() {
+            // A wrapper script often ends before the worker that it started has drained. Processes
+            // that were not asked to stop are not waited for.
+            (Ending::Stopped { is_late: status.success() }, child.policy.to_group && has_group)
+        } else {
+            let signaled = status.signal().map(Ending::Signaled);
+            (status.code().map(Ending::Exited).or(signaled)?, has_children || has_group)
+        };
+
+        if must_wait {
+            if !child.leftovers_until.has_passed() {
+                return None;
+            }
+            self.report(&GuardReport::KilledLeftovers);
+        }
+        Some(ending)
     }
 
     /// Applies the messages that have arrived. A lapse is final, so a later renewal is ignored.
@@ -227,16 +304,24 @@ impl Child {
         }
     }
 
-    /// Returns how the command has ended, or `None` while it runs or drains.
-    fn ending(&self) -> Option<Ending> {
-        let status = self.status?;
-        if self.drain_until.is_none() {
-            return status.code().map(Ending::Exited).or(status.signal().map(Ending::Signaled));
+    fn note_exit(&mut self, status: ExitStatus) {
+        self.status = Some(status);
+        if self.drain_until.is_some() {
+            return;
         }
 
-        // A wrapper script often ends before the worker that it started has drained. Processes
-        // that were not asked to stop are not waited for.
-        let drains = self.policy.to_group && process::test_kill_process_group(self.pid).is_ok();
-        if drains { None } else { Some(Ending::Stopped) }
+        // The workers of a crashed server must not delay its failover.
+        let has_crashed = !self.policy.is_run && !status.success();
+        let limit = if has_crashed { Duration::ZERO } else { LEFTOVER_LIMIT };
+        self.leftovers_until = Timestamp::now().after(limit);
+    }
+
+    fn note_signal(&mut self, signal: Signal) {
+        self.was_signalled |=
+            self.policy.is_stop_signal(signal) && !self.dispositions.ignores(signal);
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.status.is_some_and(|status| status.success())
     }
 }

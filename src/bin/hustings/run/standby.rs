@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::Restart;
-use super::attempt::{REPORT_LIMIT, Runner};
+use super::attempt::{REPORT_LIMIT, Runner, warn_of_leftovers};
 use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch, StopPolicy};
 use super::deadline::{Deadline, Timestamp};
 
@@ -62,9 +62,10 @@ impl RestartBackoff {
             Ending::Exited(status) => WorkFailure::Exit(status),
             Ending::Signaled(signal) => WorkFailure::Signal(signal),
             Ending::Error(text) => WorkFailure::Error(text.into()),
-            Ending::Stopped | Ending::Killed | Ending::Lapsed => {
-                WorkFailure::Error("it was stopped".into())
-            }
+            Ending::Stopped { .. }
+            | Ending::Interrupted { .. }
+            | Ending::Killed
+            | Ending::Lapsed => WorkFailure::Error("it was stopped".into()),
         };
 
         let wait =
@@ -231,6 +232,7 @@ fn read_reports(
                 }
                 return Ok(Some(ending));
             }
+            GuardReport::KilledLeftovers => warn_of_leftovers(),
             GuardReport::Hello(_) | GuardReport::Renewed(_) => {}
         }
     }

@@ -62,6 +62,7 @@ impl Supervisor {
             to_group: settings.stop_target.as_deref() != Some("command"),
             drain_limit,
             orphan_limit: if arguments.standby { drain_limit } else { SINGLE_GRACE },
+            is_run: false,
         };
 
         let signals = Signals::catch().map_err(|error| guard_start_error(&error))?;
@@ -251,7 +252,10 @@ impl Supervisor {
             Ending::Exited(status) if unprompted => WorkEnd::Failed(WorkFailure::Exit(status)),
             Ending::Signaled(signal) if unprompted => WorkEnd::Failed(WorkFailure::Signal(signal)),
             Ending::Error(text) if unprompted => WorkEnd::Failed(WorkFailure::Error(text.into())),
-            Ending::Exited(_) | Ending::Signaled(_) | Ending::Stopped => {
+            Ending::Exited(_)
+            | Ending::Signaled(_)
+            | Ending::Stopped { .. }
+            | Ending::Interrupted { .. } => {
                 info!(fence, cause, "the command stopped");
                 WorkEnd::Stopped
             }

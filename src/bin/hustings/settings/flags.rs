@@ -18,21 +18,21 @@ const DESCRIPTION_WIDTH: usize = 90;
 const COMMON: &[(&str, &str)] = &[
     ("cluster", "The cluster's name, the same on all members"),
     ("id", "This member's name"),
-    ("listen", "The address to listen on"),
     ("peers", "A member of the cluster; repeat it for each"),
     ("data", "The directory for this member's term, vote and journal"),
     ("single", "Run as the only member; needs no other flag"),
     ("tls", "Use mutual TLS with ca.crt, tls.crt and tls.key in this directory"),
     ("schedule", "Run the command at these times, such as '30 2 * * *' or 15m"),
+    ("timeout", "Stop a scheduled run that takes longer, and retry it"),
     ("standby", "Run the command on every member; it asks for leadership on a socket"),
 ];
 
 /// The headings of `--help`, with the other keys. A table's name stands for all its keys.
 const SECTIONS: &[(&str, &[&str])] = &[
-    ("Starting the command", &["restart", "attempts", "start_when"]),
+    ("Starting the command", &["restart", "attempts", "retry_for", "start_when"]),
     ("Stopping the command", &["work_timeout", "drain_limit", "stop_signal", "stop_target"]),
     ("Socket", &["socket", "socket_mode", "kill_holder"]),
-    ("Membership", &["group", "expect_members", "join", "witness", "volatile"]),
+    ("Membership", &["listen", "group", "expect_members", "join", "witness", "volatile"]),
     ("Leadership", &["priority", "failback_after", "advertise", "fence_floor"]),
     ("Security", &["tls_domain", "operators", "insecure", "local_admin"]),
     ("Kubernetes", &["statefulset"]),

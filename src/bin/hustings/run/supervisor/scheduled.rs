@@ -20,6 +20,8 @@ use crate::run::channel::Ending;
 
 /// Several reports fit into the shortest useful `work_timeout`.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// The longest wait for a stop signal that has already reached the guard.
+const OWN_SIGNAL_LIMIT: Duration = Duration::from_secs(1);
 
 impl Supervisor {
     /// Runs the schedule under one leadership. The command has ended on return.
@@ -65,8 +67,8 @@ impl Supervisor {
         result.map_or_else(WorkEnd::Failed, |()| end)
     }
 
-    /// Runs the command once, and reports the outcome to the scheduler. An attempt that is dropped
-    /// without one counts as interrupted. The result is for the elector, if no attempt follows.
+    /// Runs the command once, and reports the outcome to the scheduler. The result is for the
+    /// elector, if no attempt follows.
     async fn run_attempt(
         &mut self,
         elector: &Elector,
@@ -80,41 +82,76 @@ impl Supervisor {
         launch.environment.push(("HUSTINGS_ATTEMPT".into(), attempt.number.to_string().into()));
 
         let ending = self.runner.run(elector, lead, Purpose::Run(&attempt.lead), launch).await;
-        // A service manager may have signalled this process too. That begins the shutdown, and is
-        // no failure of the command.
-        if let Ending::Signaled(signal) = ending {
-            self.notice_shared_signal(elector, signal).await;
-        }
+        let ending = self.settle_shared_signal(elector, lead, ending).await;
+        let is_cancelled = !attempt.lead.is_valid();
+        attempt.end(outcome_of(&ending));
 
-        let failure = match ending {
-            Ending::Exited(0) => None,
-            Ending::Exited(status) => Some(WorkFailure::Exit(status)),
-            Ending::Signaled(signal) if !self.runner.is_shutting_down => {
-                Some(WorkFailure::Signal(signal))
-            }
-            Ending::Error(text) => Some(WorkFailure::Error(text.into())),
-            Ending::Signaled(_) => {
+        match ending {
+            Ending::Exited(_) | Ending::Signaled(_) | Ending::Error(_) => WorkEnd::Stopped,
+            Ending::Interrupted { .. } => {
                 warn!(
                     due,
-                    "a signal ended the run while this member shut down. To let runs finish, signal only the \
-                     hustings process: under systemd, set KillMode=mixed"
+                    "a signal interrupted the run, whatever its exit status. To let runs finish, \
+                     signal only the hustings process: under systemd, set KillMode=mixed"
                 );
-                return WorkEnd::Stopped;
+                WorkEnd::Stopped
             }
-            Ending::Stopped | Ending::Killed if attempt.lead.is_valid() => {
-                drop(attempt);
+            Ending::Stopped { .. } | Ending::Killed if !is_cancelled => {
                 // The run may have been stopped at its drain limit. The elector's limit is
                 // `RUN_CLEANUP` longer. Wait for it, so that the elector records the work as
                 // dropped at the drain limit.
                 let _ = timeout(RUN_CLEANUP, lead.lease_lost()).await;
-                return if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed };
+                if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed }
             }
-            Ending::Stopped | Ending::Killed | Ending::Lapsed => {
-                return self.work_end_of(lead, ending).await;
+            Ending::Killed if lead.holds_lease() => {
+                warn!(due, "the run was killed: it did not end after its stop signal");
+                WorkEnd::Stopped
             }
-        };
+            Ending::Stopped { .. } | Ending::Killed | Ending::Lapsed => {
+                self.work_end_of(lead, ending).await
+            }
+        }
+    }
 
-        attempt.end(failure.map_or(jobs::Ending::Returned, jobs::Ending::Failed));
-        WorkEnd::Stopped
+    /// A service manager may signal every process at once. The shutdown must then begin before the
+    /// attempt ends, so that the scheduler sees a planned stop. Returns the corrected ending.
+    async fn settle_shared_signal(
+        &mut self,
+        elector: &Elector,
+        lead: &Leadership,
+        ending: Ending,
+    ) -> Ending {
+        match ending {
+            Ending::Signaled(signal) => self.notice_shared_signal(elector, signal).await,
+            Ending::Interrupted { .. } => {
+                self.runner.unless_shutting_down(sleep(OWN_SIGNAL_LIMIT)).await;
+            }
+            _ => return ending,
+        }
+        if !self.runner.is_shutting_down {
+            return ending;
+        }
+
+        self.runner.begin_shutdown(elector).await;
+        lead.lost().await;
+        match ending {
+            Ending::Signaled(_) => Ending::Interrupted { is_late: false },
+            ending => ending,
+        }
+    }
+}
+
+fn outcome_of(ending: &Ending) -> jobs::Ending {
+    match ending {
+        Ending::Exited(0) => jobs::Ending::Returned,
+        Ending::Exited(status) => jobs::Ending::Failed(WorkFailure::Exit(*status)),
+        Ending::Signaled(signal) => jobs::Ending::Failed(WorkFailure::Signal(*signal)),
+        Ending::Error(text) => jobs::Ending::Failed(WorkFailure::Error(text.as_str().into())),
+        Ending::Stopped { is_late: true } | Ending::Interrupted { is_late: true } => {
+            jobs::Ending::Late
+        }
+        Ending::Stopped { .. } | Ending::Interrupted { .. } | Ending::Killed | Ending::Lapsed => {
+            jobs::Ending::Interrupted
+        }
     }
 }

@@ -1,0 +1,121 @@
+//! The outcome that `hustings run --schedule` records for a command, and its warnings at the start.
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::cluster::{Cluster, exists, signal, with_script, with_signals};
+use crate::support::waiting::wait_for;
+
+const LEFTOVERS: &str = "killed the processes that the command left behind";
+
+fn start(flags: &[&str], script: &str) -> Cluster {
+    Cluster::single(&[&["--schedule", "1s", "--data", "data"], flags].concat(), script)
+}
+
+/// Waits for the journal's report of the first attempt.
+fn first_attempt(cluster: &Cluster) -> Value {
+    wait_for("the end of an attempt", || {
+        let journal = cluster.read("data/hustings.journal");
+        let mut lines = journal.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        lines.find(|report| report["job"] == "command")
+    })
+}
+
+#[test]
+fn a_run_ends_only_when_its_children_have() {
+    for launcher in ["", "setsid"] {
+        let cluster = start(&[], &format!("{launcher} sh -c 'sleep 0.2; touch archive' &"));
+
+        assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
+        assert!(cluster.path("archive").exists());
+        assert!(!cluster.log("a").contains(LEFTOVERS));
+    }
+}
+
+#[test]
+fn children_that_stay_are_killed_with_a_warning() {
+    for mode in [&["--schedule", "1s"][..], &["--standby"], &[]] {
+        let cluster = Cluster::single(mode, "sleep 600 & echo $! >>children");
+
+        cluster.wait_for_log("a", LEFTOVERS);
+        let child = cluster.read("children").lines().next().unwrap().parse().unwrap();
+        wait_for("the child's end", || !exists(child));
+    }
+}
+
+#[test]
+fn a_signal_to_all_processes_is_a_planned_stop_whatever_the_exit_status() {
+    for handler in ["exit 0", "exit 143", "-"] {
+        let script = format!("sleep 600 & trap '{handler}' TERM; note start $!; wait");
+        let mut cluster = start(&[], &script);
+        let run = cluster.note("start", 0);
+        let child = run.text["start ".len()..].parse().unwrap();
+
+        for pid in [run.guard, run.pid, child, cluster.pid("a")] {
+            signal(pid, Signal::TERM);
+        }
+
+        assert_eq!(cluster.exit_code("a"), Some(0));
+        let attempt = first_attempt(&cluster);
+        assert_eq!(attempt["outcome"], "interrupted", "{handler}");
+        assert_eq!(attempt["reason"], "planned_stop", "{handler}");
+        assert_eq!(attempt["late"] == true, handler == "exit 0", "{handler}");
+    }
+}
+
+#[test]
+fn a_run_that_ignores_a_signal_to_all_processes_succeeds() {
+    let cluster = start(&[], "trap '' TERM; trap 'note seen' USR1; note start; await go");
+    let run = cluster.note("start", 0);
+    // The guard reads the command's dispositions after it has passed a signal on.
+    signal(cluster.pid("a"), Signal::USR1);
+    cluster.note("seen", 0);
+
+    for pid in [cluster.pid("a"), run.guard, run.pid] {
+        signal(pid, Signal::TERM);
+    }
+    cluster.wait_for_log("a", "stops when this run has ended");
+    cluster.touch("go");
+
+    assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
+}
+
+#[test]
+fn exit_0_after_the_timeout_is_late() {
+    for status in [0, 1] {
+        let cluster = start(&["--timeout", "2s"], &format!("trap 'exit {status}' TERM; work"));
+
+        let attempt = first_attempt(&cluster);
+        assert_eq!(attempt["outcome"], "timed_out");
+        assert_eq!(attempt["late"] == true, status == 0);
+    }
+}
+
+#[test]
+fn retry_for_goes_on_after_the_third_attempt() {
+    let flags = ["--schedule", "4s", "--retry-for", "1m"];
+    Cluster::single(&flags, "note attempt $HUSTINGS_ATTEMPT; exit 1").note("attempt 4", 0);
+}
+
+#[test]
+fn a_doubtful_schedule_gets_one_warning_at_the_start() {
+    for (flags, zone, warning) in [
+        (&["1M"][..], "TZ=", Some("as minutes")),
+        (&["* * */2 * mon"], "TZ=", Some("implementations disagree")),
+        (&["1h"], "TZ=Asia/Tokyo", Some("Set retry_for")),
+        (&["@daily", "--attempts", "3"], "TZ=Asia/Tokyo", Some(" TZ=")),
+        (&["1d", "--retry-for", "1h"], "CRON_TZ=Etc/GMT+10", Some("CRON_TZ=")),
+        (&["@daily UTC", "--retry-for", "1h"], "TZ=Asia/Tokyo", None),
+        (&["*/5 9-17 * * *"], "TZ=:Etc/UTC", None),
+    ] {
+        let mut cluster = Cluster::of(&[]);
+        let mut member = cluster.member(with_signals(zone), "a");
+        member.env_remove("TZ").env_remove("CRON_TZ").arg("--schedule").args(flags);
+        cluster.spawn("a", with_script(&mut member, "true"));
+        cluster.wait_for_log("a", "the member started");
+
+        let log = cluster.log("a");
+        assert_eq!(log.matches("has the schedule").count(), warning.iter().count(), "{log}");
+        assert!(log.contains(warning.unwrap_or_default()), "{log}");
+    }
+}
