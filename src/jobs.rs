@@ -166,7 +166,8 @@ impl Job {
 }
 
 impl Jobs {
-    /// Validates a list of 1 to 128 jobs.
+    /// Validates a list of 1 to 128 jobs. It warns of a schedule that is easily misread, and of a
+    /// rare job that would give up early: in the log, or on stderr if there is no subscriber.
     ///
     /// # Errors
     /// [`JobError`] for the first invalid job, such as one with an impossible schedule.
@@ -176,6 +177,9 @@ impl Jobs {
         for job in jobs {
             let schedule = job.schedule.as_deref();
             plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
+            for warning in plan.warnings_of_last() {
+                crate::logging::warn_at_start(&warning);
+            }
             work.push(job.work);
         }
 

@@ -118,6 +118,8 @@ pub enum WorkEvent {
     HangsDeferred,
     /// The member is to hand over if the work still hangs.
     HangConfirmed,
+    /// The work hangs after it was asked to stop, so its drain ends now.
+    DrainStalled,
 }
 
 /// The outcome of one API call's work, which lasted for `ran`.

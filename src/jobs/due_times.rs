@@ -35,7 +35,7 @@ impl Entry {
     /// Sets `next` for this leader's clock and schedule. A due time that has passed stays due.
     pub(super) fn align(&mut self, schedule: &Schedule, now: WallTime) {
         let mut next = match self.next {
-            Some(next) if next <= now => next,
+            Some(next) if next <= now => schedule.corrected(next),
             _ => schedule.after(now),
         };
 

@@ -66,6 +66,21 @@ fn a_signal_lets_the_run_finish_and_nothing_warns_of_telemetry() {
 }
 
 #[test]
+fn a_rare_job_without_retries_is_warned_of_once() {
+    if is_child() {
+        let job = Job::scheduled("nightly", "@daily", async |_, _| Ok(()));
+        return replica(async |service| service.run_jobs([job]).await);
+    }
+    let mut replicas = Replicas::start(&[]);
+    let leader = replicas.leader();
+
+    assert!(replicas.stop(leader, Signal::TERM).success());
+
+    let log = replicas.read(&format!("n{leader}.log"));
+    assert_eq!(log.matches("Set retry_for").count(), 1, "{log}");
+}
+
+#[test]
 fn a_second_interrupt_ends_the_process() {
     if is_child() {
         return replica(async |service| service.run(|_| std::future::pending()).await);

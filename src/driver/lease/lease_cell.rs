@@ -273,7 +273,6 @@ impl LeaseCell {
     }
 
     /// Brings the drain limit forward to now. The work must have been asked to stop.
-    #[cfg(feature = "jobs")]
     pub(super) fn end_drain(&self) {
         let now = self.now();
         self.drain_until.fetch_min(now.0, Ordering::AcqRel);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::Session;
 use crate::driver::command::{Command, WorkEvent};
 use crate::driver::error::LossCause;
-use crate::observer::{HandoverReason, Progress, ReportKind};
+use crate::observer::{HandoverReason, Progress, ReportKind, WorkFailure};
 use crate::types::Time;
 
 impl Session {
@@ -40,6 +40,10 @@ impl Session {
             }
             WorkEvent::HangsDeferred => self.defer_hangs(),
             WorkEvent::HangConfirmed => self.hand_over_if_hung(),
+            WorkEvent::DrainStalled => {
+                self.lease.end_drain();
+                self.hand_over_stalled(WorkFailure::Stalled);
+            }
             // The holder leaves without being asked to.
             WorkEvent::Released => self.resign(HandoverReason::Released),
             // The work was ended because the member did not extend its lease in time. `Recheck`
