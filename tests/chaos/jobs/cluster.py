@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -47,18 +47,20 @@ class Cluster:
         self.members = {member.name: member for member in lab.cluster()}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.settings: dict[str, str] = {}
+        self.program: str = PROGRAM
+        self.embedded = EMBEDDED
 
         self.folder: Path = lab.directory / name
         for node in NODES:
             (self.folder / node).mkdir(parents=True)
         for job in jobs:
-            self.order(job, "")
+            self.set_mode(job, "")
         self._log = lab.keep((self.folder / "runs.txt").open("a+"))
         self._unread = ""
         self._lines: list[Line] = []
 
     def start(self, nodes: str, without: Job | None = None, ahead: int = 0) -> None:
-        jobs = [",".join(map(str, job)) for job in self.jobs if job != without]
+        jobs = [job.spec() for job in self.jobs if job != without]
         for node in nodes:
             environment = self.settings | {
                 "HUSTINGS_CLUSTER": self.folder.name,
@@ -81,12 +83,16 @@ class Cluster:
 
     def command(self) -> list[str]:
         if self.way == "embedded":
-            return [str(EMBEDDED.resolve())]
+            return [str(self.embedded.resolve())]
         if self.way == "command":
             [job] = self.jobs
-            options = [f"--schedule={job.period}s", f"--attempts={job.attempts}"]
-            return [PROGRAM, "run", *options, "--", "bash", str(HERE / "worker.sh")]
-        return [PROGRAM, "run", "--standby", "--", *APPLICATIONS[self.way]]
+            options = [f"--schedule={job.period}s"]
+            if job.attempts:
+                options.append(f"--attempts={job.attempts}")
+            if job.retry_for:
+                options.append(f"--retry-for={job.retry_for}s")
+            return [self.program, "run", *options, "--", "bash", str(HERE / "worker.sh")]
+        return [self.program, "run", "--standby", "--", *APPLICATIONS[self.way]]
 
     def stop(self, nodes: str) -> None:
         self.signal(nodes, signal.SIGTERM)
@@ -108,9 +114,32 @@ class Cluster:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 
-    def order(self, job: Job, order: str) -> None:
-        (self.folder / "order").write_text(order)
-        (self.folder / "order").rename(self.folder / f"{job.name}.order")
+    def set_mode(self, job: Job, mode: str) -> None:
+        (self.folder / "mode").write_text(mode)
+        (self.folder / "mode").rename(self.folder / f"{job.name}.mode")
+
+    @contextlib.contextmanager
+    def without_database(self, nodes: str) -> Iterator[None]:
+        files = [self.folder / f"{node}.outage" for node in nodes]
+        for file in files:
+            file.touch()
+        try:
+            yield
+        finally:
+            for file in files:
+                file.unlink()
+
+    def cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [PROGRAM, *arguments]
+        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+
+    def hand_over(self, node: str) -> None:
+        # A restarted member may vote before its application has loaded.
+        until(lambda: self.can_work(node), f"the application on {node}")
+
+        done = self.cli("transfer", self.address(node), "--to-member", node)
+        if done.returncode:
+            raise RuntimeError(f"the transfer to {node} failed: {done.stderr}")
 
     def address(self, node: str) -> str:
         return f"127.0.0.1:{self.members[node].port}"

@@ -15,10 +15,17 @@ HEADER = struct.Struct("<8xII4xQ")
 
 
 class Job(NamedTuple):
+    """A continuous job has the period 0. An option that is 0 is not set."""
+
     name: str
-    period: int
+    period: float
     attempts: int
     length_ms: int
+    retry_for: int = 0
+
+    def spec(self) -> str:
+        # The benchmark also runs workers of a release without `retry_for`.
+        return ",".join(map(str, self if self.retry_for else self[:-1]))
 
 
 class Line(NamedTuple):
@@ -29,7 +36,7 @@ class Line(NamedTuple):
     ahead: int
     pid: int
     job: str
-    due: int
+    due: float
     attempt: int
     event: str
 
@@ -56,7 +63,7 @@ class Disk(NamedTuple):
 
 def parse_line(text: str) -> Line:
     clock, node, ahead, pid, job, due, attempt, event = text.split()
-    seconds = int(due) if due.isdigit() else int(datetime.fromisoformat(due).timestamp())
+    seconds = round(datetime.fromisoformat(due).timestamp() if "T" in due else float(due), 3)
     time = float(clock) - int(ahead)
     return Line(time, node, int(ahead), int(pid), job, seconds, int(attempt), event)
 

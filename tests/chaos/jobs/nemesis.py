@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import random
-import subprocess
 import threading
 import time
 from collections import Counter
@@ -14,7 +13,6 @@ from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 
 from cluster import APPLICATIONS, NODES, Cluster, until
 from evidence import Entry, Job, Line, committed
-from harness import PROGRAM
 from judge import Fault
 
 WINDOWS = ["before_start", "after_start", "before_outcome", "after_outcome"]
@@ -104,7 +102,7 @@ class Nemesis:
             self.restart(self.followers[0])
 
         self.next_line(job, self.random.choice(["start", "end"]))
-        self.hand_over(self.followers[0])
+        self.cluster.hand_over(self.followers[0])
 
     # Faults of a job.
 
@@ -115,17 +113,17 @@ class Nemesis:
         self.give_up(job, "die")
 
     def hang(self, job: Job) -> None:
-        self.obey(job, "hold", lambda entry: entry.attempt > 1 or entry.gave_up > 0)
+        self.keep_mode(job, "hold", lambda entry: entry.attempt > 1 or entry.gave_up > 0)
 
     def overrun(self, job: Job) -> None:
-        self.cluster.order(job, "hold")
+        self.cluster.set_mode(job, "hold")
         time.sleep(3.5)
-        self.cluster.order(job, "")
+        self.cluster.set_mode(job, "")
 
     def other_list(self, job: Job) -> None:
         """A release without the job leads for a while."""
         self.restart(self.followers[0], without=job)
-        self.hand_over(self.followers[0])
+        self.cluster.hand_over(self.followers[0])
         time.sleep(2)
         self.restart(self.followers[0])
 
@@ -155,12 +153,12 @@ class Nemesis:
         nodes = self.random.choice([self.leader, self.leader, self.followers])
 
         # The attempt is held, so that it would overlap its retry if nothing stopped it.
-        self.cluster.order(job, "hold")
+        self.cluster.set_mode(job, "hold")
         self.next_line(job, "step")
         self.cluster.signal(nodes, SIGSTOP, whole_host)
         time.sleep(self.random.uniform(1, 5))
         self.cluster.signal(nodes, SIGCONT, whole_host)
-        self.cluster.order(job, "")
+        self.cluster.set_mode(job, "")
 
     def kill_into_other_list(self, job: Job) -> None:
         """An interrupted run must outlast a leader that does not know its job."""
@@ -179,7 +177,7 @@ class Nemesis:
         self.restart(self.followers[0], ahead=self.random.choice([-3600, -3, 3, 3600]))
         # A leader whose clock is far behind hands over at once, which can look like a refusal.
         with contextlib.suppress(RuntimeError):
-            self.hand_over(self.followers[0])
+            self.cluster.hand_over(self.followers[0])
         time.sleep(4)
         self.restart(self.followers[0])
 
@@ -206,10 +204,10 @@ class Nemesis:
     def block_outcome(self, job: Job) -> Entry:
         """Freezes the followers just before a run ends, and after the other jobs' commits."""
         self.next_line(job, "start")
-        self.cluster.order(job, "hold")
+        self.cluster.set_mode(job, "hold")
         time.sleep(job.length_ms / 1000 + 0.15)
         self.cluster.signal(self.followers, SIGSTOP)
-        self.cluster.order(job, "")
+        self.cluster.set_mode(job, "")
         return self.await_disk(self.leader, job, "succeeded")
 
     def kill_before(self, job: Job, proposal: Entry) -> None:
@@ -274,26 +272,17 @@ class Nemesis:
         self.cluster.start(node, without, ahead)
         self.cluster.wait_until_ready()
 
-    def hand_over(self, node: str) -> None:
-        # A restarted member may vote before its application has loaded.
-        until(lambda: self.cluster.can_work(node), f"the application on {node}")
-
-        command = [PROGRAM, "transfer", self.cluster.address(node), "--to-member", node]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise RuntimeError(f"the transfer to {node} failed: {done.stderr}")
-
-    def give_up(self, job: Job, order: str) -> None:
+    def give_up(self, job: Job, mode: str) -> None:
         """Breaks the job for all attempts of one run."""
         before = self.entries[job.name][-1].gave_up
-        self.obey(job, order, lambda entry: entry.gave_up > before)
+        self.keep_mode(job, mode, lambda entry: entry.gave_up > before)
 
-    def obey(self, job: Job, order: str, is_done: Callable[[Entry], bool]) -> None:
-        """Gives the job an order until `is_done`, and then waits for its next success."""
-        restarts = order == "die" and self.cluster.way == "embedded"
-        self.cluster.order(job, order)
+    def keep_mode(self, job: Job, mode: str, is_done: Callable[[Entry], bool]) -> None:
+        """Sets the job's mode until `is_done`, and then waits for its next success."""
+        restarts = mode == "die" and self.cluster.way == "embedded"
+        self.cluster.set_mode(job, mode)
         self.next_entry(job, is_done, restarts)
-        self.cluster.order(job, "")
+        self.cluster.set_mode(job, "")
         self.next_entry(job, lambda entry: entry.outcome == "succeeded", restarts)
 
     def next_entry(self, job: Job, is_wanted: Callable[[Entry], bool], restarts: bool) -> None:

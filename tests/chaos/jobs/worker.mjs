@@ -11,7 +11,8 @@ const { Job, whileLeader } = require("hustings");
 const STEP_MS = 50;
 
 async function work(job, lengthMs, lead) {
-  const run = `${process.env.JOBS_HOST} ${process.pid} ${job} ${lead.due.toISOString()} ${lead.attempt}`;
+  const attempt = lead.due ? `${lead.due.toISOString()} ${lead.attempt}` : "0 0";
+  const run = `${process.env.JOBS_HOST} ${process.pid} ${job} ${attempt}`;
   const log = (now, event) => fs.appendFileSync("runs.txt", `${now / 1000} ${run} ${event}\n`);
   const began = Date.now();
   log(began, "start");
@@ -20,19 +21,29 @@ async function work(job, lengthMs, lead) {
     const now = Date.now();
     await lead.confirm();
 
-    const order = fs.readFileSync(`${job}.order`, "utf8");
-    if (order === "fail") throw new Error("the job is broken");
-    if (order === "die") process.exit(9);
-    if (order !== "hold" && now >= began + lengthMs) return log(now, "end");
+    const mode = fs.readFileSync(`${job}.mode`, "utf8");
+    if (mode === "die") process.exit(9);
+    if (mode === "fail" || fs.existsSync(`${lead.node}.outage`)) {
+      log(now, "fail");
+      throw new Error("the query failed");
+    }
+
+    const isDone = lead.due ? now >= began + lengthMs : lead.stopping;
+    if (mode !== "hold" && isDone) return log(now, "end");
     log(now, "step");
     await delay(STEP_MS);
   }
 }
 
 function declare(spec) {
-  const [name, period, attempts, lengthMs] = spec.split(",");
-  const options = { schedule: `${period}s`, attempts: Number(attempts) };
-  return new Job(name, (lead) => work(name, Number(lengthMs), lead), options);
+  const [name, ...numbers] = spec.split(",");
+  const [period, attempts, lengthMs, retryFor] = numbers.map(Number);
+
+  const options = {};
+  if (period) options.schedule = `${period}s`;
+  if (attempts) options.attempts = attempts;
+  if (retryFor) options.retryFor = retryFor * 1000;
+  return new Job(name, (lead) => work(name, lengthMs, lead), options);
 }
 
 const closing = new AbortController();

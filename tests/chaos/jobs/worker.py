@@ -1,7 +1,9 @@
 """The jobs for the Python clients. `worker.mjs`, `worker.rs` and `worker.sh` do the same.
 
-JOBS lists each job as NAME,PERIOD,ATTEMPTS,LENGTH_MS. An attempt logs its start, its steps and its
-successful end to runs.txt. The file NAME.order makes it `fail`, `die` with its process, or `hold`.
+JOBS lists each job as NAME,PERIOD,ATTEMPTS,LENGTH_MS[,RETRY_FOR]: see `Job` in evidence.py.
+An attempt logs its start, its steps, and its failure or successful end to runs.txt. The file
+NAME.mode makes it `fail`, `die` with its process, or `hold`. While the file NODE.outage exists,
+that host has no database, and every job fails there.
 """
 
 from __future__ import annotations
@@ -32,19 +34,21 @@ class Attempt:
 
     def step(self, now: float) -> bool:
         """Returns whether the attempt goes on. The lease was confirmed after `now`."""
-        order = Path(f"{self.job}.order").read_text()
-        if order == "fail":
-            raise RuntimeError("the job is broken")
-        if order == "die":
+        mode = Path(f"{self.job}.mode").read_text()
+        if mode == "die":
             os._exit(9)
+        if mode == "fail" or os.path.exists(f"{self.lead.node}.outage"):
+            self.log(now, "fail")
+            raise RuntimeError("the query failed")
 
-        goes_on = order == "hold" or now < self.deadline
+        is_done = now >= self.deadline if self.lead.due else self.lead.stopping
+        goes_on = mode == "hold" or not is_done
         self.log(now, "step" if goes_on else "end")
         return goes_on
 
     def log(self, now: float, event: str) -> None:
-        assert self.lead.due is not None, "every job here is scheduled"
-        run = f"{self.job} {self.lead.due.isoformat()} {self.lead.attempt}"
+        attempt = f"{self.lead.due.isoformat()} {self.lead.attempt}" if self.lead.due else "0 0"
+        run = f"{self.job} {attempt}"
         with open("runs.txt", "a") as log:
             log.write(f"{now} {os.environ['JOBS_HOST']} {os.getpid()} {run} {event}\n")
 
@@ -72,9 +76,16 @@ def work_blocking(job: str, length: float, lead: blocking.Leadership) -> None:
 def declare(function: Callable[..., Any]) -> list[Any]:
     jobs = []
     for spec in os.environ["JOBS"].split():
-        name, period, attempts, length_ms = spec.split(",")
-        bound = partial(function, name, int(length_ms) / 1000)
-        jobs.append(hustings.Job(name, bound, schedule=f"{period}s", attempts=int(attempts)))
+        name, period, attempts, length_ms, *retry_for = spec.split(",")
+        options: dict[str, Any] = {}
+        if period != "0":
+            options["schedule"] = f"{period}s"
+        if attempts != "0":
+            options["attempts"] = int(attempts)
+        if retry_for:
+            options["retry_for"] = int(retry_for[0])
+
+        jobs.append(hustings.Job(name, partial(function, name, int(length_ms) / 1000), **options))
     return jobs
 
 

@@ -9,18 +9,15 @@ use hustings::{BoxError, Leadership};
 
 const STEP: Duration = Duration::from_millis(50);
 
-pub(crate) fn declare(list: &str) -> Result<Jobs, BoxError> {
-    let mut jobs = Vec::new();
-    for spec in list.split(' ') {
-        let [name, period, attempts, length_ms] = spec.split(',').collect::<Vec<_>>()[..] else {
-            return Err(format!("{spec:?} in JOBS is not NAME,PERIOD,ATTEMPTS,LENGTH_MS").into());
-        };
+struct Attempt {
+    job: String,
+    lead: Leadership,
+    due: SystemTime,
+    number: u32,
+}
 
-        let job = name.to_owned();
-        let length = Duration::from_millis(length_ms.parse()?);
-        let work = move |lead, run| work(job.clone(), length, lead, run);
-        jobs.push(Job::scheduled(name, format!("{period}s"), work).attempts(attempts.parse()?));
-    }
+pub(crate) fn declare(list: &str) -> Result<Jobs, BoxError> {
+    let jobs = list.split(' ').map(parse_job).collect::<Result<Vec<_>, _>>()?;
     Ok(Jobs::new(jobs)?)
 }
 
@@ -29,30 +26,84 @@ pub(crate) async fn idle(lead: Leadership) -> Result<(), BoxError> {
     Ok(())
 }
 
+fn parse_job(spec: &str) -> Result<Job, BoxError> {
+    let fields: Vec<&str> = spec.split(',').collect();
+    let [name, period, attempts, length_ms, ..] = fields[..] else {
+        return Err(format!("{spec:?} in JOBS is not NAME,PERIOD,ATTEMPTS,LENGTH_MS").into());
+    };
+
+    let owned_name = name.to_owned();
+    if period == "0" {
+        return Ok(Job::continuous(name, move |lead| consume(owned_name.clone(), lead)));
+    }
+
+    let length = Duration::from_millis(length_ms.parse()?);
+    let work = move |lead, run| work(owned_name.clone(), length, lead, run);
+    let mut job = Job::scheduled(name, format!("{period}s"), work);
+    if attempts != "0" {
+        job = job.attempts(attempts.parse()?);
+    }
+    if let Some(seconds) = fields.get(4) {
+        job = job.retry_for(Duration::from_secs(seconds.parse()?));
+    }
+    Ok(job)
+}
+
 async fn work(job: String, length: Duration, lead: Leadership, run: Run) -> Result<(), BoxError> {
+    let attempt = Attempt { job, lead, due: run.due, number: run.attempt };
     let began = Instant::now();
-    log(SystemTime::now(), &job, &run, "start")?;
+    attempt.log(SystemTime::now(), "start")?;
 
     loop {
         let now = SystemTime::now();
-        if !lead.is_valid() {
+        if !attempt.lead.is_valid() {
             return Err("the leadership is lost".into());
         }
-
-        match &*fs::read_to_string(format!("{job}.order")).unwrap_or_default() {
-            "fail" => return Err("the job is broken".into()),
-            "die" => std::process::exit(9),
-            "" if began.elapsed() >= length => return log(now, &job, &run, "end"),
-            _ => log(now, &job, &run, "step")?,
+        if !attempt.step(now, began.elapsed() >= length)? {
+            return Ok(());
         }
         tokio::time::sleep(STEP).await;
     }
 }
 
-fn log(now: SystemTime, job: &str, run: &Run, event: &str) -> Result<(), BoxError> {
-    let now = now.duration_since(UNIX_EPOCH)?.as_secs_f64();
-    let due = run.due.duration_since(UNIX_EPOCH)?.as_secs();
-    let host = std::env::var("JOBS_HOST")?;
-    let line = format!("{now} {host} {} {job} {due} {} {event}\n", std::process::id(), run.attempt);
-    Ok(File::options().append(true).open("runs.txt")?.write_all(line.as_bytes())?)
+async fn consume(job: String, lead: Leadership) -> Result<(), BoxError> {
+    let attempt = Attempt { job, lead, due: UNIX_EPOCH, number: 0 };
+    attempt.log(SystemTime::now(), "start")?;
+
+    loop {
+        let now = SystemTime::now();
+        if !attempt.lead.is_valid() {
+            return Ok(());
+        }
+        attempt.step(now, false)?;
+        tokio::time::sleep(STEP).await;
+    }
+}
+
+impl Attempt {
+    /// Returns whether the attempt goes on. The lease was confirmed after `now`.
+    fn step(&self, now: SystemTime, is_done: bool) -> Result<bool, BoxError> {
+        let mode = fs::read_to_string(format!("{}.mode", self.job))?;
+        if mode == "die" {
+            std::process::exit(9);
+        }
+        if mode == "fail" || fs::exists(format!("{}.outage", self.lead.node()))? {
+            self.log(now, "fail")?;
+            return Err("the query failed".into());
+        }
+
+        let goes_on = mode == "hold" || !is_done;
+        self.log(now, if goes_on { "step" } else { "end" })?;
+        Ok(goes_on)
+    }
+
+    fn log(&self, now: SystemTime, event: &str) -> Result<(), BoxError> {
+        let now = now.duration_since(UNIX_EPOCH)?.as_secs_f64();
+        let due = self.due.duration_since(UNIX_EPOCH)?.as_secs_f64();
+        let host = std::env::var("JOBS_HOST")?;
+        let pid = std::process::id();
+
+        let line = format!("{now} {host} {pid} {} {due:.3} {} {event}\n", self.job, self.number);
+        Ok(File::options().append(true).open("runs.txt")?.write_all(line.as_bytes())?)
+    }
 }

@@ -6,11 +6,13 @@ log() {
 }
 
 log start
-deadline_us=$((${EPOCHREALTIME/./} + ${JOBS##*,} * 1000))
+IFS=, read -r _ _ _ length_ms _ <<<"$JOBS"
+deadline_us=$((${EPOCHREALTIME/./} + length_ms * 1000))
 while true; do
-    read -r order <command.order
-    case $order in
-    fail) exit 3 ;;
+    read -r mode <command.mode
+    [[ -e $HUSTINGS_NODE.outage ]] && mode=fail
+    case $mode in
+    fail) log fail && exit 3 ;;
     die) kill -KILL $$ ;;
     "") ((${EPOCHREALTIME/./} >= deadline_us)) && break ;;
     esac
