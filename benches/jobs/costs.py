@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import time
 from pathlib import Path
@@ -16,22 +17,53 @@ EACH_SECOND = Job("command", 1, 3, 0)
 IDLE_JOBS = [Job(f"idle-{number}", 365 * 86400, 3, 0) for number in range(100)]
 # Two equal clusters differ by several percent, so each figure is a mean.
 COPIES = 4
+# Clusters that run side by side get different periods, so that they are rarely due together.
+PERIODS = (1.013, 1.031, 1.049, 1.069)
 
 
-def lateness(runs: int) -> None:
-    print("| way in | other jobs | lateness p50, ms | disk sync p50, ms | target, ms |")
-    print("|---" * 5 + "|")
+def use_checkout(cluster: Cluster, checkout: Path) -> None:
+    """Selects the release build and the Python client of another commit."""
+    cluster.program = str(checkout / "target/release/hustings")
+    cluster.embedded = checkout / "target/release/examples/embedded"
+    cluster.settings["PYTHONPATH"] = str(checkout / "clients/python/src")
 
-    # One cluster at a time, because all would be due at the same instant.
+
+def lateness(runs: int, baseline: Path | None) -> None:
+    columns = ["way in", "other jobs", "lateness p50, ms", "disk sync p50, ms", "target, ms"]
+    print_heading(columns, baseline)
+
+    checkouts = [None, baseline] if baseline else [None]
     for way in ("embedded", "python", "command"):
-        for others in ([], IDLE_JOBS):
-            with Lab() as lab:
-                late, sync = measure_lateness(start_beside(lab, way, others), runs)
-            print(f"| {way} | {len(others)} | {late:.1f} | {sync:.2f} | {2 * sync + 10:.1f} |")
+        with Lab() as lab:
+            periods = iter(PERIODS)
+            rows = {
+                len(others): [start_beside(lab, way, others, next(periods), it) for it in checkouts]
+                for others in ([], IDLE_JOBS)
+            }
+            time.sleep(4)
+            began = time.time()
+            sync = measure_sync(lab.directory / "sync", runs)
+
+            for others, clusters in rows.items():
+                late, *older = (median_lateness(cluster, began) for cluster in clusters)
+                row = f"| {way} | {others} | {late:.2f} | {sync:.2f} | {2 * sync + 10:.1f} |"
+                print(row, *(f"{it:.2f} | {late / it:.2f} |" for it in older))
 
 
-def start_beside(lab: Lab, way: str, others: list[Job]) -> Cluster:
-    cluster = Cluster(lab, way, way, [EACH_SECOND, *others])
+def print_heading(columns: list[str], baseline: Path | None) -> None:
+    if baseline:
+        columns = [*columns, "baseline", "ratio to it"]
+    print("|", " | ".join(columns), "|")
+    print("|---" * len(columns) + "|")
+
+
+def start_beside(
+    lab: Lab, way: str, others: list[Job], period: float, checkout: Path | None
+) -> Cluster:
+    job = EACH_SECOND._replace(period=period)
+    cluster = Cluster(lab, f"{way}-{period}", way, [job, *others])
+    if checkout:
+        use_checkout(cluster, checkout)
 
     # A command is a single job, so an earlier release leaves the others in the table.
     if way == "command" and others:
@@ -40,23 +72,27 @@ def start_beside(lab: Lab, way: str, others: list[Job]) -> Cluster:
         until(cluster.lines, "the first run")
         cluster.stop(NODES)
         cluster.way = way
-        cluster.jobs = [EACH_SECOND]
+        cluster.jobs = [job]
 
     cluster.start(NODES)
     cluster.wait_until_ready()
     return cluster
 
 
-def measure_lateness(cluster: Cluster, runs: int) -> tuple[float, float]:
-    """Returns the medians of the lateness and of a disk sync between two runs, in milliseconds."""
-    first = int(time.time()) + 4
-    syncs = []
-    for due in range(first, first + runs):
-        time.sleep(max(0, due + 0.5 - time.time()))
-        syncs.append(time_sync(cluster.folder / "sync"))
+def median_lateness(cluster: Cluster, since: float) -> float:
+    """In milliseconds. An older worker logs its due time in whole seconds, so that is restored."""
+    period = cluster.jobs[0].period
+    starts = [line for line in cluster.lines() if line.event == "start" and line.time >= since]
+    return 1000 * median(it.time - math.ceil((it.due - 0.001) / period) * period for it in starts)
 
-    starts = [line for line in cluster.lines() if line.event == "start" and line.due >= first]
-    return 1000 * median(line.time - line.due for line in starts), 1000 * median(syncs)
+
+def measure_sync(path: Path, runs: int) -> float:
+    """Waits for that many runs, and returns the median disk sync meanwhile, in milliseconds."""
+    syncs = []
+    for _ in range(runs):
+        time.sleep(max(PERIODS))
+        syncs.append(time_sync(path))
+    return 1000 * median(syncs)
 
 
 def time_sync(path: Path) -> float:
@@ -70,8 +106,10 @@ def time_sync(path: Path) -> float:
     return seconds
 
 
-def overhead(seconds: float) -> None:
+def overhead(seconds: float, baseline: Path | None) -> None:
     lists = {"plain": [], "idle": IDLE_JOBS, "busy": [EACH_SECOND]}
+    if baseline:
+        lists["baseline"] = IDLE_JOBS
     ways = ("embedded", "python")
     with Lab() as lab:
         clusters = {
@@ -80,7 +118,9 @@ def overhead(seconds: float) -> None:
             for way in ways
             for kind, jobs in lists.items()
         }
-        for cluster in clusters.values():
+        for (_, kind, _), cluster in clusters.items():
+            if baseline and kind == "baseline":
+                use_checkout(cluster, baseline)
             cluster.start(NODES)
             cluster.wait_until_ready()
         time.sleep(WARM_UP)
@@ -90,12 +130,11 @@ def overhead(seconds: float) -> None:
         for usage in usages.values():
             usage.finish()
 
-    print(
-        "| way in | member | plain work, % of a core | 100 idle jobs | ratio | journal bytes a run |"
-    )
-    print("|---" * 6 + "|")
+    columns = ["way in", "member", "plain work, % of a core", "100 idle jobs", "ratio"]
+    print_heading([*columns, "journal bytes a run"], baseline)
     for way in ways:
-        plain, idle, busy = ([usages[way, kind, copy] for copy in range(COPIES)] for kind in lists)
+        kinds = ([usages[way, kind, copy] for copy in range(COPIES)] for kind in lists)
+        plain, idle, busy, *older = kinds
         for role in ("leader", "follower"):
             cpu = [mean(it.cpu[role] for it in copies) for copies in (plain, idle)]
             shares = " | ".join(f"{100 * used / seconds:.3f}" for used in cpu)
@@ -103,7 +142,10 @@ def overhead(seconds: float) -> None:
 
             idle_bytes = mean(it.journal[role] for it in plain)
             journal = mean((it.journal[role] - idle_bytes) / it.runs for it in busy)
-            print(f"| {way} | {role} | {shares} | {ratio:.2f} | {round(journal):,} |")
+            row = f"| {way} | {role} | {shares} | {ratio:.2f} | {round(journal):,} |"
+
+            older_cpu = [mean(it.cpu[role] for it in copies) for copies in older]
+            print(row, *(f"{100 * it / seconds:.3f} | {cpu[1] / it:.2f} |" for it in older_cpu))
 
 
 class Usage:

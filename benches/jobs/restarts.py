@@ -103,7 +103,7 @@ def play(cluster: Cluster, steps: list[Step]) -> None:
 
 
 def score(cluster: Cluster, job: Job, span: range) -> list[str]:
-    due_times = span[:: job.period]
+    due_times = span[:: int(job.period)]
     lines = [line for line in cluster.lines() if line.job == job.name and line.due in due_times]
     starts = Counter(line.due for line in lines if line.event == "start")
     ended = {line.due for line in lines if line.event == "end"}

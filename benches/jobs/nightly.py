@@ -1,0 +1,156 @@
+"""One replica with a nightly job and a continuous one, under hustings, APScheduler or DBOS.
+
+The arguments are the system, PostgreSQL's port, the due time and the drain limit in seconds.
+The log is that of tests/chaos/jobs/worker.py. SIGTERM lets the run end, and then exits.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable
+from datetime import datetime, timezone
+from typing import Any
+
+import psycopg
+
+SYSTEM = sys.argv[1]
+PORT, DUE, DRAIN_LIMIT = map(int, sys.argv[2:])
+DATABASE = f"bench@127.0.0.1:{PORT}/postgres"
+HOST = os.environ["JOBS_HOST"]
+AT = datetime.fromtimestamp(DUE, timezone.utc)
+STEPS = 60
+TICK = 0.05
+
+
+def log(job: str, event: str) -> None:
+    with open("runs.txt", "a") as file:
+        file.write(f"{time.time()} {HOST} {os.getpid()} {job} {DUE} 1 {event}\n")
+
+
+def step() -> None:
+    """Takes a second, and needs the database."""
+    ends = time.monotonic() + 1
+    with psycopg.connect(f"postgresql://{DATABASE}") as connection:
+        connection.execute("SELECT 1")
+    time.sleep(max(0, ends - time.monotonic()))
+    log("nightly", "step")
+
+
+def nightly(take_step: Callable[[], None] = step) -> None:
+    log("nightly", "start")
+    for _ in range(STEPS):
+        take_step()
+    log("nightly", "end")
+
+
+def consume(sleep: Callable[[float], bool]) -> None:
+    """`sleep` returns False once the job should stop."""
+    while sleep(TICK):
+        log("consumer", "step")
+
+
+def run_hustings(**options: Any) -> None:
+    from hustings import Job, blocking
+
+    def run(lead: blocking.Leadership) -> None:
+        def confirmed_step() -> None:
+            lead.confirm()
+            step()
+
+        nightly(confirmed_step)
+
+    # Cron has no seconds. This period of three weeks is due at DUE, and has a daily job's backoff.
+    jobs = [
+        Job("nightly", run, schedule=f"{DUE}ms", **options),
+        Job("consumer", lambda lead: consume(lead.sleep)),
+    ]
+    with blocking.start(jobs):
+        log("replica", "ready")
+        signal.sigwait([signal.SIGTERM])
+
+
+def run_apscheduler() -> None:
+    from apscheduler.jobstores.sqlalchemy import SQLAlchemyJobStore
+    from apscheduler.schedulers.background import BackgroundScheduler
+
+    def lead(lock: psycopg.Connection[Any]) -> None:
+        url = f"postgresql+psycopg://{DATABASE}"
+        store = SQLAlchemyJobStore(url, engine_options={"pool_pre_ping": True})
+        scheduler = BackgroundScheduler(jobstores={"default": store}, timezone="UTC")
+        scheduler.start()
+        if scheduler.get_job("nightly") is None:
+            daily = {"hour": AT.hour, "minute": AT.minute, "second": AT.second}
+            scheduler.add_job(nightly, "cron", id="nightly", misfire_grace_time=None, **daily)
+
+        # The consumer goes on while the shutdown waits for the run.
+        stop = threading.Event()
+        consumer = threading.Thread(target=consume, args=[lambda seconds: not stop.wait(seconds)])
+        consumer.start()
+        try:
+            while not signal.sigtimedwait([signal.SIGTERM], 1):
+                lock.execute("SELECT 1")
+        finally:
+            scheduler.shutdown(wait=True)
+            stop.set()
+            consumer.join()
+
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    log("replica", "ready")
+    while True:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+        with (
+            contextlib.suppress(psycopg.OperationalError),
+            psycopg.connect(f"postgresql://{DATABASE}", autocommit=True) as lock,
+        ):
+            lock.execute("SELECT pg_advisory_lock(1)")
+            signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+            return lead(lock)
+        time.sleep(1)
+
+
+def run_dbos() -> None:
+    from dbos import DBOS
+
+    DBOS(
+        config={
+            "name": "bench",
+            "system_database_url": f"postgresql://{DATABASE}",
+            # A restarted replica recovers the workflows of its id and version.
+            "executor_id": HOST.split()[0],
+            "application_version": "1",
+            # The schedule is new, and would otherwise be found only after 30 s.
+            "scheduler_polling_interval_sec": 2,
+        }
+    )
+    # The default backoff doubles from 1 s, so these attempts last about an hour.
+    durable_step = DBOS.step(retries_allowed=True, max_attempts=13)(step)
+
+    def run(due: datetime, context: None) -> None:
+        nightly(durable_step)
+
+    schedule = {
+        "schedule_name": "nightly",
+        "workflow_fn": DBOS.workflow()(run),
+        "schedule": f"{AT.second} {AT.minute} {AT.hour} * * *",
+        "context": None,
+        "automatic_backfill": True,
+    }
+    DBOS.launch()
+    DBOS.apply_schedules([schedule])
+
+    log("replica", "ready")
+    signal.sigwait([signal.SIGTERM])
+    DBOS.destroy(workflow_completion_timeout_sec=DRAIN_LIMIT)
+
+
+if __name__ == "__main__":
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    if SYSTEM == "hustings":
+        run_hustings(retry_for="1h")
+    else:
+        {"baseline": run_hustings, "APScheduler": run_apscheduler, "DBOS": run_dbos}[SYSTEM]()
