@@ -19,6 +19,8 @@ from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "clients/conformance"))
 
+import reference
+from account import Account
 from cluster import NODES, WAYS, Cluster
 from evidence import Job
 from harness import PROGRAM, Lab
@@ -28,7 +30,7 @@ from nemesis import CLEAN, GLOBAL, LOCAL, WINDOWS, Nemesis
 # From the most frequent job to the longest. A command is the only job of its cluster.
 JOBS = [Job("often", 1, 3, 150), Job("once", 1, 1, 150), Job("long", 4, 3, 2400)]
 COMMANDS = [Job("command", 1, 3, 300), Job("command", 1, 1, 300), Job("command", 3, 3, 1500)]
-KINDS = [*CLEAN, *LOCAL, *GLOBAL]
+KINDS = [*CLEAN, *LOCAL, *GLOBAL, *reference.KINDS]
 INAPPLICABLE = {"embedded": ["kill_application"], "command": ["other_list", "kill_into_other_list"]}
 
 
@@ -37,18 +39,25 @@ class Plan(NamedTuple):
     way: str
     jobs: list[Job]
     faults: list[str]
+    is_reference: bool = False
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tests/chaos/jobs", description=__doc__)
     parser.add_argument("--faults", type=int, default=20, help="in each cluster (20)")
     parser.add_argument("--clusters", type=int, default=3, help="for each way in, side by side (3)")
+    parser.add_argument("--rounds", type=int, default=1, help="of the reference faults (1)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
     parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS + CLEAN)
     options = parser.parse_args()
 
     plans = [plan(options, way, index) for way in options.ways for index in range(options.clusters)]
+    plans += [plan_reference(options, way) for way in options.ways]
+    plans = [each for each in plans if each.faults]
+    if not plans:
+        parser.error("these options leave no fault to cause")
+
     counts: dict[str, Counter[str]] = {way: Counter() for way in options.ways}
     failures = []
     with ProcessPoolExecutor(len(plans)) as pool:
@@ -56,7 +65,7 @@ def main() -> None:
             counts[each.way] += count
 
     total = sum(counts.values(), Counter[str]())
-    columns = ["faults", "attempts", "retries", *WINDOWS, "violations"]
+    columns = ["faults", "attempts", "retries", "orders", *WINDOWS, "violations"]
     print(" " * 8, *columns, sep="  ")
     for way, count in [*counts.items(), ("total", total)]:
         print(f"{way:8}", *(f"{count[name]:{len(name)}}" for name in columns), sep="  ")
@@ -72,10 +81,19 @@ def main() -> None:
 
 def plan(options: argparse.Namespace, way: str, index: int) -> Plan:
     name = f"{way}-{options.seed}-{index}"
-    kinds = [kind for kind in options.kinds if kind not in INAPPLICABLE.get(way, [])]
+    excluded = reference.KINDS + INAPPLICABLE.get(way, [])
+    kinds = [kind for kind in options.kinds if kind not in excluded]
     random.Random(name).shuffle(kinds)
     jobs = [COMMANDS[index % len(COMMANDS)]] if way == "command" else JOBS
     return Plan(name, way, jobs, (kinds * options.faults)[: options.faults])
+
+
+def plan_reference(options: argparse.Namespace, way: str) -> Plan:
+    name = f"{way}-{options.seed}-reference"
+    kinds = [kind for kind in options.kinds if kind in reference.KINDS] * options.rounds
+    random.Random(name).shuffle(kinds)
+    jobs = [reference.NIGHTLY._replace(name="command")] if way == "command" else reference.JOBS
+    return Plan(name, way, jobs, kinds, is_reference=True)
 
 
 def play(plan: Plan, delay: int) -> Counter[str]:
@@ -83,8 +101,13 @@ def play(plan: Plan, delay: int) -> Counter[str]:
     time.sleep(delay)
     with Lab() as lab:
         cluster = Cluster(lab, plan.name, plan.way, plan.jobs)
-        cluster.settings["HUSTINGS_WORK_TIMEOUT"] = "6s"
-        nemesis = Nemesis(cluster, plan.name)
+        if plan.is_reference:
+            cluster.settings["HUSTINGS_DRAIN_LIMIT"] = f"{reference.DRAIN_LIMIT}s"
+            nemesis: Nemesis = reference.Reference(cluster, plan.name)
+        else:
+            cluster.settings["HUSTINGS_WORK_TIMEOUT"] = "6s"
+            nemesis = Nemesis(cluster, plan.name)
+
         violations = []
         try:
             cause_faults(nemesis, plan.faults)
@@ -102,6 +125,7 @@ def play(plan: Plan, delay: int) -> Counter[str]:
         starts = [line for line in cluster.lines() if line.event == "start"]
         retries = sum(line.attempt > 1 for line in starts)
     counts = Counter(faults=len(nemesis.faults), attempts=len(starts), retries=retries)
+    counts["orders"] = len({answer.id for answer in nemesis.answers if answer.record})
     return counts + nemesis.windows + Counter(violations=len(violations))
 
 
@@ -126,10 +150,18 @@ def judge(nemesis: Nemesis) -> list[str]:
     violations = []
     for job in nemesis.cluster.jobs:
         lines = [line for line in nemesis.cluster.lines() if line.job == job.name]
-        history = History(
-            job, lines, nemesis.entries[job.name], nemesis.stored[job.name], nemesis.faults
-        )
-        violations += history.violations()
+        entries = nemesis.entries[job.name]
+        answers = [answer for answer in nemesis.answers if answer.job == job.name]
+        account = Account(job, lines, entries, nemesis.faults, answers, reference.DRAIN_LIMIT)
+
+        if not entries:
+            violations.append(f"{job.name}: nothing was committed")
+        elif job.attempts:
+            history = History(job, lines, entries, nemesis.stored[job.name], nemesis.faults)
+            violations += history.violations()
+            violations += [f"{job.name}: {text}" for text in account.check_due_times()]
+        else:
+            violations += account.violations()
 
     command = [PROGRAM, "check", *map(str, nemesis.cluster.folder.glob("?.journal"))]
     check = subprocess.run(command, capture_output=True, text=True, check=False)

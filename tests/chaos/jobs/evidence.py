@@ -8,7 +8,7 @@ import zlib
 from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 SLOT_BYTES = 128 * 1024
 HEADER = struct.Struct("<8xII4xQ")
@@ -41,16 +41,40 @@ class Line(NamedTuple):
     event: str
 
 
-class Entry(NamedTuple):
-    """A job's entry in the table. A missing time is 0."""
+class Loss(NamedTuple):
+    """Consecutive due times that did not succeed."""
 
-    due: int
+    first: float
+    last: float
+    reason: str
+    uncertain: bool = False
+
+
+class Record(NamedTuple):
+    """An operator's order. A pause and a resume have the due time 0."""
+
+    id: str
+    action: str
+    at: float
+    due: float = 0
+    result: str | None = None
+
+
+class Entry(NamedTuple):
+    """A job's entry in the table. A missing time is 0. `attempt` counts every start."""
+
+    due: float
     attempt: int
     outcome: str
     at: float = 0
     next: int = 0
     gave_up: int = 0
     missed: int = 0
+    charged: int = 0
+    reason: str | None = None
+    lost: tuple[Loss, ...] = ()
+    orders: tuple[Record, ...] = ()
+    ordered: Entry | None = None
 
 
 class Disk(NamedTuple):
@@ -59,13 +83,17 @@ class Disk(NamedTuple):
     term: int
     record: tuple[int, int]
     table: dict[str, Entry]
+    table_bytes: bytes = b""
 
 
 def parse_line(text: str) -> Line:
     clock, node, ahead, pid, job, due, attempt, event = text.split()
-    seconds = round(datetime.fromisoformat(due).timestamp() if "T" in due else float(due), 3)
     time = float(clock) - int(ahead)
-    return Line(time, node, int(ahead), int(pid), job, seconds, int(attempt), event)
+    return Line(time, node, int(ahead), int(pid), job, parse_time(due), int(attempt), event)
+
+
+def parse_time(text: str) -> float:
+    return round(datetime.fromisoformat(text).timestamp() if "T" in text else float(text), 3)
 
 
 def read_disk(path: Path) -> Disk:
@@ -96,20 +124,46 @@ def parse_body(body: bytes) -> Disk:
         return Disk(term, (0, 0), {})
 
     record = struct.unpack_from(f"<50x{vote_length}x16xQQ", body, offset)
-    value, _ = json.JSONDecoder().raw_decode(body[table_offset:].decode(errors="replace"))
+    text = body[table_offset:].decode(errors="replace")
+    value, length = json.JSONDecoder().raw_decode(text)
     table = {
-        name: Entry(
-            due=entry.get("due", 0) // 1000,
-            attempt=entry.get("attempt", 0),
-            outcome=entry.get("outcome", ""),
-            at=entry.get("at", 0) / 1000,
-            next=entry.get("next", 0) // 1000,
-            gave_up=entry.get("gave_up", 0) // 1000,
-            missed=entry.get("missed", 0),
-        )
+        name: parse_entry(entry, [it for it in value.get("orders", []) if it["job"] == name])
         for name, entry in value["jobs"].items()
     }
-    return Disk(term, record, table)
+    return Disk(term, record, table, text[:length].encode())
+
+
+def parse_entry(entry: dict[str, Any], orders: list[dict[str, Any]]) -> Entry:
+    # An older leader leaves the details of an earlier run or attempt behind.
+    run = entry.get("run", {})
+    if run.get("due") != entry.get("due"):
+        run = {}
+    last = run.get("last", {})
+    if last.get("term") != entry.get("term"):
+        last = {}
+
+    return Entry(
+        due=entry.get("due", 0) / 1000,
+        attempt=entry.get("attempt", 0) + run.get("uncharged", 0),
+        outcome=entry.get("outcome", ""),
+        at=entry.get("at", 0) / 1000,
+        next=entry.get("next", 0) // 1000,
+        gave_up=entry.get("gave_up", 0) // 1000,
+        missed=entry.get("missed", 0),
+        charged=entry.get("attempt", 0),
+        reason=last.get("reason"),
+        lost=tuple(
+            Loss(it["first"] / 1000, it["due"] / 1000, it["reason"], "uncertain" in it)
+            for it in entry.get("lost", [])
+        ),
+        orders=tuple(
+            Record(
+                it["id"], it["action"], it["at"] / 1000, it.get("due", 0) / 1000, it.get("result")
+            )
+            for it in orders
+        ),
+        ordered=parse_entry(entry["ordered"], []) if "ordered" in entry else None,
+    )
 
 
 def committed(disks: list[Disk]) -> dict[str, Entry]:

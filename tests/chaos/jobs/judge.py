@@ -1,4 +1,4 @@
-"""Checks one job's history against the promise in docs/jobs.md.
+"""Checks the history of one job with explicit `attempts` against the promise in docs/jobs.md.
 
 The jobs' log says what ran. The tables on the members' disks say only what was committed.
 """
@@ -27,6 +27,11 @@ class Fault(NamedTuple):
     disturbed: list[str]
     # The job that may use up several attempts, and give up.
     broken: str | None = None
+    # It may end a process or a lease.
+    crashes: bool = False
+
+    def disturbs(self, job: Job, since: float, until: float) -> bool:
+        return job.name in self.disturbed and self.began <= until and since <= self.ended
 
 
 @dataclass
@@ -46,7 +51,7 @@ class History:
         self.successes = [entry for entry in self.entries if entry.outcome == "succeeded"]
 
         # An attempt is used once it runs, or its start is committed and not withdrawn.
-        self.used: dict[int, int] = defaultdict(int)
+        self.used: dict[float, int] = defaultdict(int)
         given_up = {entry.gave_up for entry in self.entries}
         spent = [it for it in self.entries if it.outcome != "running"]
         spent += [it for it in self.stored if it.due in given_up]
@@ -55,7 +60,7 @@ class History:
                 self.used[each.due] = max(self.used[each.due], each.attempt)
 
     def violations(self) -> list[str]:
-        found = [*self.check_starts(), *self.check_overlaps(), *self.check_entries()]
+        found = [*self.check_starts(), *overlaps(self.lines), *self.check_entries()]
 
         # A leader whose clock is far off runs due times outside the period that is judged.
         successes = [entry for entry in self.successes if entry.due not in self.far_off]
@@ -88,15 +93,6 @@ class History:
             if (after.due, after.attempt) < (before.due, before.attempt):
                 yield f"{after.due} attempt {after.attempt} started out of order"
 
-    def check_overlaps(self) -> Iterator[str]:
-        newest = None
-        for line in sorted(self.lines, key=lambda line: line.time):
-            attempt = (line.due, line.attempt, line.pid)
-            if line.event == "start":
-                newest = attempt
-            elif attempt != newest:
-                yield f"{line.due} attempt {line.attempt} overlaps a later one at {line.time:.3f}"
-
     def check_entries(self) -> Iterator[str]:
         for entry in self.successes:
             if (entry.due, entry.attempt) not in self.ends:
@@ -124,7 +120,8 @@ class History:
         }
 
         missed = 0
-        for due in range(before.due + self.job.period, after.due, self.job.period):
+        period = int(self.job.period)
+        for due in range(int(before.due) + period, int(after.due), period):
             last = (due, self.used[due])
             if last in self.ends and last not in unsuccessful:
                 continue
@@ -145,5 +142,14 @@ class History:
             yield f"{before.due} to {after.due}: {missed} never started, {counted} counted as missed"
 
     def causes(self, since: float, until: float) -> list[Fault]:
-        during = [it for it in self.faults if it.began <= until and since <= it.ended]
-        return [fault for fault in during if self.job.name in fault.disturbed]
+        return [it for it in self.faults if it.disturbs(self.job, since, until)]
+
+
+def overlaps(lines: list[Line]) -> Iterator[str]:
+    newest = None
+    for line in sorted(lines, key=lambda line: line.time):
+        attempt = (line.due, line.attempt, line.pid)
+        if line.event == "start":
+            newest = attempt
+        elif attempt != newest:
+            yield f"{line.due} attempt {line.attempt} overlaps a later one at {line.time:.3f}"

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 
+from account import Answer
 from cluster import APPLICATIONS, NODES, Cluster, until
 from evidence import Entry, Job, Line, committed
 from judge import Fault
@@ -33,6 +34,7 @@ class Nemesis:
         self.cluster = cluster
         self.random = random.Random(seed)
         self.faults: list[Fault] = []
+        self.answers: list[Answer] = []
         self.windows: Counter[str] = Counter()
         self.entries: dict[str, list[Entry]] = {job.name: [] for job in cluster.jobs}
         self.stored: dict[str, set[Entry]] = {job.name: set() for job in cluster.jobs}
@@ -62,7 +64,7 @@ class Nemesis:
             getattr(self, name)(job)
             self.settle()
         finally:
-            self.faults.append(Fault(name, began, time.time(), disturbed, broken))
+            self.faults.append(Fault(name, began, time.time(), disturbed, broken, name in GLOBAL))
 
     def settle(self) -> None:
         """Waits until every job has recovered, so that the next fault is judged by itself."""
