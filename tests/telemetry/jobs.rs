@@ -367,7 +367,7 @@ async fn a_blocked_exporter_delays_no_attempt() {
         started.send_modify(|attempt| *attempt += 1);
         async { Err("no broker".into()) }
     });
-    let jobs = Jobs::new([relay, Job::scheduled("report", "@yearly", succeed)]).unwrap();
+    let jobs = Jobs::new([relay, consumer()]).unwrap();
     tokio::spawn(jobs.run(patiently(elector.campaign()).await.unwrap()));
     patiently(attempts.wait_for(|attempt| *attempt >= 3)).await.unwrap();
 }

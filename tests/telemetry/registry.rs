@@ -216,7 +216,7 @@ fn the_page_of_alerts_names_values_that_exist() {
     };
     let named: Vec<&str> = page.split('`').skip(1).step_by(2).filter(is_code).collect();
     assert!(named.contains(&"lease_lapsed"), "{named:?}");
-    let of_the_api = ["while_leader", "tolerate_pauses"];
+    let of_the_api = ["while_leader", "tolerate_pauses", "retry_for"];
     let unknown = named.iter().filter(|name| !known.contains(*name) && !of_the_api.contains(name));
     assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&&str>::new());
 }

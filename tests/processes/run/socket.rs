@@ -234,3 +234,28 @@ fn wrong_flags_and_paths_are_refused_before_anything_is_written() {
     }
     assert!(!cluster.path("b").exists() && cluster.path("a.sock").exists());
 }
+
+#[test]
+fn jobs_that_only_followers_declare_are_named_through_the_leader() {
+    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    cluster.start("a", &["--tolerate-pauses", "5s"], "work");
+    start_sidecar(&mut cluster, "b", &["--tolerate-pauses", "5s"]);
+    let mut client = start_sidecar(&mut cluster, "c", &["--tolerate-pauses", "5s"]);
+    cluster.settle();
+
+    // Only now do the others get work, so neither has ever run its job.
+    signal(cluster.pid("b"), Signal::TERM);
+    assert_eq!(cluster.exit_code("b"), Some(0));
+    cluster.start("b", &["--tolerate-pauses", "5s", "--schedule", "@yearly"], ":");
+    client.send(r#"{"v":1,"op":"job","name":"backup","schedule":"@daily"}"#);
+    client.read();
+    client.send(r#"{"v":1,"op":"lead"}"#);
+
+    cluster.wait_for_log("c", "the leader does not run (job backup)");
+    cluster.wait_for_log("b", "the leader does not run (job command)");
+    wait_for("the leader to learn of it", || {
+        let alone = cluster.admin("status", "a", &["--alone"]).output().expect("it runs");
+        String::from_utf8_lossy(&alone.stdout).contains("c declares a job")
+    });
+    assert_eq!(cluster.status_code("a"), Some(0), "{}", cluster.status("a"));
+}

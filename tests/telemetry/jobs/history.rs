@@ -53,7 +53,8 @@ async fn metrics_show_successes_losses_pauses_and_the_age_of_an_attempt() {
     for (metric, job, expected, error) in [
         ("last_success.time", "report", 1_767_571_203.0, 1.1),
         ("last_success.duration", "report", 3.0, 0.1),
-        ("attempt.age", "long", 40.0, 0.1),
+        // The exporting thread has no virtual clock, so it sees the age at the last scan.
+        ("attempt.age", "long", 40.0, 1.1),
         ("lost", "report", 3.0, 0.0),
         ("paused", "consumer", 1.0, 0.0),
         ("undeclared", "backup", 1.0, 0.0),
