@@ -17,6 +17,7 @@ pub(crate) struct JobSummary {
     /// The term of the leader, while one is known.
     pub(crate) leader_term: Option<Term>,
     /// The member's monotonic and wall clocks when it last looked for problems.
+    #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "only a metric needs it"))]
     pub(crate) scanned_at: Option<(Time, WallTime)>,
 }
 
