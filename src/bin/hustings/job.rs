@@ -174,13 +174,13 @@ fn run_to_cancel(status: &Status, name: &str, id: &str) -> Result<Option<SystemT
 }
 
 fn describe(order: &JobOrderStatus) -> String {
-    let JobOrderStatus { id, job, .. } = order;
+    let JobOrderStatus { id, job, at, .. } = order;
     let state = match (order.result.as_deref(), order.action.as_str()) {
         (Some("succeeded"), _) => "has succeeded".to_owned(),
         (Some("cancelled"), _) => "was cancelled".to_owned(),
         (Some(reason), _) => format!("did not succeed ({reason})"),
-        (None, "pause") => "is paused".to_owned(),
-        (None, "resume") => "is resumed".to_owned(),
+        (None, "pause") => format!("was paused at {at}"),
+        (None, "resume") => format!("was resumed at {at}"),
         (None, "cancel") => "is being cancelled".to_owned(),
         (None, _) => "will run".to_owned(),
     };

@@ -138,6 +138,10 @@ impl<'a> Handover<'a> {
 
     /// Reads the status of each group, and prints what is new. Returns whether the member answered.
     async fn poll(&mut self) -> bool {
+        if self.groups.is_empty() {
+            return self.client.fetch_status(None).await.is_ok();
+        }
+
         for group in &mut self.groups {
             let Ok(status) = self.client.fetch_status(Some(&group.status.group)).await else {
                 return false;

@@ -96,6 +96,7 @@ impl<'a> Cluster<'a> {
     ) -> Result<JobOrderStatus, Failure> {
         let order = Order::Job(order.id(id));
         let began = Instant::now();
+        let limit = RESEND_MAX + self.lease() * 2;
         let mut may_be_committed = false;
         let mut cause = None;
         let mut has_warned = false;
@@ -116,12 +117,12 @@ impl<'a> Cluster<'a> {
                 },
             };
 
-            if self.target.alone || began.elapsed() >= RESEND_MAX + self.lease() * 2 {
+            if self.target.alone || began.elapsed() >= limit {
                 break cause.clone();
             }
             if !has_warned && began.elapsed() >= SILENT_WAIT {
                 has_warned = true;
-                warn(&format!("still trying to give order {id}: {cause}"));
+                warn(&format!("no leader has confirmed order {id} yet: trying for {limit:.0?}"));
             }
             self.addresses.rotate_left(1);
             sleep(RESEND_INTERVAL).await;

@@ -98,10 +98,11 @@ fn section(
 
 fn job_row(job: &JobStatus) -> Vec<String> {
     let success = job.last_success.as_ref();
+    let will_start = job.declared && job.paused.is_none();
     vec![
         job.name.clone(),
         or_dash(if job.next_due.is_none() { Some("continuous") } else { job.schedule.as_deref() }),
-        or_dash(job.next_due.as_deref()),
+        or_dash(if will_start { job.next_due.as_deref() } else { None }),
         or_dash(success.map(|success| success.due.as_str())),
         or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
         state(job),
