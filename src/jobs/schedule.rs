@@ -110,6 +110,9 @@ impl Schedule {
                 "cron implementations disagree on its days. Here it is due if either the day of the \
                  month or the weekday matches. To confirm that, write both without `*`, as in `1-31/2`",
             ),
+            Rule::Cron(..) if cron::has_range_with_equal_ends(&self.text) => Some(
+                "cron implementations disagree on a range with equal ends. Write one value, or `*`",
+            ),
             _ => None,
         }
     }

@@ -35,6 +35,12 @@ pub(super) fn has_disputed_days(cron: &Cron) -> bool {
     has_wildcard && !cron.pattern.matches_dom_and_dow()
 }
 
+/// Whether the text has a range such as `5-5` or `0-sun`, which some read as the whole field.
+pub(super) fn has_range_with_equal_ends(text: &str) -> bool {
+    let text = text.to_ascii_lowercase().replace("sun", "0");
+    text.split([' ', ',', '/']).filter_map(|it| it.split_once('-')).any(|(start, end)| start == end)
+}
+
 /// Refuses a step that exceeds its field: cron would run `*/90` every 60 minutes.
 fn check_steps(fields: &str) -> Result<(), String> {
     for (field, (max, unit)) in fields.split(' ').zip([(60, 'm'), (24, 'h'), (31, 'd')]) {

@@ -102,6 +102,7 @@ fn a_doubtful_schedule_gets_one_warning_at_the_start() {
     for (flags, zone, warning) in [
         (&["1M"][..], "TZ=", Some("as minutes")),
         (&["* * */2 * mon"], "TZ=", Some("implementations disagree")),
+        (&["* * * * 0-sun"], "TZ=", Some("equal ends")),
         (&["1h"], "TZ=Asia/Tokyo", Some("Set retry_for")),
         (&["@daily", "--attempts", "3"], "TZ=Asia/Tokyo", Some(" TZ=")),
         (&["1d", "--retry-for", "1h"], "CRON_TZ=Etc/GMT+10", Some("CRON_TZ=")),
