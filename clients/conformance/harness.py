@@ -193,6 +193,14 @@ class Member:
     def work(self):
         return self.get("/status")[1]["work"]
 
+    def job(self, name):
+        jobs = self.get("/status")[1].get("jobs", [])
+        return next((job for job in jobs if job["name"] == name), {})
+
+    def order(self, action, job):
+        command = [PROGRAM, "job", action, f"127.0.0.1:{self.port}", job]
+        assert self.lab.spawn("orders", command).wait(TIMEOUT) == 0
+
     def admin(self, command, flag="--alone"):
         return self.lab.spawn(command, [PROGRAM, command, f"127.0.0.1:{self.port}", flag])
 

@@ -5,6 +5,7 @@ A job that is declared with an `error` fails at once instead.
 """
 
 import json
+import re
 import signal
 import sys
 
@@ -20,6 +21,7 @@ COMMANDS = {
 }
 IDLE = {"v": 1, "state": "idle"}
 REPORT = {"name": "report", "schedule": "1s"}
+YEARLY = {"name": "report", "schedule": "@yearly", "retry_for": 3600}
 RELAY = {"name": "relay"}
 
 
@@ -45,11 +47,15 @@ def next_attempt(lab):
     return attempt
 
 
-def accept_and_grant(lab, listener):
+def relay_and_run(lab):
+    return sorted([next_attempt(lab), next_attempt(lab)], key=lambda it: it.due or 0)
+
+
+def accept_and_grant(lab, listener, **grant):
     member = Lines(lab.keep(listener.accept()[0]))
     while member.receive()["op"] == "job":
         member.send(IDLE)
-    member.send(GRANT)
+    member.send(GRANT | grant)
     assert member.receive() == RENEW
     return member
 
@@ -61,7 +67,7 @@ def order(number, job="report"):
 def test_a_run_is_retried_in_place_finishes_during_a_deploy_and_is_not_repeated(lab, start):
     member = lab.member(LONG_LEASE, "--drain-limit=60s")
     driver = start(member.socket, REPORT, RELAY)
-    relay, first = sorted([next_attempt(lab), next_attempt(lab)], key=lambda it: it.due or 0)
+    relay, first = relay_and_run(lab)
     assert (relay.due, first.due % 1000, first.number) == (None, 0, 1)
 
     first.tell("fail", "no database")
@@ -70,10 +76,11 @@ def test_a_run_is_retried_in_place_finishes_during_a_deploy_and_is_not_repeated(
     assert not relay.ask("stopping")
 
     driver.signal(signal.SIGTERM)
+    wait_until(lambda: member.work()["state"] == "stopping", "the member knows of the stop")
+    assert not relay.ask("stopping") and not retry.ask("stopping")
+    retry.tell("return")
     wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
     relay.tell("return")
-    assert not retry.ask("stopping")
-    retry.tell("return")
     driver.expect("returned")
     assert driver.process.wait() == 0
 
@@ -161,3 +168,136 @@ def test_128_long_errors_fit_the_lines_with_two_requests_unanswered(lab, start, 
         ended += request["ended"]
     assert sorted(ending["id"] for ending in ended) == list(range(128))
     assert all("💥" * 64 in ending["error"] for ending in ended)
+
+
+def test_a_run_that_a_leaving_client_cuts_off_is_a_planned_stop(lab, start):
+    member = lab.member(LONG_LEASE, "--drain-limit=1s")
+    driver = start(member.socket, REPORT, RELAY)
+    relay, run = relay_and_run(lab)
+
+    driver.signal(signal.SIGTERM)
+    wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
+    # As gunicorn does to a worker that outlasts its graceful_timeout.
+    driver.signal(signal.SIGKILL)
+    reason = wait_until(lambda: member.job("report").get("reason"), "the end is recorded")
+    assert (reason, member.job("report")["failures"]) == ("planned_stop", 0)
+
+    start(member.socket, REPORT)
+    retry = next_attempt(lab)
+    assert (retry.due, retry.number) == (run.due, 2)
+
+
+def test_an_operator_runs_cancels_pauses_and_resumes(lab, start):
+    member = lab.member(LONG_LEASE)
+    start(member.socket, YEARLY, RELAY)
+    relay = next_attempt(lab)
+
+    member.order("run", "report")
+    run = next_attempt(lab)
+    member.order("pause", "relay")
+    wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
+    relay.tell("return")
+    assert not run.ask("stopping")
+
+    member.order("cancel", "report")
+    wait_until(lambda: run.ask("stopping"), "the run is cancelled")
+    run.tell("return")
+    (loss,) = wait_until(lambda: member.job("report").get("lost"), "the loss is recorded")
+    assert loss["reason"] == "cancelled"
+
+    member.order("resume", "relay")
+    resumed = next_attempt(lab)
+    assert (resumed.due, resumed.fence) == (None, relay.fence)
+    assert member.job("relay")["failures"] == 0
+
+
+@pytest.mark.parametrize("member_zone", ["UTC", pytest.param("Asia/Tokyo", marks=pytest.mark.long)])
+def test_the_members_warnings_and_an_ignored_zone_are_logged_once(lab, start, member_zone):
+    member = lab.member(LONG_LEASE, environment={"TZ": member_zone})
+    lab.environment["TZ"] = "Asia/Tokyo"
+    start(member.socket, YEARLY, {"name": "bare", "schedule": "@yearly UTC"}, RELAY)
+    next_attempt(lab)
+
+    zone, retries = (lab.directory / "drivers.log").read_text().splitlines()
+    assert "report" in zone and "Asia/Tokyo" in zone
+    assert "bare" in retries and re.search("retry_for|retryFor", retries)
+
+
+def test_an_older_member_gets_no_retry_for_and_defers_no_stop(lab, start, listener):
+    driver = start(listener.getsockname(), REPORT | {"retry_for": 1.5}, RELAY)
+    for is_last in (False, True):
+        member = Lines(lab.keep(listener.accept()[0]))
+        assert member.receive() == {"v": 1, "op": "job", **REPORT, "retry_for_ms": 1500}
+        member.send(refusal("invalid_request"))
+        for job in (REPORT, RELAY):
+            assert member.receive() == {"v": 1, "op": "job", **job}
+            member.send(IDLE)
+        assert member.receive()["op"] == "lead"
+        if not is_last:
+            member.socket.close()
+    assert lab.logs().count('job "report" runs without its retry') == 1
+
+    member.send(GRANT | {"start": [order(1, "relay") | {"due_ms": None}]})
+    assert member.receive() == RENEW
+    relay = next_attempt(lab)
+    driver.signal(signal.SIGTERM)
+    assert member.receive() == RENEW | {"stop": True}
+    assert relay.ask("stopping")
+
+
+def test_a_stop_is_neither_late_nor_a_failure_and_a_cancelled_return_is_late(lab, start, listener):
+    driver = start(listener.getsockname(), RELAY)
+    member = accept_and_grant(lab, listener, features=["deferred_stop", "late"])
+    cases = [({"stop_attempts": [0]}, {}), ({"cancel": [1]}, {"late": True}), (None, {})]
+
+    for number, (orders, marks) in enumerate(cases):
+        member.send(LEADING | {"start": [order(number, "relay") | {"due_ms": None}]})
+        assert member.receive() == RENEW
+        relay = next_attempt(lab)
+        if orders:
+            member.send(LEADING | orders)
+            assert member.receive() == RENEW
+            wait_until(lambda relay=relay: relay.ask("stopping"), "the order arrives")
+        else:
+            driver.signal(signal.SIGTERM)
+            assert member.receive() == RENEW | {"stop": True}
+            assert not relay.ask("stopping")
+            member.send(LEADING)
+
+        relay.tell("return")
+        assert member.receive()["ended"] == [{"id": number, "interrupted": True, **marks}]
+        member.send(LEADING)
+
+
+@pytest.mark.long
+def test_retry_for_outlasts_three_attempts_and_a_late_return_is_recorded(lab, start):
+    member = lab.member(LONG_LEASE)
+    start(member.socket, REPORT | {"schedule": "20s", "timeout": 3, "retry_for": 60}, RELAY)
+    lab.control.settimeout(60)
+    _, run = relay_and_run(lab)
+
+    for number in (2, 3, 4):
+        run.tell("fail", "no database")
+        run = next_attempt(lab)
+        assert run.number == number
+
+    wait_until(lambda: run.ask("stopping"), "the run is cancelled")
+    run.tell("return")
+    wait_until(lambda: member.job("report").get("late"), "the return is marked as late")
+    assert member.job("report")["reason"] == "timed_out"
+
+
+@pytest.mark.long
+def test_a_continuous_job_goes_on_while_the_members_shutdown_waits_for_a_run(lab, start):
+    member = lab.member(LONG_LEASE, "--drain-limit=60s")
+    start(member.socket, REPORT, RELAY)
+    relay, run = relay_and_run(lab)
+
+    member.signal(signal.SIGTERM)
+    wait_until(lambda: member.work()["state"] == "stopping", "the handover has begun")
+    assert not relay.ask("stopping")
+
+    run.tell("return")
+    wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
+    relay.tell("return")
+    assert member.process.wait() == 0

@@ -31,9 +31,9 @@ async function obey(lead) {
   }
 }
 
-function jobOf({ name, error, timeout, ...options }) {
+function jobOf({ name, error, timeout, retry_for, ...options }) {
   const work = error ? () => Promise.reject(new Error(error)) : obey;
-  return new Job(name, work, { ...options, timeout: timeout && timeout * 1000 });
+  return new Job(name, work, { ...options, timeout: timeout && timeout * 1000, retryFor: retry_for && retry_for * 1000 });
 }
 
 const closing = new AbortController();

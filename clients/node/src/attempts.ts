@@ -48,16 +48,21 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
     await lead.confirm();
     await warningIfOverdue(attempt, () => traced(attempt, () => job.work(lead)));
   } catch (error) {
-    if (!isCausedByAbort(error, attempt.signal)) {
-      logFailure(attempt.description, error);
-      return { id, error: describe(error) };
-    }
-  }
-
-  if (job.schedule === undefined && !attempt.isStopping) {
-    warnOfReturn(attempt.description, "and will start again");
+    if (isCausedByAbort(error, attempt.signal)) return { id, interrupted: true };
+    logFailure(attempt.description, error);
+    return { id, error: describe(error) };
   }
 
   // Code that was told to stop may have returned early, so that is never a success.
-  return attempt.isStopping ? { id, interrupted: true } : { id };
+  if (attempt.signal.aborted && attempt.grant.features.includes("late")) {
+    return { id, interrupted: true, late: true };
+  }
+  if (attempt.isStopping) return { id, interrupted: true };
+
+  if (job.schedule === undefined) {
+    // It may learn of its application's shutdown before the member asks it to stop.
+    if (attempt.parent.isLeaving) return { id, interrupted: true };
+    warnOfReturn(attempt.description, "and will start again");
+  }
+  return { id };
 }

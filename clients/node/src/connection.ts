@@ -5,10 +5,12 @@ import { StringDecoder } from "node:string_decoder";
 
 import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
-import type { Job } from "./job.js";
+import { ATTEMPTS_DEFAULT, type Job } from "./job.js";
 import { Lease, testClocks, TIMER_MAX } from "./lease.js";
 import { UPGRADE_REMEDY } from "./member.js";
 import * as protocol from "./protocol.js";
+import { ignoredZoneWarnings } from "./time-zone.js";
+import type { Warn } from "./warnings.js";
 
 /** After this process was blocked, the member gets this long to confirm the lease. */
 const GRACE_MS = 500;
@@ -43,7 +45,10 @@ export class Connection {
   #unread = "";
   /** The time at which each unanswered request was sent. */
   readonly #sent: number[] = [];
+  /** The jobs that the member has yet to accept. */
   readonly #undeclared: Job[];
+  #knowsRetryFor = true;
+  readonly #warn: Warn;
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
   #isLeaving = false;
@@ -51,12 +56,13 @@ export class Connection {
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(path: string, jobs: readonly Job[]) {
+  constructor(path: string, jobs: readonly Job[], warn: Warn) {
     this.granted = new Promise((resolve, reject) => {
       [this.#settle, this.#refuse] = [resolve, reject];
     });
     this.#path = path;
     this.#undeclared = [...jobs];
+    this.#warn = warn;
     // `onread` takes half the CPU time of a stream's "data" events.
     const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
     const callback = (length: number) => {
@@ -80,7 +86,7 @@ export class Connection {
       this.#lease.stop();
       this.#cancelAt = this.#lease.validUntil;
       this.#watch();
-      this.#lease.takeOrders({ start: [], cancel: [], done: true });
+      this.#lease.takeOrders({ done: true });
     });
   }
 
@@ -89,7 +95,7 @@ export class Connection {
     this.#renew();
   }
 
-  /** Asks the member to count the drain limit from now, and to start no more attempts. */
+  /** Begins a planned stop: the member hands over, and counts the drain limit from now. */
   leave(): void {
     this.#isLeaving = true;
     this.#mustSendStop = true;
@@ -113,9 +119,23 @@ export class Connection {
 
   #declareOrLead(): void {
     if (!this.#socket.writable) return;
-    const job = this.#undeclared.shift();
+    const [job] = this.#undeclared;
     this.hasAskedToLead = job === undefined;
-    this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job));
+    this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job, this.#knowsRetryFor));
+  }
+
+  #warnOfJob(job: Job, answer: protocol.Answer): void {
+    if (job.retryFor !== undefined && !this.#knowsRetryFor) {
+      this.#warn(
+        `job "${job.name}" runs without its retryFor, so a run gives up after ` +
+          `${job.attempts ?? ATTEMPTS_DEFAULT} attempts. The member is too old: ${UPGRADE_REMEDY}`,
+      );
+    }
+
+    const warnings = (answer.warnings ?? []) as string[];
+    for (const text of [...warnings, ...ignoredZoneWarnings(job, warnings)]) {
+      this.#warn(text.replaceAll(" retry_for ", " retryFor "));
+    }
   }
 
   /** Sends what there is to report, or a plain renewal if no request is unanswered. */
@@ -160,9 +180,17 @@ export class Connection {
 
   #take(answer: protocol.Answer): void {
     const state = protocol.text(answer, "state");
+    const [job] = this.#undeclared;
     if (state === "leading") {
       this.#extend(answer);
-    } else if (!this.hasAskedToLead && state === "idle") {
+    } else if (job && state === "idle") {
+      this.#warnOfJob(job, answer);
+      this.#undeclared.shift();
+      this.#sent.shift();
+      this.#declareOrLead();
+    } else if (job?.retryFor && this.#knowsRetryFor && answer.error === "invalid_request") {
+      // Release 0.1.2 refuses the field, and can run the job without it.
+      this.#knowsRetryFor = false;
       this.#sent.shift();
       this.#declareOrLead();
     } else if (!this.hasAskedToLead && answer.error === "invalid_job") {
@@ -198,7 +226,7 @@ export class Connection {
     const wasBlocked = asked >= Math.min(this.#cancelAt, lease.validUntil);
     this.#cancelAt = Math.max(lease.validUntil, wasBlocked ? asked + GRACE_MS : -Infinity);
     if (this.#timer === undefined || hadEnded) this.#watch();
-    if (answer.stop === true) lease.stop();
+    if (answer.stop === true) lease.takeStop();
     else if (hadEnded) lease.notify();
     lease.takeOrders(protocol.ordersOf(answer));
     this.#settle(lease);

@@ -4,6 +4,7 @@ import { inspect, types } from "node:util";
 
 import type { Leadership } from "./leadership.js";
 
+export const ATTEMPTS_DEFAULT = 3;
 const ATTEMPTS_MAX = 2 ** 32 - 1;
 
 export interface JobOptions {
@@ -17,8 +18,16 @@ export interface JobOptions {
    * `lead.alive()` in a continuous one.
    */
   timeout?: number | undefined;
-  /** How often a scheduled run may start. The default is 3, and 1 means at most once. */
+  /**
+   * How often a scheduled run may start; 1 means at most once. By default, it gives up at its third
+   * failure, and planned stops such as deploys do not count.
+   */
   attempts?: number | undefined;
+  /**
+   * In milliseconds. A scheduled run is retried beyond its third attempt for this long after its
+   * first failure, but not past the next due time.
+   */
+  retryFor?: number | undefined;
 }
 
 /** A named job. Pass a list of them, or of plain objects with these fields, to `whileLeader`. */
@@ -26,6 +35,7 @@ export class Job {
   readonly schedule?: string | undefined;
   readonly timeout?: number | undefined;
   readonly attempts?: number | undefined;
+  readonly retryFor?: number | undefined;
 
   /**
    * @param name Identifies the job across releases: 1 to 64 letters, digits or `-_.:/`.
@@ -40,6 +50,7 @@ export class Job {
     this.schedule = options.schedule;
     this.timeout = options.timeout;
     this.attempts = options.attempts;
+    this.retryFor = options.retryFor;
   }
 }
 
@@ -64,13 +75,13 @@ function checkJob(name: unknown, work: unknown, options: unknown): void {
     throw mustBe(`the work of ${job}`, "a plain or async function", work);
   }
   if (!isRecord(options)) {
-    throw mustBe(`the third argument of ${job}`, "{ schedule, timeout, attempts }", options);
+    throw mustBe(`the third argument of ${job}`, "options such as { schedule, timeout, attempts }", options);
   }
 
-  const { schedule, timeout, attempts, ...others } = options;
+  const { schedule, timeout, attempts, retryFor, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    const remedy = "The options are schedule, timeout and attempts";
+    const remedy = "The options are schedule, timeout, attempts and retryFor";
     throw new TypeError(`${job} has no option "${unknown}". ${remedy}`);
   }
 
@@ -82,6 +93,20 @@ function checkJob(name: unknown, work: unknown, options: unknown): void {
   }
   if (attempts !== undefined && !(Number.isInteger(attempts) && isPositive(attempts, ATTEMPTS_MAX))) {
     throw mustBe(`the option attempts of ${job}`, `an integer from 1 to ${ATTEMPTS_MAX}`, attempts);
+  }
+  if (retryFor !== undefined) checkRetryFor(job, options);
+}
+
+/** An older member cannot check this, and its upgrade must not be what stops the jobs. */
+function checkRetryFor(job: string, { schedule, attempts, retryFor }: Record<string, unknown>): void {
+  if (!isPositive(retryFor, Number.MAX_SAFE_INTEGER)) {
+    throw mustBe(`the option retryFor of ${job}`, "a finite number of milliseconds above 0", retryFor);
+  }
+  if (schedule === undefined) {
+    throw new TypeError(`${job} is continuous, so it always starts again: remove its retryFor`);
+  }
+  if (attempts === 1) {
+    throw new TypeError(`${job} has 1 attempt, so retryFor has no effect: remove one of them`);
   }
 }
 

@@ -5,6 +5,8 @@ import { HustingsError } from "./errors.js";
 
 /** Node runs a timer with a longer delay at once. */
 export const TIMER_MAX = 2 ** 31 - 1;
+/** The time that a continuous job gets to stop, unless the drain limit is very short or long. */
+export const STOP_TIME_MS = 10_000;
 
 export interface Grant {
   fence: number;
@@ -14,6 +16,8 @@ export interface Grant {
   traceparent: string | undefined;
   drainLimit: number;
   workTimeout: number | undefined;
+  /** The additions to the protocol that the member supports. */
+  features: string[];
 }
 
 /** The member's order to start an attempt of a job. */
@@ -31,6 +35,7 @@ export type DropCause = "lease_lost" | "drain_limit" | "cancelled";
 
 export interface Orders {
   start: Start[];
+  stopAttempts: number[];
   cancel: number[];
   done: boolean;
 }
@@ -54,6 +59,9 @@ export class Lease {
   validUntil = -Infinity;
   hasProgress = false;
   isStopping = false;
+  /** The caller waits for the work to end. Continuous jobs may not have been asked to stop yet. */
+  isLeaving = false;
+  hasJobs = false;
   /** The attempts that the member has ordered, until they have ended. */
   readonly attempts = new Map<number, Attempt>();
   /** No more orders will come. */
@@ -84,12 +92,14 @@ export class Lease {
     return !this.signal.aborted && now() < this.validUntil;
   }
 
-  takeOrders({ start, cancel, done }: Orders): void {
+  takeOrders({ start = [], stopAttempts = [], cancel = [], done = false }: Partial<Orders>): void {
     this.onActivity?.();
     for (const order of start) this.attempts.set(order.id, new Attempt(this, order));
+    for (const id of stopAttempts) this.attempts.get(id)?.stop();
     for (const attempt of cancel.flatMap((id) => this.attempts.get(id) ?? [])) {
-      console.warn(`hustings: ${attempt.description} has timed out, and is cancelled`);
-      attempt.lose("it has timed out", "cancelled");
+      const cause = "it has timed out, or an operator ended it";
+      console.warn(`hustings: ${attempt.description} is cancelled: ${cause}`);
+      attempt.lose(cause, "cancelled");
     }
     this.isDone ||= done;
     if (start.length > 0 || done) this.onOrders?.();
@@ -101,10 +111,29 @@ export class Lease {
     return hadProgress;
   }
 
-  stop(): void {
-    // The member names no cause of a loss, and began to count a little earlier.
-    this.#drainedAt = Math.min(this.#drainedAt, now() + 0.9 * this.grant.drainLimit);
+  leave(): void {
+    this.isLeaving = true;
+    this.#expectDrainLimit(this.grant.drainLimit);
+    if (!this.#isStopDeferred()) this.stop();
+  }
 
+  /** Follows the member's `stop`, which may come when little of the drain limit is left. */
+  takeStop(): void {
+    if (this.#isStopDeferred()) this.#expectDrainLimit(stopMargin(this.grant.drainLimit));
+    this.stop();
+  }
+
+  #isStopDeferred(): boolean {
+    return this.hasJobs && this.grant.features.includes("deferred_stop");
+  }
+
+  #expectDrainLimit(ms: number): void {
+    // The member names no cause of a loss, and began to count a little earlier.
+    this.#drainedAt = Math.min(this.#drainedAt, now() + 0.9 * ms);
+  }
+
+  stop(): void {
+    this.#expectDrainLimit(this.grant.drainLimit);
     this.isStopping = true;
     // A scheduled run that returned early would pass for a success, so it is not asked to.
     for (const attempt of this.attempts.values()) {
@@ -120,7 +149,7 @@ export class Lease {
     const message = `${this.description} has ended: ${cause}`;
     this.#lost.abort(new HustingsError("LEADERSHIP_LOST", message));
     for (const attempt of this.attempts.values()) attempt.lose(cause, dropCause);
-    this.takeOrders({ start: [], cancel: [], done: true });
+    this.takeOrders({ done: true });
   }
 
   notify(): void {
@@ -162,6 +191,11 @@ export class Attempt extends Lease {
   override holds(): boolean {
     return !this.signal.aborted && this.parent.holds();
   }
+}
+
+/** Returns the last milliseconds of a handover, which continuous jobs get for stopping. */
+export function stopMargin(drainLimit: number): number {
+  return Math.max(drainLimit / 10, Math.min(drainLimit / 2, STOP_TIME_MS));
 }
 
 export function rfc3339(ms: number): string {

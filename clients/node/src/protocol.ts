@@ -19,6 +19,8 @@ export interface Ending {
   id: number;
   error?: string;
   interrupted?: true;
+  /** It was interrupted, and returned without an error after its cancellation. */
+  late?: true;
 }
 
 export interface News {
@@ -27,12 +29,13 @@ export interface News {
   stop?: true;
 }
 
-export function jobLine({ name, schedule, timeout, attempts }: Job): string {
+export function jobLine({ name, schedule, timeout, attempts, retryFor }: Job, withRetryFor = true): string {
   return lineOf("job", {
     name: shortened(name, TEXT_CHARS_MAX),
     schedule: shortened(schedule?.trim().replace(/\s+/g, " "), TEXT_CHARS_MAX),
     timeout_ms: timeout && Math.ceil(timeout),
     attempts,
+    retry_for_ms: withRetryFor ? retryFor && Math.ceil(retryFor) : undefined,
   });
 }
 
@@ -73,12 +76,14 @@ export function grantOf(answer: Answer): Grant {
     // A limit may be longer than a safe integer, and need not be exact.
     drainLimit: Number(answer.drain_limit_ms),
     workTimeout: optionalNumber(answer.work_timeout_ms),
+    features: (answer.features ?? []) as string[],
   };
 }
 
 export function ordersOf(answer: Answer): Orders {
   return {
     start: ((answer.start ?? []) as Answer[]).map(startOf),
+    stopAttempts: (answer.stop_attempts ?? []) as number[],
     cancel: (answer.cancel ?? []) as number[],
     done: answer.done === true,
   };

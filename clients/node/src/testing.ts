@@ -14,6 +14,8 @@ import { inspect, types } from "node:util";
 
 import { FakeClock, PLAIN_WORK } from "./fake/clock.js";
 import { type Declaration, type Entry, FakeJob } from "./fake/job.js";
+import { applyOrder, checkOrder } from "./fake/orders.js";
+import { DRAIN_LIMIT_MS, FakeScheduler, FEATURES, type Step, STOP_DELAY_MAX_MS } from "./fake/scheduler.js";
 import { testClocks, TIMER_MAX } from "./lease.js";
 import type { Ending } from "./protocol.js";
 
@@ -21,7 +23,7 @@ import type { Ending } from "./protocol.js";
 const LEADING = { state: "leading", lease_ms: Number.MAX_SAFE_INTEGER, stop: false };
 const IDLE = { state: "idle" };
 const NAMES = { cluster: "test", group: "main", node: "test" };
-const DRAIN_LIMIT_MS = 10_000;
+const GRANT = { ...LEADING, ...NAMES, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS, features: FEATURES };
 
 export interface FakeMemberOptions {
   /** The date at which the clock starts. The default is 2030-01-01 in UTC. */
@@ -39,21 +41,15 @@ interface Request extends Declaration {
 
 class Client {
   hasRenewed = false;
-  isStopping = false;
   hasEnded = false;
   failure: string | undefined;
-  readonly jobs: FakeJob[] = [];
-  /** The jobs that run, by the id of their attempt. */
-  readonly running = new Map<number, FakeJob>();
+  stopTimer: NodeJS.Timeout | undefined;
+  readonly scheduler = new FakeScheduler();
+  readonly jobs = this.scheduler.jobs;
   private unanswered = 0;
   private readonly answers: object[] = [];
 
   constructor(readonly connection: net.Socket) {}
-
-  idleJobs(): FakeJob[] {
-    const running = new Set(this.running.values());
-    return this.isStopping ? [] : this.jobs.filter((job) => !running.has(job));
-  }
 
   /** Counts a request, which ends the wait of the one before. */
   request(): void {
@@ -92,7 +88,6 @@ export class FakeMember {
   private waiting: Client[] = [];
   private holder: Client | undefined;
   private fence = 0;
-  private lastId = 0;
   private readonly table = new Map<string, Entry>();
   private readonly clock: FakeClock;
 
@@ -134,10 +129,10 @@ export class FakeMember {
     this.holder = holder;
     const fence = ++this.fence;
     if (holder.jobs.length === 0) this.clock.expect(PLAIN_WORK);
-    holder.send({ ...LEADING, ...NAMES, fence, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS });
+    holder.scheduler.takeOver(this.clock.now);
+    holder.send({ ...GRANT, fence });
     await this.until(() => holder.hasRenewed || holder.hasEnded);
 
-    for (const job of holder.jobs) job.resume(this.clock.now);
     if (holder.jobs.length > 0) await this.advance(0);
     return fence;
   }
@@ -161,30 +156,57 @@ export class FakeMember {
   }
 
   /**
-   * Sets `lead.stopping`, as a transfer does. Waits for the work, and rejects if plain work failed.
-   * For scheduled runs the clock moves on, until they end or are cancelled after 10 s.
+   * Hands over, as a transfer does. Waits for the work, and rejects if plain work failed.
+   * For scheduled runs the clock moves on, until they end or are cancelled after 10 s, which is a
+   * planned stop. Other work gets `lead.stopping` after them, or in time for that limit.
    */
   async stop(): Promise<void> {
     const holder = this.lastHolder();
-    this.drain(holder);
+    this.deliver(holder, holder.scheduler.handOver(this.clock.now));
 
     if (holder.jobs.length > 0) {
       const limit = this.clock.now + DRAIN_LIMIT_MS;
       await this.runUntil(holder, limit);
-      if (holder.running.size > 0) {
+      if (holder.scheduler.running.size > 0) {
         this.clock.now = limit;
+        holder.scheduler.stepDown(limit);
         holder.send(IDLE);
       }
     }
     await this.ended(holder);
   }
 
-  /** Aborts `lead.signal`, as a lost quorum does. Waits for the work, and rejects as `stop` does. */
+  /**
+   * Aborts `lead.signal`, as a lost quorum does, so its runs have crashed. Waits for the work, and
+   * rejects as `stop` does.
+   */
   async revoke(): Promise<void> {
     const holder = this.lastHolder();
-    holder.isStopping = true;
+    holder.scheduler.stepDown(this.clock.now);
     holder.send(IDLE);
     await this.ended(holder);
+  }
+
+  /**
+   * Gives the leader an order, as `hustings job` does, and then waits as `advance(0)` does. Rejects
+   * with `REFUSED`, and changes nothing, if a member would refuse it.
+   *
+   * @param options `due` names the run to retry or cancel; the default is the latest loss, or the
+   * current run. `force` lets `retry` repeat a run whose outcome is unknown.
+   */
+  async order(
+    action: "run" | "retry" | "pause" | "resume" | "cancel",
+    job: string,
+    options: { due?: Date | undefined; force?: boolean | undefined } = {},
+  ): Promise<void> {
+    checkOrder(action, options);
+    const holder = this.lastHolder();
+    const { scheduler } = holder;
+    if (!scheduler.hasLease) throw new Error("no client leads: await grant() first");
+
+    applyOrder(scheduler.find(job), action, options, this.clock.now);
+    this.deliver(holder, scheduler.step(this.clock.now));
+    await this.advance(0);
   }
 
   /** Revokes any leadership without waiting for the work, and removes the socket. */
@@ -208,12 +230,23 @@ export class FakeMember {
     return this.holder;
   }
 
-  private drain(holder: Client): void {
-    holder.isStopping = true;
-    for (const [id, job] of holder.running) {
-      if (job.isContinuous) this.clock.expect(id);
+  /** Sends a step of the scheduler, and counts the attempts that must react to it as busy. */
+  private deliver(holder: Client, step: Step): void {
+    const { start = [], cancel = [], stop_attempts = [], stop } = step;
+    const affected = [...start.map(({ id }) => id), ...cancel, ...stop_attempts];
+    for (const [id, { job }] of holder.scheduler.running) {
+      if (affected.includes(id) || (stop && job.isContinuous)) this.clock.expect(id);
     }
-    holder.send({ ...LEADING, stop: true, done: holder.running.size === 0 });
+    if (Object.keys(step).length > 0) holder.send({ ...LEADING, ...step });
+  }
+
+  private beginLeave(client: Client): void {
+    this.deliver(client, client.scheduler.handOver(this.clock.now));
+
+    // The client counts the drain limit in real time, and the test may not move the clock.
+    client.stopTimer ??= setTimeout(() => {
+      this.deliver(client, client.scheduler.driveHandover(Infinity));
+    }, STOP_DELAY_MAX_MS);
   }
 
   /** Moves the clock from event to event, while the holder leads. */
@@ -223,43 +256,21 @@ export class FakeMember {
       await this.settle(holder);
       if (holder.hasEnded) return;
 
-      for (const id of clock.takeProgress()) holder.running.get(id)?.alive(clock.now);
-      const deadlines = [...holder.running.values()].map((job) => job.deadline);
-      const starts = holder.idleJobs().map((job) => job.readyAt());
-      const event = Math.min(clock.nextAlarm(), ...deadlines, ...starts);
+      for (const id of clock.takeProgress()) holder.scheduler.alive(id, clock.now);
+      const event = Math.min(clock.nextAlarm(), holder.scheduler.nextEvent(clock.now));
       if (event > target) return;
 
       // Sleepers come first, so that one that ends just in time succeeds.
       clock.now = Math.max(clock.now, event);
-      if (!clock.wakeSleepers()) this.sendOrders(holder);
+      if (!clock.wakeSleepers()) this.deliver(holder, holder.scheduler.step(clock.now));
     }
-  }
-
-  private sendOrders(holder: Client): void {
-    const { now } = this.clock;
-    const cancel = [];
-    for (const [id, job] of holder.running) {
-      if (job.deadline > now) continue;
-      job.timeOut();
-      this.clock.expect(id);
-      cancel.push(id);
-    }
-
-    const start = [];
-    for (const job of holder.idleJobs().filter((idle) => idle.readyAt() <= now)) {
-      const id = ++this.lastId;
-      holder.running.set(id, job);
-      this.clock.expect(id);
-      start.push({ id, ...job.start(now) });
-    }
-    holder.send({ ...LEADING, start, cancel });
   }
 
   /** Waits until the work can do nothing more before the clock moves. */
   private async settle(holder: Client): Promise<void> {
     const moveOn = () => {
       for (const id of this.clock.busy()) {
-        const job = holder.running.get(id);
+        const job = holder.scheduler.running.get(id)?.job;
         console.warn(
           `hustings: FakeMember moves on: after ${this.timeout} ms, code of ` +
             `${job ? `job ${job.name}` : "the work"} has neither called lead.sleep nor ended`,
@@ -320,18 +331,19 @@ export class FakeMember {
     if (request.op === "lead") this.waiting.push(client);
     if (request.op === "leader") client.send({ ...IDLE, leader: this.isHeld() ? NAMES.node : null });
     if (request.op === "renew") client.hasRenewed = true;
-    if (request.stop) this.drain(client);
+    if (request.stop) this.beginLeave(client);
 
     for (const ending of request.ended ?? []) {
       this.endAttempt(client, ending);
-      if (client.isStopping && client.running.size === 0) this.drain(client);
+      this.deliver(client, client.scheduler.driveHandover(this.clock.now));
     }
   }
 
   private declare(client: Client, declaration: Declaration): void {
     try {
-      client.jobs.push(new FakeJob(declaration, client.jobs, this.table));
-      client.send(IDLE);
+      const job = new FakeJob(declaration, client.jobs, this.table);
+      client.jobs.push(job);
+      client.send({ ...IDLE, warnings: job.warnings() });
     } catch (error) {
       const message = `job ${JSON.stringify(declaration.name)} ${(error as Error).message}`;
       client.send({ state: "refused", error: "invalid_job", message });
@@ -339,19 +351,18 @@ export class FakeMember {
   }
 
   private endAttempt(client: Client, ending: Ending): void {
-    const job = client.running.get(ending.id);
-    if (job === undefined) return;
-    client.running.delete(ending.id);
     this.clock.forget(ending.id);
-
-    const error = job.end(this.clock.now, ending);
-    if (error !== undefined) this.failures.push(`${job.name}: ${error}`);
+    const failure = client.scheduler.end(ending, this.clock.now);
+    if (failure !== undefined) this.failures.push(failure);
   }
 
   private leave(client: Client): void {
     client.hasEnded = true;
     this.waiting = this.waiting.filter((other) => other !== client);
     if (client === this.holder) this.clock.forget(PLAIN_WORK);
-    for (const id of client.running.keys()) this.endAttempt(client, { id, interrupted: true });
+
+    clearTimeout(client.stopTimer);
+    client.scheduler.stepDown(this.clock.now);
+    for (const id of client.scheduler.running.keys()) this.endAttempt(client, { id, interrupted: true });
   }
 }

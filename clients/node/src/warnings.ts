@@ -1,4 +1,4 @@
-// Warns of code that may run without leadership. Nothing in Node can stop it.
+// Warnings, mostly of code that may run without leadership. Nothing in Node can stop it.
 
 import type { Lease } from "./lease.js";
 
@@ -28,6 +28,17 @@ export async function warningIfOverdue<T>(lease: Lease, work: () => T | PromiseL
     lease.signal.removeEventListener("abort", allowCleanup);
     clearTimeout(timer);
   }
+}
+
+export type Warn = (text: string) => void;
+
+/** Returns a function that logs each text once. */
+export function warningOnce(): Warn {
+  const logged = new Set<string>();
+  return (text) => {
+    if (!logged.has(text)) console.warn(`hustings: ${text}`);
+    logged.add(text);
+  };
 }
 
 export function warnOfReturn(subject: string, consequence: string): void {

@@ -4,10 +4,13 @@ import type { Link, Setback } from "./connection.js";
 import { HustingsError } from "./errors.js";
 import { type Declaration, FakeJob } from "./fake/job.js";
 import { Unsupported } from "./fake/schedule.js";
+import { DRAIN_LIMIT_MS, FakeScheduler, FEATURES, type Step } from "./fake/scheduler.js";
 import type { Job } from "./job.js";
 import { type Grant, Lease, TIMER_MAX } from "./lease.js";
 import type { Mode } from "./member.js";
 import { type Ending, jobLine, ordersOf } from "./protocol.js";
+import { ignoredZoneWarnings } from "./time-zone.js";
+import type { Warn } from "./warnings.js";
 
 /**
  * A database accepts the same token again after a restart. The lowest one can never lock a real
@@ -19,8 +22,9 @@ export const LOCAL_GRANT: Grant = {
   group: "main",
   node: "development",
   traceparent: undefined,
-  drainLimit: 10_000,
+  drainLimit: DRAIN_LIMIT_MS,
   workTimeout: undefined,
+  features: FEATURES,
 };
 export const MODE_WARNINGS = {
   always:
@@ -37,13 +41,11 @@ export class LocalLink implements Link {
   readonly hasAskedToLead = true;
   #settle!: (outcome: Lease | Setback) => void;
   readonly #lease = new Lease(LOCAL_GRANT, undefined);
-  readonly #jobs: FakeJob[] = [];
-  readonly #running = new Map<number, FakeJob>();
-  #lastId = 0;
+  readonly #scheduler = new FakeScheduler();
   #timer: NodeJS.Timeout;
 
-  constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean) {
-    for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode);
+  constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean, warn: Warn) {
+    for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode, warn);
     this.granted = new Promise((resolve) => (this.#settle = resolve));
 
     if (mode === "never") {
@@ -55,12 +57,11 @@ export class LocalLink implements Link {
   }
 
   report(ending: Ending): void {
-    this.#running.get(ending.id)?.end(Date.now(), ending);
-    this.#running.delete(ending.id);
+    this.#scheduler.end(ending, Date.now());
   }
 
   leave(): void {
-    this.#lease.takeOrders(ordersOf({ done: true }));
+    this.#deliver(this.#scheduler.handOver(Date.now()));
   }
 
   release(): void {
@@ -69,42 +70,40 @@ export class LocalLink implements Link {
     this.#lease.lose("the work has returned");
   }
 
-  #declare(job: Job, others: Job[], mode: Mode): void {
+  #declare(job: Job, others: Job[], mode: Mode, warn: Warn): void {
     try {
-      this.#jobs.push(new FakeJob(JSON.parse(jobLine(job)) as Declaration, others, new Map()));
+      const declared = new FakeJob(JSON.parse(jobLine(job)) as Declaration, others, new Map());
+      this.#scheduler.jobs.push(declared);
+      for (const text of [...declared.warnings(), ...ignoredZoneWarnings(job)]) warn(text);
     } catch (error) {
       const { cause, message } = error as Error;
       const subject = `job ${JSON.stringify(job.name)}`;
       if (mode === "always" || !(cause instanceof Unsupported)) {
         throw new HustingsError("REFUSED", `${subject} ${message}`);
       }
-      console.warn(`hustings: only a member can check the schedule of ${subject}: ${cause.message}`);
+      warn(`only a member can check the schedule of ${subject}: ${cause.message}`);
     }
   }
 
   #grant(): void {
-    for (const job of this.#jobs) job.resume(Date.now());
+    this.#scheduler.takeOver(Date.now());
     this.#timer = setInterval(this.#tick.bind(this), TICK_MS);
     this.#lease.validUntil = Infinity;
     this.#settle(this.#lease);
   }
 
   #tick(): void {
-    const lease = this.#lease;
-    const now = Date.now();
-    for (const [id, job] of this.#running) {
-      if (lease.attempts.get(id)?.takeProgress()) job.alive(now);
-      if (job.deadline > now) continue;
-      job.timeOut();
-      lease.takeOrders(ordersOf({ cancel: [id] }));
-    }
+    if (this.#lease.signal.aborted) return;
 
-    const running = new Set(this.#running.values());
-    for (const job of this.#jobs) {
-      if (lease.isStopping || running.has(job) || job.readyAt() > now) continue;
-      const id = ++this.#lastId;
-      this.#running.set(id, job);
-      lease.takeOrders(ordersOf({ start: [{ id, ...job.start(now) }] }));
+    const now = Date.now();
+    for (const [id, attempt] of this.#lease.attempts) {
+      if (attempt.takeProgress()) this.#scheduler.alive(id, now);
     }
+    this.#deliver(this.#scheduler.step(now));
+  }
+
+  #deliver(step: Step): void {
+    if (step.stop) this.#lease.takeStop();
+    this.#lease.takeOrders(ordersOf({ ...step }));
   }
 }

@@ -12,7 +12,7 @@ import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
 import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
 import { traced } from "./tracing.js";
-import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warnOfReturn } from "./warnings.js";
+import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warningOnce, warnOfReturn } from "./warnings.js";
 import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 
 /** How long the first connection is tried: a sidecar may start after its application. */
@@ -24,8 +24,9 @@ export interface WhileLeaderOptions {
   /** The member's socket. The default is `HUSTINGS_SOCKET`. */
   socket?: string | undefined;
   /**
-   * Ends the call. It sets `lead.stopping` at once, and aborts `lead.signal` after the member's
-   * `drain_limit`. Once the work has ended, the call resolves to `undefined`.
+   * Ends the call. It sets `lead.stopping`, for continuous jobs once the scheduled runs have ended,
+   * and aborts `lead.signal` after the member's `drain_limit`. Once the work has ended, the call
+   * resolves to `undefined`.
    */
   signal?: AbortSignal | undefined;
 }
@@ -55,7 +56,7 @@ const calls = new Set<Call>();
  * A return by itself logs a warning if there is no result, or a timer is left.
  *
  * With a list of jobs in place of the work, it runs until `signal` aborts. Scheduled runs then get
- * the `drain_limit` to finish, without `lead.stopping`.
+ * the `drain_limit` to finish, without `lead.stopping`. Continuous jobs go on meanwhile.
  *
  * Rejects with `NO_SOCKET` if no socket is configured, or nothing has listened on it for 10 s. Once
  * connected, it reconnects without a limit. Rejects with `REFUSED` if trying again cannot help,
@@ -101,11 +102,13 @@ async function contend<T>(
 ): Promise<T | undefined> {
   const retry = new Retry(path);
   const jobs = Array.isArray(work) ? work : [];
+  // Each leadership has a new link, which brings the same warnings.
+  const warn = warningOnce();
   let wereJobsAccepted = false;
   while (!signal?.aborted) {
     const connection: Link = call.mode
-      ? new LocalLink(call.mode, jobs, wereJobsAccepted)
-      : new Connection(path, jobs);
+      ? new LocalLink(call.mode, jobs, wereJobsAccepted, warn)
+      : new Connection(path, jobs, warn);
     const granted = await waitForGrant(connection, signal);
     wereJobsAccepted ||= connection.hasAskedToLead;
 
@@ -189,6 +192,7 @@ async function holdJobs(
   lease: Lease,
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  lease.hasJobs = true;
   const stopWatching = watch(connection, lease, signal);
   await runAttempts(jobs, connection, lease);
   stopWatching();
@@ -199,7 +203,7 @@ async function holdJobs(
 function watch(connection: Link, lease: Lease, signal: AbortSignal | undefined): () => void {
   let drain: NodeJS.Timeout | undefined;
   const stopListening = onAbort(signal, () => {
-    lease.stop();
+    lease.leave();
     connection.leave();
     const expire = () => {
       lease.lose("the work did not return within the drain_limit");

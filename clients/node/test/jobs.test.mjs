@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import process from "node:process";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 
@@ -13,6 +14,9 @@ const SCHEDULES = JSON.parse(readFileSync(new URL("../../conformance/schedules.j
 const MINUTE = 60_000;
 const nothing = () => undefined;
 const runOf = (lead) => `${lead.due.toISOString().slice(11, 16)} #${lead.attempt}`;
+
+delete process.env.TZ;
+delete process.env.CRON_TZ;
 
 /** Grants leadership to the work, which runs until the test ends. */
 async function lead(t, work, options) {
@@ -32,15 +36,51 @@ async function lead(t, work, options) {
   return { member, closing, result, warnings };
 }
 
-for (const { schedule, after, next } of SCHEDULES) {
+for (const { schedule, after, next, warning } of SCHEDULES) {
   test(`the due times of "${schedule}" after ${after}`, async (t) => {
     const dues = [];
-    const job = { name: "a", work: ({ due }) => dues.push(due), schedule };
-    const { member } = await lead(t, [job], { start: new Date(after) });
+    const job = { name: "a", work: ({ due }) => dues.push(due), schedule, attempts: 3 };
+    const { member, warnings } = await lead(t, [job], { start: new Date(after) });
     await member.advance(new Date(next.at(-1)) - new Date(after));
     assert.deepEqual(dues, next.map((due) => new Date(due)));
+    assert.deepEqual(warnings.map((text) => text.includes(warning)), warning ? [true] : []);
   });
 }
+
+for (const [zone, schedule, retryFor, warning] of [
+  ["", "1h", undefined, "Set retryFor"],
+  ["", "*/5 9-17 * * *"],
+  [":Etc/UTC", "@daily", MINUTE],
+  ["Asia/Tokyo", "0 9 * * *", MINUTE, 'TZ="Asia/Tokyo" is ignored'],
+  ["Asia/Tokyo", "1d", MINUTE, "is ignored"],
+  ["Asia/Tokyo", "TZ=UTC @daily", MINUTE],
+  ["Asia/Tokyo", "15m"],
+]) {
+  test(`"${schedule}" with TZ=${zone} warns ${warning ? "once" : "of nothing"}`, async (t) => {
+    process.env.TZ = zone;
+    t.after(() => delete process.env.TZ);
+    const { member, warnings } = await lead(t, [new Job("a", nothing, { schedule, retryFor })]);
+    await member.stop();
+    await member.grant();
+    assert.deepEqual(warnings.map((text) => text.includes(warning)), warning ? [true] : []);
+  });
+}
+
+test("without a member, a continuous job goes on while the exit waits for a run", async (t) => {
+  t.mock.method(globalThis.console, "warn", nothing);
+  process.env.HUSTINGS_LEAD = "always";
+  t.after(() => delete process.env.HUSTINGS_LEAD);
+
+  const events = [];
+  const closing = new AbortController();
+  const relay = async (lead) => events.push(["relay", await lead.sleep(Infinity)]);
+  const run = async (lead) => {
+    closing.abort();
+    events.push(["run", await lead.sleep(100)]);
+  };
+  await whileLeader([new Job("relay", relay), new Job("a", run, { schedule: "1s" })], { signal: closing.signal });
+  assert.deepEqual(events, [["run", true], ["relay", false]]);
+});
 
 test("bad jobs are refused at start, with the cause", async (t) => {
   const member = await FakeMember.start();
@@ -58,6 +98,10 @@ test("bad jobs are refused at start, with the cause", async (t) => {
     [[job({ timeout: NaN })], /milliseconds above 0/],
     [[job({ attempts: 1.5 })], /an integer/],
     [[job({ attempts: 2 })], /is continuous/],
+    [[job({ retryFor: "1h" })], /retryFor of job "a" must be/],
+    [[job({ retryFor: 1 })], /is continuous/],
+    [[job({ schedule: "1h", attempts: 1, retryFor: 1 })], /has no effect/],
+    [[job({ schedule: "0 0 * * mon/2" })], /reaches Sunday/],
     [[job({ name: "a b" })], /invalid name/],
     [[job(), job()], /duplicate name/],
     [Array.from({ length: 129 }, (_, n) => job({ name: `${n}` })), /limit of 128/],

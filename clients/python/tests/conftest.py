@@ -13,7 +13,7 @@ from support import Member, Process, find, wait_for
 @pytest.fixture(autouse=True)
 def _own_environment(monkeypatch):
     for name in list(os.environ):
-        if name.startswith(("HUSTINGS_", "OTEL_")):
+        if name.startswith(("HUSTINGS_", "OTEL_")) or name in ("TZ", "CRON_TZ"):
             monkeypatch.delenv(name)
 
 

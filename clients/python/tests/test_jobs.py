@@ -48,16 +48,54 @@ def fake():
 
 
 @pytest.mark.parametrize("case", SCHEDULES, ids=lambda case: case["schedule"])
-def test_due_times_are_those_of_the_member(case):
+def test_due_times_are_those_of_the_member(case, caplog):
     start = date_of(case["after"])
     expected = [date_of(text) for text in case["next"]]
     dues = []
-    job = Job("a", lambda lead: dues.append(lead.due), case["schedule"])
+    job = Job("a", lambda lead: dues.append(lead.due), case["schedule"], attempts=3)
 
     with FakeMember(start=start) as member, hustings.blocking.start((job,)):
         member.grant()
         member.advance((expected[-1] - start).total_seconds())
     assert dues == expected
+    assert len(caplog.messages) == ("warning" in case)
+    assert case.get("warning", "") in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("zone", "schedule", "retry_for", "warning"),
+    [
+        ("", "1h", None, "Set retry_for"),
+        ("", "*/5 9-17 * * *", None, ""),
+        (":Etc/UTC", "@daily", "1h", ""),
+        ("Asia/Tokyo", "0 9 * * *", "1h", 'TZ="Asia/Tokyo" is ignored'),
+        ("Asia/Tokyo", "1d", "1h", "is ignored"),
+        ("Asia/Tokyo", "TZ=UTC @daily", "1h", ""),
+        ("Asia/Tokyo", "15m", None, ""),
+    ],
+)
+def test_a_doubtful_job_warns_once(fake, monkeypatch, caplog, zone, schedule, retry_for, warning):
+    monkeypatch.setenv("TZ", zone)
+    with hustings.blocking.start([Job("a", nothing, schedule, retry_for=retry_for)]):
+        fake.grant()
+        fake.ask_to_stop()
+        fake.grant()
+    assert len(caplog.messages) == bool(warning)
+    assert warning in caplog.text
+
+
+def test_a_leaving_client_stops_its_continuous_job_in_time_although_the_clock_stands():
+    confirmed = []
+
+    def relay(lead):
+        lead.sleep(math.inf)
+        confirmed.append(lead.confirm())
+
+    jobs = [Job("relay", relay), Job("a", lambda lead: lead.sleep(60), "1m")]
+    with FakeMember(timeout=2) as member, hustings.blocking.start(jobs):
+        member.grant()
+        member.advance(60)
+    assert confirmed
 
 
 @pytest.mark.parametrize(
@@ -79,6 +117,10 @@ def test_due_times_are_those_of_the_member(case):
         *(({"timeout": it}, "seconds above 0") for it in (0, math.nan, math.inf, True, "soon")),
         *(({"attempts": it}, "an int from 1") for it in (0, 1.5, 2**32)),
         ({"attempts": 2}, "is continuous"),
+        *(({"retry_for": it}, "retry_for of job") for it in (0, math.inf, True, "soon")),
+        ({"retry_for": 60}, "is continuous"),
+        ({"schedule": "1h", "attempts": 1, "retry_for": 60}, "has no effect"),
+        ({"schedule": "0 0 * * mon/2"}, "reaches Sunday"),
     ],
 )
 def test_a_bad_job_is_refused_at_start(fake, fields, cause):

@@ -53,6 +53,23 @@ def test_always_runs_times_out_and_retries_jobs_on_the_real_clock(monkeypatch, c
     assert "only for development" in caplog.text
 
 
+def test_always_keeps_a_continuous_job_going_while_the_exit_waits_for_a_run(monkeypatch, caplog):
+    monkeypatch.setenv("HUSTINGS_LEAD", "always")
+    events = SimpleQueue()
+    clients = SimpleQueue()
+
+    def run(lead):
+        clients.get().stop()
+        events.put(("run", lead.sleep(0.2)))
+
+    relay = Job("relay", lambda lead: events.put(("relay", lead.sleep(3600))))
+    with blocking.start([Job("a", run, "1s"), relay, Job("b", print, "@yearly")]) as client:
+        clients.put(client)
+        assert events.get(timeout=PATIENCE) == ("run", True)
+    assert events.get_nowait() == ("relay", False)
+    assert "Set retry_for" in caplog.text
+
+
 def test_its_fence_survives_a_restart_and_a_real_clusters_resource_refuses_it(member, monkeypatch):
     def can_enter(resource):
         def work(lead):

@@ -1,44 +1,58 @@
-// The test double's model of a job: its due times, retries and timeout, as in docs/jobs.md.
+// The test double's model of a job: its due times, runs and losses, as in docs/jobs.md.
 
-import type { Ending } from "../protocol.js";
+import { BACKOFF_MIN_MS, isFailure, type Limits, type Reason, Run } from "./run.js";
 import { parseSchedule, type Schedule } from "./schedule.js";
 
 const JOBS_MAX = 128;
-const ATTEMPTS_DEFAULT = 3;
-const BACKOFF_MIN_MS = 100;
-const FIRST_BACKOFF_MAX_MS = 10_000;
-const SCHEDULED_BACKOFF_MAX_MS = 300_000;
 const CONTINUOUS_BACKOFF_MAX_MS = 5000;
+/** A longer time without a leader is downtime, whose due times are not all made up. */
+const HANDOVER_MAX_MS = 5000;
+const RARE_PERIOD_MS = 3_600_000;
+const LOSSES_MAX = 1000;
+const EARLY_LOSS =
+  "a failing run gives up after three attempts in about 30 s, long before the next is due. Set " +
+  "retryFor to the longest outage that a run should survive, or set attempts";
 
-export interface Declaration {
+export interface Declaration extends Limits {
   name: string;
   schedule?: string;
   timeout_ms?: number;
-  attempts?: number;
 }
 
 /** The state of a job that outlasts a leadership. */
-export interface Entry {
-  schedule?: string;
-  nextDue: number;
-  /** The due time of a run that has neither succeeded nor given up. */
-  unfinished?: number;
-  failures: number;
-  retryAt: number;
+export class Entry {
+  schedule: string | undefined;
+  nextDue = Infinity;
+  scheduled: Run | undefined;
+  ordered: Run | undefined;
+  lastExtraDue = -Infinity;
+  /** The latest due times without a success, each with whether its outcome is unknown. */
+  readonly lost = new Map<number, boolean>();
+  isPaused = false;
+  /** The due times that have passed are made up one by one, as after a handover. */
+  isHeld = false;
+  leaderlessSince = -Infinity;
+  /** This and `restartAt` are for a continuous job. */
+  failures = 0;
+  restartAt = 0;
 }
 
-/** A job as one client has declared it. */
+/** A job as one client has declared it, for one leadership. */
 export class FakeJob {
   readonly name: string;
-  deadline = Infinity;
-  private hasTimedOut = false;
-  private readonly timeout: number;
-  private readonly schedule: Schedule | undefined;
-  private readonly entry: Entry;
+  readonly timeout: number;
+  readonly schedule: Schedule | undefined;
+  readonly entry: Entry;
+  /** The run whose attempt is in progress. */
+  active: Run | undefined;
+  lastReason: Reason | undefined;
+  private tookOver = -Infinity;
+  private startedAt = -Infinity;
+  private endedAt = -Infinity;
 
   /** Throws for what the member refuses, and for a schedule that this model cannot evaluate. */
   constructor(
-    private readonly declared: Declaration,
+    readonly declared: Declaration,
     others: { name: string }[],
     table: Map<string, Entry>,
   ) {
@@ -46,7 +60,7 @@ export class FakeJob {
     this.name = declared.name;
     this.timeout = declared.timeout_ms ?? Infinity;
     this.schedule = declared.schedule === undefined ? undefined : scheduleOf(declared.schedule);
-    this.entry = table.get(this.name) ?? { nextDue: 0, failures: 0, retryAt: 0 };
+    this.entry = table.get(this.name) ?? new Entry();
     table.set(this.name, this.entry);
   }
 
@@ -54,72 +68,150 @@ export class FakeJob {
     return this.schedule === undefined;
   }
 
+  warnings(): string[] {
+    const { name, schedule, attempts, retry_for_ms } = this.declared;
+    if (schedule === undefined) return [];
+
+    // One long period may be the night of a job such as `0-55/5 9-17 * * *`.
+    const isRare = [0, this.after(0)].every((time) => this.periodAt(time) >= RARE_PERIOD_MS);
+    const causes = this.schedule?.ambiguity ? [this.schedule.ambiguity] : [];
+    if (isRare && attempts === undefined && retry_for_ms === undefined) causes.push(EARLY_LOSS);
+    return causes.map((cause) => `job "${name}" has the schedule "${schedule}": ${cause}`);
+  }
+
   /** Begins a leadership. A new job, or a changed schedule, begins at its next due time. */
-  resume(now: number): void {
-    const { entry, schedule, declared } = this;
-    if (schedule && entry.schedule !== declared.schedule) entry.nextDue = schedule.after(now);
+  takeOver(now: number): void {
+    const { entry, declared } = this;
+    if (entry.schedule !== declared.schedule) entry.nextDue = this.after(now);
+    if (this.isContinuous) entry.scheduled = entry.ordered = undefined;
     entry.schedule = declared.schedule;
+
+    entry.isHeld &&= entry.nextDue <= now && now <= entry.leaderlessSince + HANDOVER_MAX_MS;
+    this.tookOver = now;
+  }
+
+  /** A handover holds a job's due times, unless the job is behind for its own reasons. */
+  stepDown(now: number, isPlanned: boolean): void {
+    const { entry } = this;
+    entry.leaderlessSince = now;
+    if (isPlanned && !this.active && !isFailure(this.lastReason)) {
+      entry.isHeld ||= this.endedAt < this.after(entry.nextDue);
+    }
+  }
+
+  /** The unfinished run whose turn it is: one that has begun, and else the earlier one. */
+  nextRun(): Run | undefined {
+    const { isPaused, scheduled, ordered, nextDue } = this.entry;
+    if (isPaused) return ordered;
+
+    const isScheduleFirst = ordered?.starts === 0 && nextDue <= ordered.readyAt;
+    return scheduled ?? (isScheduleFirst ? undefined : ordered);
   }
 
   readyAt(): number {
-    const { entry, schedule } = this;
-    return schedule && entry.unfinished === undefined ? entry.nextDue : entry.retryAt;
+    const run = this.nextRun();
+    if (run) return run.readyAt;
+    if (this.entry.isPaused) return Infinity;
+    return this.isContinuous ? this.entry.restartAt : this.entry.nextDue;
+  }
+
+  expireRetries(now: number): void {
+    const run = this.nextRun();
+    if (run?.hasExpired(this.declared, now)) this.close(run, "lost");
+  }
+
+  skipPaused(now: number): void {
+    const { entry } = this;
+    if (!entry.isPaused || entry.nextDue > now) return;
+
+    this.recordLoss(this.takeNewestDue(now), false);
+    entry.isHeld = false;
+    if (entry.scheduled) entry.scheduled.nextDue = entry.nextDue;
   }
 
   /** Returns the order for the next attempt. */
   start(now: number): object {
-    const { entry, schedule } = this;
-    if (schedule === undefined) {
-      entry.unfinished = undefined;
-    } else if (entry.unfinished === undefined) {
-      entry.failures = 0;
-      // Of the due times that have passed, only the newest runs.
-      while (entry.nextDue <= now) {
-        entry.unfinished = entry.nextDue;
-        entry.nextDue = schedule.after(entry.nextDue);
-      }
-    }
-
-    this.deadline = now + this.timeout;
-    this.hasTimedOut = false;
-    return { job: this.name, due_ms: entry.unfinished ?? null, attempt: entry.failures + 1 };
-  }
-
-  alive(now: number): void {
-    if (this.isContinuous && !this.hasTimedOut) this.deadline = now + this.timeout;
-  }
-
-  timeOut(): void {
-    this.hasTimedOut = true;
-    this.deadline = Infinity;
-  }
-
-  /** Records the end of an attempt. Returns its error if it has failed. */
-  end(now: number, { error, interrupted }: Ending): string | undefined {
-    if (this.hasTimedOut) {
-      error = `it timed out after ${this.timeout} ms`;
-    } else if (this.isContinuous && !interrupted) {
-      error ??= "it returned, but a continuous job must run until it is asked to stop";
-    }
-
     const { entry } = this;
-    const isUsedUp = error !== undefined || (interrupted && !this.isContinuous);
-    entry.retryAt = error === undefined ? now : now + this.backoff(now);
-    entry.failures = isUsedUp ? entry.failures + 1 : 0;
+    this.startedAt = now;
+    if (this.isContinuous) return { job: this.name, due_ms: null, attempt: entry.failures + 1 };
 
-    const attempts = this.declared.attempts ?? ATTEMPTS_DEFAULT;
-    if (!isUsedUp || entry.failures >= attempts) entry.unfinished = undefined;
-    return error;
+    let run = this.nextRun();
+    if (run === undefined) {
+      run = entry.scheduled = new Run(this.takeNewestDue(entry.isHeld ? entry.nextDue : now), now);
+      run.nextDue = entry.nextDue;
+    } else if (run.starts === 0) {
+      run.nextDue = this.after(now);
+    }
+
+    run.starts += 1;
+    this.active = run;
+    return { job: this.name, due_ms: run.due, attempt: run.starts };
   }
 
-  private backoff(now: number): number {
-    const factor = 2 ** this.entry.failures;
-    if (!this.schedule) return Math.min(BACKOFF_MIN_MS * factor, CONTINUOUS_BACKOFF_MAX_MS);
+  end(now: number, reason: Reason, isUncertain: boolean): void {
+    const { entry, active: run } = this;
+    this.active = undefined;
+    this.lastReason = reason;
+    this.endedAt = now;
 
-    const due = this.schedule.after(now);
-    const period = this.schedule.after(due) - due;
-    const first = Math.min(Math.max(period / 20, BACKOFF_MIN_MS), FIRST_BACKOFF_MAX_MS);
-    return Math.min(first * factor, SCHEDULED_BACKOFF_MAX_MS);
+    if (run === undefined) {
+      const backoff = Math.min(BACKOFF_MIN_MS * 2 ** entry.failures, CONTINUOUS_BACKOFF_MAX_MS);
+      entry.failures = isFailure(reason) ? entry.failures + 1 : 0;
+      entry.restartAt = isFailure(reason) ? now + backoff : now;
+      return;
+    }
+
+    run.isUncertain = isUncertain;
+    entry.isHeld = entry.nextDue <= this.owedUntil(run, reason, now);
+    if (reason === "succeeded") this.close(run, "succeeded");
+    else if (!run.retry(this.declared, reason, now, this.periodAt(now))) this.close(run, "lost");
+  }
+
+  close(run: Run, result: "succeeded" | "lost"): void {
+    const { entry } = this;
+    if (run === entry.ordered) entry.ordered = undefined;
+    else entry.scheduled = undefined;
+
+    if (result === "succeeded") entry.lost.delete(run.due);
+    else this.recordLoss(run.due, run.isUncertain || entry.lost.get(run.due) === true);
+  }
+
+  /** The last due time to make up. A slow or failing job might never catch up with `now`. */
+  private owedUntil(run: Run, reason: Reason, now: number): number {
+    if (run === this.entry.ordered) return reason === "succeeded" ? now : -Infinity;
+    if (!this.entry.isHeld || reason === "timed_out") return -Infinity;
+
+    const isGaining = reason === "succeeded" && now - this.startedAt < this.periodAt(now);
+    return isGaining ? now : this.tookOver;
+  }
+
+  /** Passes the due times up to `until`. Those before the newest are lost. */
+  private takeNewestDue(until: number): number {
+    const { entry } = this;
+    for (;;) {
+      const due = entry.nextDue;
+      entry.nextDue = this.after(due);
+      if (entry.nextDue > until) return due;
+      this.recordLoss(due, false);
+    }
+  }
+
+  private recordLoss(due: number, isUncertain: boolean): void {
+    const { lost } = this.entry;
+    lost.set(due, isUncertain);
+
+    // Trimming in batches keeps a long downtime quick.
+    if (lost.size < 2 * LOSSES_MAX) return;
+    for (const old of [...lost.keys()].slice(0, LOSSES_MAX)) lost.delete(old);
+  }
+
+  private after(time: number): number {
+    return this.schedule?.after(time) ?? Infinity;
+  }
+
+  private periodAt(time: number): number {
+    const due = this.after(time);
+    return this.after(due) - due;
   }
 }
 
@@ -140,7 +232,7 @@ function check({ name, schedule, attempts }: Declaration, others: { name: string
 
 function scheduleOf(text: string): Schedule {
   try {
-    return parseSchedule(text.toLowerCase());
+    return parseSchedule(text);
   } catch (cause) {
     throw new Error(`has the invalid schedule "${text}": ${(cause as Error).message}`, { cause });
   }

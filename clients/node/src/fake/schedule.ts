@@ -4,7 +4,7 @@
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
+export const DAY = 24 * HOUR;
 /** Two Februaries with a fifth Monday can be 40 years apart. */
 const SEARCH_DAYS = 40 * 366;
 const UNITS: [RegExp, number][] = [
@@ -27,23 +27,31 @@ const NICKNAMES: Record<string, string> = {
 };
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
 const WEEKDAYS = "sun mon tue wed thu fri sat".split(" ");
+const CAPITAL_M = "`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month";
+const DISPUTED_DAYS =
+  "cron implementations disagree on its days. Here it is due if either the day of the month or " +
+  "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`";
 
 /** This model cannot evaluate the schedule, but a member may accept it. */
 export class Unsupported extends Error {}
 
 export interface Schedule {
+  /** How it is read, if other schedulers read it differently. */
+  ambiguity: string | undefined;
   /** Returns the first due time that is later than `time`. */
   after(time: number): number;
 }
 
-/** Takes lower case. Throws, with the cause, for a schedule that is invalid or beyond this model. */
-export function parseSchedule(text: string): Schedule {
-  const period = durationOf(text.replace(/^@every /, ""));
+/** Throws, with the cause, for a schedule that is invalid or beyond this model. */
+export function parseSchedule(written: string): Schedule {
+  const text = written.toLowerCase();
+  const period = periodOf(text);
   if (period !== undefined) {
     if (period < 1000 || period > 366 * DAY) {
       throw new Error("the shortest period is 1s, and the longest 366d");
     }
-    return { after: (time) => (Math.floor(time / period) + 1) * period };
+    const ambiguity = written.split(/[^a-z]+/i).includes("M") ? CAPITAL_M : undefined;
+    return { ambiguity, after: (time) => (Math.floor(time / period) + 1) * period };
   }
   if (/^(@every )?(\d[\d. ]*[a-zµ]+ ?)+$/.test(text)) {
     throw new Unsupported("FakeMember reads periods in ms, s, m, h, d and w");
@@ -62,6 +70,7 @@ export function parseSchedule(text: string): Schedule {
 }
 
 class Cron implements Schedule {
+  readonly ambiguity: string | undefined;
   private readonly times: number[];
   private readonly days: number[];
   private readonly months: number[];
@@ -73,6 +82,9 @@ class Cron implements Schedule {
   private readonly dueTimesByDay = new Map<number, number[]>();
 
   constructor([minute = "", hour = "", day = "", month = "", weekday = "", zone = "utc"]: string[]) {
+    day = day.replaceAll("?", "*");
+    weekday = weekday.replaceAll("?", "*");
+
     const minutes = valuesOf(minute, 0, 59);
     this.times = valuesOf(hour, 0, 23).flatMap((h) => minutes.map((m) => h * HOUR + m * MINUTE));
     this.days = day.split(",").flatMap((part) => (part === "l" ? [] : valuesOf(part, 1, 31)));
@@ -80,12 +92,13 @@ class Cron implements Schedule {
     this.months = valuesOf(month, 1, 12, MONTHS);
     this.weekdays = weekday.split(",").flatMap(weekdaysOf);
     this.isFixedTime = !(minute + hour).includes("*");
-    this.matchesEitherDay = day !== "*" && weekday !== "*";
     this.zone = zoneOf(zone);
 
-    if (this.matchesEitherDay && (day + weekday).includes("*")) {
-      throw new Unsupported("FakeMember reads no `*/n` if both days are restricted. Use a range");
-    }
+    // With a wildcard in one of the day fields, a date must match both.
+    const isDebianWildcard = day.startsWith("*") || weekday.startsWith("*");
+    const isKubernetesWildcard = `${day},${weekday}`.split(",").some((part) => part === "*" || part === "*/1");
+    this.matchesEitherDay = !(isDebianWildcard && isKubernetesWildcard);
+    this.ambiguity = isDebianWildcard === isKubernetesWildcard ? undefined : DISPUTED_DAYS;
   }
 
   after(time: number): number {
@@ -128,7 +141,9 @@ class Cron implements Schedule {
   }
 }
 
-function durationOf(text: string): number | undefined {
+/** Takes lower case. Returns undefined for a schedule that is no period. */
+export function periodOf(schedule: string): number | undefined {
+  const text = schedule.replace(/^@every /, "");
   if (text === "" || text.replace(DURATION_PART, "") !== "") return undefined;
 
   let total = 0;
@@ -151,7 +166,13 @@ function zoneOf(timeZone: string): Intl.DateTimeFormat {
 /** Returns "5#2" for the second Friday of the month, "5#l" for the last, and "5#" for each. */
 function weekdaysOf(part: string): string[] {
   const [, days = part, week = ""] = /^(\w+)(?:#|(?=l))([1-5l])$/.exec(part) ?? [];
-  return valuesOf(days.replace("-sun", "-7"), 0, 7, WEEKDAYS).map((n) => `${n % 7}#${week}`);
+  const values = valuesOf(days.replace("-sun", "-7"), 0, 7, WEEKDAYS);
+
+  if (/^\w+\//.test(part) && values.includes(7) && !values.includes(0)) {
+    const remedy = "List the weekdays, as in `mon,wed,fri`";
+    throw new Error(`cron implementations disagree on whether this step reaches Sunday. ${remedy}`);
+  }
+  return values.map((n) => `${n % 7}#${week}`);
 }
 
 function valuesOf(field: string, low: number, high: number, names: string[] = []): number[] {
@@ -163,7 +184,7 @@ function valuesOf(field: string, low: number, high: number, names: string[] = []
 
   const values = [];
   for (const part of numeric.split(",")) {
-    const range = part.replace(/^\*(?=\/|$)/, `${low}-${high}`);
+    const range = part.replace(/^\*(?=\/|$)/, `${low}-${high}`).replace(/^(\d+)\//, `$1-${high}/`);
     const match = /^(\d+)(?:-(\d+)(?:\/([1-9]\d*))?)?$/.exec(range);
     const first = Number(match?.[1]);
     const last = Number(match?.[2] ?? first);

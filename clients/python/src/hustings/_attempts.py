@@ -74,6 +74,7 @@ class JobRunner(Holder):
         self._endpoint = endpoint
         self._jobs = {job.name: job for job in endpoint.jobs}
         self._call = call
+        lease.has_jobs = True
         lease.on_orders = self._follow_orders
         self._follow_orders()
 
@@ -127,7 +128,10 @@ class JobRunner(Holder):
 
 def _judge(attempt: Attempt, error: BaseException | None) -> Ending:
     """Decides the outcome, and logs a failure."""
-    if error is None and attempt.due is None and not attempt.is_stopping:
+    parent = attempt.parent
+    # A continuous job may learn of its application's shutdown before the member asks it to stop.
+    was_stopped = attempt.is_stopping or (attempt.due is None and parent.is_leaving)
+    if error is None and attempt.due is None and not was_stopped:
         log.warning(
             "%s returned without being asked to stop, and will start again. %s",
             attempt,
@@ -136,11 +140,12 @@ def _judge(attempt: Attempt, error: BaseException | None) -> Ending:
 
     # Code that was told to stop may have returned early, so that is never a success.
     if error is None:
-        return Ending(attempt.id, is_interrupted=attempt.is_stopping)
+        is_late = attempt.is_lost and parent.member_supports("late")
+        return Ending(attempt.id, is_interrupted=was_stopped, is_late=is_late)
     if attempt.is_lost and isinstance(error, (LeadershipLost, asyncio.CancelledError)):
         return Ending(attempt.id, is_interrupted=True)
     # `asyncio.run` cancels all tasks at its end.
-    if attempt.parent.is_stopping and isinstance(error, asyncio.CancelledError):
+    if (parent.is_stopping or parent.is_leaving) and isinstance(error, asyncio.CancelledError):
         return Ending(attempt.id, is_interrupted=True)
 
     log.error("%s failed", attempt, exc_info=error)

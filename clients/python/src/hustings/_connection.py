@@ -15,9 +15,10 @@ from typing import Any, Protocol, cast
 
 from . import _protocol
 from ._errors import REMINDER_INTERVAL, NoSocketError, RefusedError, log
-from ._job import Job
+from ._job import ATTEMPTS_DEFAULT, Job
 from ._leadership import Lease, now
 from ._protocol import Ending
+from ._time_zone import ignored_zone_warnings
 from ._without_member import LocalLink, chosen_mode
 
 # How long the first connection is tried, in seconds: a sidecar may start after its application.
@@ -44,6 +45,9 @@ _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 class Link(Protocol):
     """Waits for one leadership, and keeps it: a `Connection`, or the test double's."""
+
+    # The warnings about the declared jobs.
+    warnings: list[str]
 
     async def lead(self) -> Lease | None: ...
     def report(self, ending: Ending) -> None: ...
@@ -88,6 +92,7 @@ class Endpoint:
         self._double = double
         self._were_jobs_accepted = False
         self._logged_refusal: str | None = None
+        self._logged_warnings: set[str] = set()
 
     @contextlib.contextmanager
     def in_use(self) -> Iterator[None]:
@@ -107,6 +112,16 @@ class Endpoint:
 
     async def connect(self, timeout: float | None) -> Link:
         """Connects, and declares the jobs. After a setback, the link is closed and never leads."""
+        link = await self._open(timeout)
+
+        # Each leadership has a new link, which brings the same warnings.
+        for warning in link.warnings:
+            if warning not in self._logged_warnings:
+                self._logged_warnings.add(warning)
+                log.warning("%s", warning)
+        return link
+
+    async def _open(self, timeout: float | None) -> Link:
         if self._double is not None:
             return self._double(self.jobs)
         if self._mode is not None:
@@ -183,6 +198,7 @@ class Connection(asyncio.Protocol):
     """Has at most two requests under way, apart from the release."""
 
     def __init__(self) -> None:
+        self.warnings: list[str] = []
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
         self._is_closed = False
@@ -194,7 +210,7 @@ class Connection(asyncio.Protocol):
         self._cancel_at = math.inf
         self._granted: asyncio.Future[Lease | RefusedError | None] = self._loop.create_future()
         self._lease: Lease | None = None
-        self._declared: asyncio.Future[None] | None = None
+        self._declared: asyncio.Future[Mapping[str, Any]] | None = None
         self._endings: deque[Ending] = deque()
         self._must_send_stop = False
         self._is_leaving = False
@@ -202,9 +218,34 @@ class Connection(asyncio.Protocol):
 
     async def declare(self, job: Job) -> bool:
         """Returns False if the member has gone, has no room, or does not answer."""
-        self._declared = self._loop.create_future()
-        self._send(_protocol.job_line(job))
-        either: list[asyncio.Future[Any]] = [self._declared, self._granted]
+        answer = await self._send_job(job, with_retry_for=True)
+
+        # Release 0.1.2 refuses the field, and can run the job without it.
+        lacks_retry_for = False
+        if job._retry_for_ms and answer and answer.get("error") == "invalid_request":
+            lacks_retry_for = True
+            answer = await self._send_job(job, with_retry_for=False)
+
+        if answer is None:
+            return False
+        if answer.get("error") == "invalid_job":
+            raise RefusedError(answer.get("message"))
+        if answer.get("error") == "invalid_request":
+            raise RefusedError(f"the member is too old to run jobs: {UPGRADE_REMEDY}")
+
+        if lacks_retry_for:
+            self.warnings.append(
+                f'job "{job.name}" runs without its retry_for, so a run gives up after '
+                f"{job._attempts or ATTEMPTS_DEFAULT} attempts. The member is too old: {UPGRADE_REMEDY}"
+            )
+        warnings = answer.get("warnings", [])
+        self.warnings += [*warnings, *ignored_zone_warnings(job, warnings)]
+        return True
+
+    async def _send_job(self, job: Job, *, with_retry_for: bool) -> Mapping[str, Any] | None:
+        declared = self._declared = self._loop.create_future()
+        self._send(_protocol.job_line(job, with_retry_for=with_retry_for))
+        either: list[asyncio.Future[Any]] = [declared, self._granted]
         answered, _ = await asyncio.wait(
             either, timeout=CONNECT_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
         )
@@ -212,10 +253,9 @@ class Connection(asyncio.Protocol):
 
         if not answered:
             log.warning("the member does not answer the declaration of job %s", job.name)
-            return False
         if self._granted.done() and isinstance(refusal := self._granted.result(), RefusedError):
             raise refusal
-        return not self._granted.done()
+        return declared.result() if declared.done() else None
 
     async def lead(self) -> Lease | None:
         """Waits for a leadership. Returns None if the member has gone, or has no room."""
@@ -233,7 +273,7 @@ class Connection(asyncio.Protocol):
         self._renew()
 
     def leave(self) -> None:
-        """Asks the member to count the drain limit from now, and to start no more attempts."""
+        """Begins a planned stop: the member hands over, and counts the drain limit from now."""
         self._is_leaving = True
         self._must_send_stop = True
         self._renew()
@@ -291,13 +331,11 @@ class Connection(asyncio.Protocol):
     def _take(self, answer: Mapping[str, Any]) -> None:
         if answer["state"] == "leading":
             self._extend(answer)
-        elif self._declared is not None and answer["state"] == "idle":
+        elif self._declared is not None and (
+            answer["state"] == "idle" or answer.get("error") in ("invalid_job", "invalid_request")
+        ):
             self._sent.popleft()
-            self._declared.set_result(None)
-        elif self._declared is not None and answer.get("error") == "invalid_job":
-            self._settle(RefusedError(answer["message"]))
-        elif self._declared is not None and answer.get("error") == "invalid_request":
-            self._settle(RefusedError(f"the member is too old to run jobs: {UPGRADE_REMEDY}"))
+            self._declared.set_result(answer)
         elif self._is_leaving and answer.get("error") == "invalid_request":
             # Release 0.1.1 does not know `stop`. The lease stays.
             self._is_stop_refused = True
@@ -326,7 +364,7 @@ class Connection(asyncio.Protocol):
         had_ended = not lease.holds()
         # Stop first, so that a thread which sees the new lease sees that too.
         if answer["stop"] and not lease.is_stopping:
-            lease.stop()
+            lease.take_stop()
         lease.valid_until = max(lease.valid_until, valid_until)
         self._renew()
 

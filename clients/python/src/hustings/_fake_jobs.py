@@ -1,22 +1,29 @@
-"""The test double's model of a job: its due times, retries and timeout, as in docs/jobs.md."""
+"""The test double's model of a job: its due times, runs and losses, as in docs/jobs.md."""
 
 from __future__ import annotations
 
 import math
 import re
+from collections import deque
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from . import _fake_schedule
 from ._errors import RefusedError, log
+from ._fake_run import BACKOFF_MIN, FAILURES, Reason, Run, doubled, rounded
 from ._job import Job
+from ._time_zone import ignored_zone_warnings
 
 JOBS_MAX = 128
-ATTEMPTS_DEFAULT = 3
-BACKOFF_MIN = 0.1
-FIRST_BACKOFF_MAX = 10.0
-SCHEDULED_BACKOFF_MAX = 300.0
 CONTINUOUS_BACKOFF_MAX = 5.0
+# A longer time without a leader is downtime, whose due times are not all made up.
+HANDOVER_MAX = 5.0
+RARE_PERIOD = 3600.0
+LOSSES_MAX = 1000
+EARLY_LOSS = (
+    "a failing run gives up after three attempts in about 30 s, long before the next is due. Set "
+    "retry_for to the longest outage that a run should survive, or set attempts"
+)
 
 
 @dataclass
@@ -24,90 +31,176 @@ class Entry:
     """The state of a job that outlasts a leadership."""
 
     schedule: str | None = None
-    next_due: float = 0.0
-    # The due time of a run that has neither succeeded nor given up.
-    unfinished: float | None = None
+    next_due: float = math.inf
+    scheduled: Run | None = None
+    ordered: Run | None = None
+    last_extra_due: float = -math.inf
+    # The latest due times without a success, each with whether its outcome is unknown.
+    lost: dict[float, bool] = field(default_factory=dict)
+    is_paused: bool = False
+    # The due times that have passed are made up one by one, as after a handover.
+    is_held: bool = False
+    leaderless_since: float = -math.inf
+    # These two are for a continuous job.
     failures: int = 0
-    retry_at: float = 0.0
+    restart_at: float = 0.0
 
 
 class FakeJob:
-    """A job as one client has declared it."""
+    """A job as one client has declared it, for one leadership."""
 
     def __init__(self, job: Job, entry: Entry) -> None:
         self.name = job.name
         self.timeout = math.inf if job._timeout_ms is None else job._timeout_ms / 1000
         self.schedule = None if job._schedule is None else _fake_schedule.parse(job._schedule)
-        self.deadline = math.inf
-        self.has_timed_out = False
-        self._job = job
-        self._entry = entry
+        self.declared = job
+        self.entry = entry
+        # The run whose attempt is in progress.
+        self.active: Run | None = None
+        self.last_reason: Reason | None = None
+        self._took_over = self._started_at = self._ended_at = -math.inf
 
-    def resume(self, now: float) -> None:
+    def warnings(self) -> list[str]:
+        job = self.declared
+        if self.schedule is None:
+            return []
+
+        # One long period may be the night of a job such as `*/5 9-17 * * *`.
+        is_rare = all(self._period_at(time) >= RARE_PERIOD for time in (0, self._after(0)))
+        causes = [self.schedule.ambiguity]
+        if is_rare and job._attempts is None and job._retry_for_ms is None:
+            causes.append(EARLY_LOSS)
+
+        subject = f'job "{job.name}" has the schedule "{job._schedule}"'
+        return [f"{subject}: {cause}" for cause in causes if cause] + ignored_zone_warnings(job)
+
+    def take_over(self, now: float) -> None:
         """Begins a leadership. A new job, or a changed schedule, begins at its next due time."""
-        entry = self._entry
-        if entry.schedule != self._job._schedule and self.schedule is not None:
-            entry.next_due = self.schedule.after(now)
-        entry.schedule = self._job._schedule
+        entry = self.entry
+        if entry.schedule != self.declared._schedule:
+            entry.next_due = self._after(now)
+        if self.schedule is None:
+            entry.scheduled = entry.ordered = None
+        entry.schedule = self.declared._schedule
+
+        entry.is_held &= entry.next_due <= now <= entry.leaderless_since + HANDOVER_MAX
+        self._took_over = now
+
+    def step_down(self, now: float, is_planned: bool) -> None:
+        """A handover holds a job's due times, unless the job is behind for its own reasons."""
+        entry = self.entry
+        entry.leaderless_since = now
+        if is_planned and not self.active and self.last_reason not in FAILURES:
+            entry.is_held |= self._ended_at < self._after(entry.next_due)
+
+    def next_run(self) -> Run | None:
+        """The unfinished run whose turn it is: one that has begun, and else the earlier one."""
+        entry = self.entry
+        if entry.is_paused:
+            return entry.ordered
+        if entry.scheduled or not entry.ordered:
+            return entry.scheduled
+
+        is_schedule_first = entry.ordered.starts == 0 and entry.next_due <= entry.ordered.ready_at
+        return None if is_schedule_first else entry.ordered
 
     def ready_at(self) -> float:
-        if self.schedule is not None and self._entry.unfinished is None:
-            return self._entry.next_due
-        return self._entry.retry_at
+        if run := self.next_run():
+            return run.ready_at
+        if self.entry.is_paused:
+            return math.inf
+        return self.entry.next_due if self.schedule else self.entry.restart_at
+
+    def expire_retries(self, now: float) -> None:
+        if (run := self.next_run()) and run.has_expired(self.declared, now):
+            self.close(run, has_succeeded=False)
+
+    def skip_paused(self, now: float) -> None:
+        entry = self.entry
+        if not entry.is_paused or entry.next_due > now:
+            return
+
+        self._record_losses(dict.fromkeys(self._take_due_times(now), False))
+        entry.is_held = False
+        if entry.scheduled:
+            entry.scheduled.next_due = entry.next_due
 
     def start(self, now: float) -> dict[str, object]:
         """Returns the order for the next attempt."""
-        entry = self._entry
+        entry = self.entry
+        self._started_at = now
         if self.schedule is None:
-            entry.unfinished = None
-        elif entry.unfinished is None:
-            entry.failures = 0
-            # Of the due times that have passed, only the newest runs.
-            while entry.next_due <= now:
-                entry.unfinished = entry.next_due
-                entry.next_due = self.schedule.after(entry.next_due)
+            return {"job": self.name, "due_ms": None, "attempt": entry.failures + 1}
 
-        self.deadline = rounded(now + self.timeout)
-        self.has_timed_out = False
-        due_ms = None if entry.unfinished is None else round(entry.unfinished * 1000)
-        return {"job": self.name, "due_ms": due_ms, "attempt": entry.failures + 1}
+        run = self.next_run()
+        if run is None:
+            *missed, due = self._take_due_times(entry.next_due if entry.is_held else now)
+            self._record_losses(dict.fromkeys(missed, False))
+            run = entry.scheduled = Run(due, now, entry.next_due)
+        elif run.starts == 0:
+            run.next_due = self._after(now)
 
-    def alive(self, now: float) -> None:
-        if self.schedule is None and not self.has_timed_out:
-            self.deadline = rounded(now + self.timeout)
+        run.starts += 1
+        self.active = run
+        return {"job": self.name, "due_ms": round(run.due * 1000), "attempt": run.starts}
 
-    def time_out(self) -> None:
-        self.has_timed_out = True
-        self.deadline = math.inf
+    def end(self, now: float, reason: Reason, is_uncertain: bool) -> None:
+        entry = self.entry
+        run, self.active = self.active, None
+        self.last_reason = reason
+        self._ended_at = now
 
-    def end(self, now: float, error: str | None, is_interrupted: bool) -> str | None:
-        """Records the end of an attempt. Returns its error if it has failed."""
-        if self.has_timed_out:
-            error = f"it timed out after {self.timeout:g} s"
-        elif self.schedule is None and error is None and not is_interrupted:
-            error = "it returned, but a continuous job must run until it is asked to stop"
+        if run is None:
+            entry.failures = entry.failures + 1 if reason in FAILURES else 0
+            backoff = min(doubled(BACKOFF_MIN, entry.failures), CONTINUOUS_BACKOFF_MAX)
+            entry.restart_at = rounded(now + backoff) if entry.failures else now
+            return
 
-        entry = self._entry
-        entry.retry_at = now if error is None else rounded(now + self._backoff(now))
-        if error is not None or (is_interrupted and self.schedule is not None):
-            entry.failures += 1
+        run.is_uncertain = is_uncertain
+        entry.is_held = entry.next_due <= self._owed_until(run, reason, now)
+        if reason == "succeeded" or not run.retry(self.declared, reason, now, self._period_at(now)):
+            self.close(run, has_succeeded=reason == "succeeded")
+
+    def close(self, run: Run, *, has_succeeded: bool) -> None:
+        entry = self.entry
+        if run is entry.ordered:
+            entry.ordered = None
         else:
-            entry.failures = 0
+            entry.scheduled = None
 
-        if not 0 < entry.failures < (self._job._attempts or ATTEMPTS_DEFAULT):
-            entry.unfinished = None
-        return error
+        was_uncertain = entry.lost.pop(run.due, False)
+        if not has_succeeded:
+            self._record_losses({run.due: was_uncertain or run.is_uncertain})
 
-    def _backoff(self, now: float) -> float:
-        # A higher power would reach no other result, and could overflow.
-        factor = 2.0 ** min(self._entry.failures, 32)
-        if self.schedule is None:
-            return min(BACKOFF_MIN * factor, CONTINUOUS_BACKOFF_MAX)
+    def _owed_until(self, run: Run, reason: Reason, now: float) -> float:
+        """The last due time to make up. A slow or failing job might never catch up with `now`."""
+        if run is self.entry.ordered:
+            return now if reason == "succeeded" else -math.inf
+        if not self.entry.is_held or reason == "timed_out":
+            return -math.inf
 
-        due = self.schedule.after(now)
-        period = self.schedule.after(due) - due
-        first = min(max(period / 20, BACKOFF_MIN), FIRST_BACKOFF_MAX)
-        return min(first * factor, SCHEDULED_BACKOFF_MAX)
+        is_gaining = reason == "succeeded" and now - self._started_at < self._period_at(now)
+        return now if is_gaining else self._took_over
+
+    def _take_due_times(self, until: float) -> deque[float]:
+        latest: deque[float] = deque(maxlen=LOSSES_MAX)
+        while self.entry.next_due <= until:
+            latest.append(self.entry.next_due)
+            self.entry.next_due = self._after(self.entry.next_due)
+        return latest
+
+    def _record_losses(self, losses: dict[float, bool]) -> None:
+        lost = self.entry.lost
+        lost.update(losses)
+        while len(lost) > LOSSES_MAX:
+            del lost[next(iter(lost))]
+
+    def _after(self, time: float) -> float:
+        return self.schedule.after(time) if self.schedule else math.inf
+
+    def _period_at(self, time: float) -> float:
+        due = self._after(time)
+        return self._after(due) - due
 
 
 def declare(
@@ -127,11 +220,6 @@ def declare(
             problem = f"has the invalid schedule {job._schedule!r}: {error}"
             raise RefusedError(f"job {job.name!r} {problem}") from None
     return declared
-
-
-def rounded(seconds: float) -> float:
-    """Three sleeps of 0.1 s must end at 0.3 s."""
-    return round(seconds, 6)
 
 
 def _problem(job: Job, others: Sequence[Job]) -> str | None:

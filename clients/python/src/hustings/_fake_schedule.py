@@ -28,6 +28,11 @@ NICKNAMES = {
 }
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec"
 WEEKDAYS = "sun mon tue wed thu fri sat"
+CAPITAL_M = "`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month"
+DISPUTED_DAYS = (
+    "cron implementations disagree on its days. Here it is due if either the day of the month or "
+    "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`"
+)
 
 
 class Unsupported(ValueError):
@@ -35,10 +40,11 @@ class Unsupported(ValueError):
 
 
 class Period:
-    def __init__(self, ms: float) -> None:
+    def __init__(self, ms: float, text: str) -> None:
         if not 1000 <= ms <= 366 * DAY * 1000:
             raise ValueError("the shortest period is 1s, and the longest 366d")
         self._ms = round(ms)
+        self.ambiguity = CAPITAL_M if "M" in re.findall("[A-Za-z]+", text) else None
 
     def after(self, time: float) -> float:
         return (round(time * 1000, 3) // self._ms + 1) * self._ms / 1000
@@ -47,6 +53,8 @@ class Period:
 class Cron:
     def __init__(self, fields: list[str], zone: tzinfo) -> None:
         minute, hour, day, month, weekday = fields
+        day = day.replace("?", "*")
+        weekday = weekday.replace("?", "*")
         self._zone = zone
         self._times = [
             3600 * h + 60 * m for h in _values(hour, 0, 23) for m in _values(minute, 0, 59)
@@ -56,11 +64,13 @@ class Cron:
         self._months = _values(month, 1, 12, MONTHS)
         self._weekdays = {it for part in weekday.split(",") for it in _weekdays(part)}
         self._is_fixed_time = "*" not in minute + hour
-        self._matches_either_day = day != "*" and weekday != "*"
         self._cached_due_times = functools.lru_cache(8)(self._due_times)
 
-        if self._matches_either_day and "*" in day + weekday:
-            raise Unsupported("FakeMember reads no `*/n` if both days are restricted. Use a range")
+        # With a wildcard in one of the day fields, a date must match both.
+        is_debian_wildcard = day.startswith("*") or weekday.startswith("*")
+        is_kubernetes_wildcard = not {"*", "*/1"}.isdisjoint(f"{day},{weekday}".split(","))
+        self._matches_either_day = not (is_debian_wildcard and is_kubernetes_wildcard)
+        self.ambiguity = DISPUTED_DAYS if is_debian_wildcard != is_kubernetes_wildcard else None
 
     def after(self, time: float) -> float:
         yesterday = int(time // DAY) - 1
@@ -97,11 +107,11 @@ class Cron:
         return offset.total_seconds() if offset else 0
 
 
-def parse(text: str) -> Period | Cron:
+def parse(written: str) -> Period | Cron:
     """Raises ValueError, with the cause, for a schedule that is invalid or beyond this model."""
-    text = text.lower()
+    text = written.lower()
     if (ms := parse_duration_ms(text.removeprefix("@every "))) is not None:
-        return Period(ms)
+        return Period(ms, written)
     if re.fullmatch(r"(@every )?(\d[\d. ]*[a-zµ]+ ?)+", text):
         raise Unsupported("FakeMember reads periods in ms, s, m, h, d and w")
 
@@ -132,7 +142,14 @@ def _weekdays(part: str) -> set[tuple[int, str]]:
     week = ""
     if match := re.fullmatch(r"(\w+)(?:#|(?=l))([1-5l])", part):
         part, week = match.groups()
-    return {(n % 7, week) for n in _values(part.replace("-sun", "-7"), 0, 7, WEEKDAYS)}
+    days = _values(part.replace("-sun", "-7"), 0, 7, WEEKDAYS)
+
+    if re.match(r"\w+/", part) and 7 in days and 0 not in days:
+        raise ValueError(
+            "cron implementations disagree on whether this step reaches Sunday. List the weekdays, "
+            "as in `mon,wed,fri`"
+        )
+    return {(n % 7, week) for n in days}
 
 
 def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
@@ -143,6 +160,7 @@ def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
     values: set[int] = set()
     for part in field.split(","):
         part = re.sub(r"^\*(?=/|$)", f"{low}-{high}", part)
+        part = re.sub(r"^(\d+)/", rf"\1-{high}/", part)
         match = re.fullmatch(r"(\d+)(?:-(\d+)(?:/([1-9]\d*))?)?", part, re.ASCII)
         if match is None:
             raise Unsupported(problem)

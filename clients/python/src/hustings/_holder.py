@@ -44,7 +44,7 @@ class Holder:
 
     async def _drain(self) -> None:
         lease = self.lease
-        lease.stop()
+        lease.leave()
         self._link.leave()
         await asyncio.wait([self._released], timeout=lease.grant["drain_limit_ms"] / 1000)
         if self._released.done():

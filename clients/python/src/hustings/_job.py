@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from . import blocking
     from ._leadership import Leadership
 
+ATTEMPTS_DEFAULT = 3
 _UNIT_MS = {
     **dict.fromkeys(["ms", "msec"], 1),
     **dict.fromkeys(["s", "sec", "secs", "second", "seconds"], 1000),
@@ -38,7 +39,10 @@ class Job:
             `"@daily"`. Without one, the job is continuous: it runs until `lead.stopping`.
         timeout: Seconds, a timedelta, or a text such as `"10m"`. It limits each attempt of a
             scheduled job, and the time between two calls of `lead.alive()` in a continuous one.
-        attempts: How often a scheduled run may start. The default is 3, and 1 means at most once.
+        attempts: How often a scheduled run may start; 1 means at most once. By default, it gives up
+            at its third failure, and planned stops such as deploys do not count.
+        retry_for: A duration, like `timeout`. A scheduled run is retried beyond its third attempt
+            for this long after its first failure, but not past the next due time.
     """
 
     def __init__(
@@ -48,6 +52,8 @@ class Job:
         schedule: str | None = None,
         timeout: float | timedelta | str | None = None,
         attempts: int | None = None,
+        *,
+        retry_for: float | timedelta | str | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"a job's name is {name!r}: pass a str, as in Job(name, work)")
@@ -61,8 +67,12 @@ class Job:
         self._name = name
         self._work: Callable[[Any], Any] = work
         self._schedule = None if schedule is None else " ".join(schedule.split())
-        self._timeout_ms = None if timeout is None else _timeout_ms(name, timeout)
+        self._timeout_ms = None if timeout is None else _duration_ms(name, "timeout", timeout)
         self._attempts = attempts
+        self._retry_for_ms: int | None = None
+        if retry_for is not None:
+            self._retry_for_ms = _duration_ms(name, "retry_for", retry_for)
+            _check_retry_for(name, schedule, attempts)
 
     @property
     def name(self) -> str:
@@ -146,15 +156,27 @@ def _check_attempts(name: str, attempts: object) -> None:
         raise ValueError(problem)
 
 
-def _timeout_ms(name: str, timeout: object) -> int:
-    remedy = "pass seconds above 0, a timedelta, a text such as '30s', or None for no limit"
-    problem = f"the timeout of job {name!r} is {timeout!r}: {remedy}"
-    if isinstance(timeout, str):
-        ms = parse_duration_ms(timeout)
-    elif isinstance(timeout, timedelta):
-        ms = timeout.total_seconds() * 1000
-    elif isinstance(timeout, (int, float)) and not isinstance(timeout, bool):
-        ms = timeout * 1000
+def _check_retry_for(name: str, schedule: str | None, attempts: int | None) -> None:
+    """An older member cannot check this, and its upgrade must not be what stops the jobs."""
+    if schedule is None:
+        raise ValueError(
+            f"job {name!r} is continuous, so it always starts again: remove its retry_for"
+        )
+    if attempts == 1:
+        raise ValueError(
+            f"job {name!r} has 1 attempt, so retry_for has no effect: remove one of them"
+        )
+
+
+def _duration_ms(name: str, option: str, value: object) -> int:
+    remedy = "pass seconds above 0, a timedelta, a text such as '30s', or None"
+    problem = f"the {option} of job {name!r} is {value!r}: {remedy}"
+    if isinstance(value, str):
+        ms = parse_duration_ms(value)
+    elif isinstance(value, timedelta):
+        ms = value.total_seconds() * 1000
+    elif isinstance(value, (int, float)) and not isinstance(value, bool):
+        ms = value * 1000
     else:
         raise TypeError(problem)
 

@@ -16,6 +16,8 @@ from ._errors import LeadershipLost, log
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 # Timers refuse an infinite delay.
 WAIT_MAX = 86_400.0
+# The seconds that a continuous job gets to stop, unless the drain limit is very short or long.
+STOP_TIME = 10.0
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 # The jobs whose long sleep has been logged. None stands for plain work.
 _warned_of_sleep: set[str | None] = set()
@@ -24,6 +26,11 @@ _warned_of_sleep: set[str | None] = set()
 def now() -> float:
     """Returns seconds on a clock that counts suspend."""
     return time.clock_gettime(_CLOCK)
+
+
+def stop_margin(drain_limit: float) -> float:
+    """Returns the last seconds of a handover, which continuous jobs get for stopping."""
+    return max(drain_limit / 10, min(drain_limit / 2, STOP_TIME))
 
 
 class Lease:
@@ -44,6 +51,8 @@ class Lease:
         self.valid_until = 0.0
         self.is_lost = False
         self.is_stopping = False
+        # The caller waits for the work to end. Continuous jobs may not have been asked to stop yet.
+        self.is_leaving = False
         self.has_progress = False
         # Cancelled work can outlast its lease.
         self.has_work_ended = False
@@ -55,6 +64,7 @@ class Lease:
         self._drained_at = math.inf
         self._watchers: set[Callable[[], object]] = set()
 
+        self.has_jobs = False
         # The attempts that the member has ordered, until they have ended.
         self.attempts: dict[int, Attempt] = {}
         # No more orders will come.
@@ -67,15 +77,21 @@ class Lease:
     def holds(self) -> bool:
         return not self.is_lost and now() < self.valid_until
 
+    def member_supports(self, feature: str) -> bool:
+        return feature in self.grant.get("features", ())
+
     def take_orders(self, answer: Mapping[str, Any]) -> None:
-        if self.is_lost or answer.keys().isdisjoint(("start", "cancel", "done")):
+        if self.is_lost or answer.keys().isdisjoint(("start", "stop_attempts", "cancel", "done")):
             return
 
         for order in answer.get("start", ()):
             self.attempts[order["id"]] = Attempt(self, order)
+        for stopped in answer.get("stop_attempts", ()):
+            if attempt := self.attempts.get(stopped):
+                attempt.stop()
         for cancelled in answer.get("cancel", ()):
             if attempt := self.attempts.get(cancelled):
-                log.warning("%s has timed out, and is cancelled", attempt)
+                log.warning("%s is cancelled: it has timed out, or an operator ended it", attempt)
                 attempt.lose("cancelled")
         self.is_done |= answer.get("done", False)
         self.on_orders()
@@ -87,11 +103,30 @@ class Lease:
         self.has_progress = False
         return True
 
-    def stop(self) -> None:
-        # The member names no cause of a loss, and began to count a little earlier.
-        drain_limit = self.grant.get("drain_limit_ms", math.inf) / 1000
-        self._drained_at = min(self._drained_at, now() + 0.9 * drain_limit)
+    def leave(self) -> None:
+        self.is_leaving = True
+        self._expect_drain_limit(self._drain_limit())
+        if not self._is_stop_deferred():
+            self.stop()
 
+    def take_stop(self) -> None:
+        """Follows the member's `stop`, which may come when little of the drain limit is left."""
+        if self._is_stop_deferred():
+            self._expect_drain_limit(stop_margin(self._drain_limit()))
+        self.stop()
+
+    def _is_stop_deferred(self) -> bool:
+        return self.has_jobs and self.member_supports("deferred_stop")
+
+    def _drain_limit(self) -> float:
+        return float(self.grant.get("drain_limit_ms", math.inf)) / 1000
+
+    def _expect_drain_limit(self, seconds: float) -> None:
+        # The member names no cause of a loss, and began to count a little earlier.
+        self._drained_at = min(self._drained_at, now() + 0.9 * seconds)
+
+    def stop(self) -> None:
+        self._expect_drain_limit(self._drain_limit())
         self.is_stopping = True
         # A scheduled run that returned early would pass for a success, so it is not asked to.
         for attempt in self.attempts.values():

@@ -25,14 +25,17 @@ class Ending(NamedTuple):
     id: int
     error: str | None = None
     is_interrupted: bool = False
+    # It was interrupted, and returned without an error after its cancellation.
+    is_late: bool = False
 
 
-def job_line(job: Job) -> bytes:
+def job_line(job: Job, *, with_retry_for: bool) -> bytes:
     fields = {
         "name": job.name[:TEXT_CHARS_MAX],
         "schedule": job._schedule and job._schedule[:TEXT_CHARS_MAX],
         "timeout_ms": job._timeout_ms,
         "attempts": job._attempts,
+        "retry_for_ms": job._retry_for_ms if with_retry_for else None,
     }
     return _line("job", {name: value for name, value in fields.items() if value is not None})
 
@@ -62,6 +65,8 @@ def release_line(error: str | None, finished: bool) -> bytes:
 def _ending_fields(ending: Ending) -> dict[str, object]:
     if ending.error is not None:
         return {"id": ending.id, "error": ending.error[:ERROR_CHARS_MAX]}
+    if ending.is_late:
+        return {"id": ending.id, "interrupted": True, "late": True}
     if ending.is_interrupted:
         return {"id": ending.id, "interrupted": True}
     return {"id": ending.id}

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import math
 import os
 import time
 from collections.abc import Sequence
 
 from ._errors import RefusedError
-from ._fake_jobs import FakeJob, declare
+from ._fake_jobs import declare
+from ._fake_scheduler import FEATURES, Answer, FakeScheduler
 from ._job import Job
 from ._leadership import WAIT_MAX, Lease
 from ._protocol import Ending
 
 NODE = "development"
+_DRAIN_LIMIT = 10
 # A database accepts the same token again after a restart. The lowest one can never lock a real
 # leader out, and a resource that a real cluster has entered refuses this cluster's name.
 _GRANT = {
@@ -23,7 +24,8 @@ _GRANT = {
     "cluster": "hustings-development",
     "group": "main",
     "node": NODE,
-    "drain_limit_ms": 10_000,
+    "drain_limit_ms": 1000 * _DRAIN_LIMIT,
+    "features": FEATURES,
 }
 _TICK = 0.02
 _RESTART_PAUSE = 1.0
@@ -54,9 +56,9 @@ class LocalLink:
     def __init__(self, mode: str, jobs: Sequence[Job], is_restart: bool) -> None:
         self._mode = mode
         self._is_restart = is_restart
-        self._jobs = declare(jobs, {}, will_run=mode == "always")
-        self._running: dict[int, FakeJob] = {}
-        self._ids = itertools.count(1)
+        declared = declare(jobs, {}, will_run=mode == "always")
+        self.warnings = [warning for job in declared for warning in job.warnings()]
+        self._scheduler = FakeScheduler(declared, _DRAIN_LIMIT)
         self._lease = Lease(_GRANT)
         self._lease.valid_until = math.inf
 
@@ -67,40 +69,32 @@ class LocalLink:
         if self._is_restart:
             await asyncio.sleep(_RESTART_PAUSE)
 
-        for job in self._jobs:
-            job.resume(time.time())
+        self._scheduler.take_over(time.time())
         self._tick()
         return self._lease
 
     def _tick(self) -> None:
         lease = self._lease
-        if lease.is_lost or not self._jobs:
+        if lease.is_lost or not self._scheduler.jobs:
             return
         asyncio.get_running_loop().call_later(_TICK, self._tick)
 
         now = time.time()
-        for number, job in self._running.items():
-            if lease.attempts[number].take_progress():
-                job.alive(now)
-            if job.deadline <= now:
-                job.time_out()
-                lease.take_orders({"cancel": [number]})
+        for number, attempt in lease.attempts.items():
+            if attempt.take_progress():
+                self._scheduler.alive(number, now)
+        self._deliver(self._scheduler.step(now))
 
-        for job in self._jobs:
-            if (
-                not lease.is_stopping
-                and job.ready_at() <= now
-                and job not in self._running.values()
-            ):
-                number = next(self._ids)
-                self._running[number] = job
-                lease.take_orders({"start": [{"id": number, **job.start(now)}]})
+    def _deliver(self, answer: Answer) -> None:
+        if answer.get("stop"):
+            self._lease.take_stop()
+        self._lease.take_orders(answer)
 
     def report(self, ending: Ending) -> None:
-        self._running.pop(ending.id).end(time.time(), ending.error, ending.is_interrupted)
+        self._scheduler.end(ending, time.time())
 
     def leave(self) -> None:
-        self._lease.take_orders({"done": True})
+        self._deliver(self._scheduler.hand_over(time.time()))
 
     def release(self, error: str | None = None, finished: bool = False) -> None:
         """No successor waits."""

@@ -39,7 +39,7 @@ async def while_leader(
     work before it cancels that. A second cancellation does not wait.
 
     With a list of jobs, each attempt is a task, and this runs until it is cancelled. Scheduled runs
-    then get the `drain_limit` to finish, without `lead.stopping`.
+    then get the `drain_limit` to finish, without `lead.stopping`. Continuous jobs go on meanwhile.
 
     Args:
         work: An async function, or a list of `Job`.

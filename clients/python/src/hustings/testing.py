@@ -13,20 +13,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import itertools
 import math
 import threading
 import time
 import weakref
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
-from typing import Any, NamedTuple, Union
+from typing import Any, Literal, NamedTuple, Union
 
-from . import _connection
+from . import _connection, _fake_orders
 from ._errors import log
-from ._fake_jobs import Entry, FakeJob, declare, rounded
+from ._fake_jobs import Entry, FakeJob, declare
+from ._fake_run import rounded
+from ._fake_scheduler import FEATURES, Answer, FakeScheduler
 from ._job import Job
-from ._leadership import WAIT_MAX, Lease
+from ._leadership import WAIT_MAX, Lease, stop_margin
 from ._protocol import Ending
 
 __all__ = ["FakeMember"]
@@ -91,8 +92,9 @@ class FakeMember:
             )
             self._fence = self._fence + 1 if fence is None else fence
             grant = {"fence": self._fence, "cluster": "test", "group": "main", "node": "test"}
-            lease = _Lease({**grant, "drain_limit_ms": 1000 * self._timeout}, self)
+            grant |= {"drain_limit_ms": 1000 * self._timeout, "features": FEATURES}
             link = self._holder = self._waiting.pop(0)
+            lease = _Lease(grant, self, link.scheduler)
             link.grant(lease)
 
             if link.jobs:
@@ -123,30 +125,59 @@ class FakeMember:
                 self._time = target
 
     def ask_to_stop(self, *, wait: bool = True) -> None:
-        """Sets `lead.stopping`, as a transfer or a deploy does, and waits for the work to end.
+        """Hands over, as a transfer or a deploy does, and waits for the work to end.
 
-        For scheduled runs the clock moves on, until they end or are cancelled at the `drain_limit`.
+        For scheduled runs the clock moves on, until they end or are cancelled at the `drain_limit`,
+        which is a planned stop. Other work gets `lead.stopping` after them, or in time for that limit.
         """
         with self._locked():
             link, lease = self._held()
-            self._call(link, link.leave)
+            self._call(link, link.hand_over)
 
             if wait and link.jobs:
                 limit = rounded(self._time + self._timeout)
                 self._run_until(limit)
-                if any(job.schedule is not None for job in link.running.values()):
+                if link.scheduler.has_runs():
                     self._time = limit
                     self._call(link, lease.lose)
             if wait:
                 self._wait_for_end(link)
 
     def revoke(self, *, wait: bool = True) -> None:
-        """Ends the lease, as a lost quorum does, and waits for the work to end."""
+        """Ends the lease, as a lost quorum does, and waits for the work. Its runs have crashed."""
         with self._locked():
             link, lease = self._held()
             self._call(link, lease.lose)
             if wait:
                 self._wait_for_end(link)
+
+    def order(
+        self,
+        action: Literal["run", "retry", "pause", "resume", "cancel"],
+        job: str,
+        *,
+        due: datetime | None = None,
+        force: bool = False,
+    ) -> None:
+        """Gives the leader an order, as `hustings job` does, and then waits as `advance(0)` does.
+
+        Args:
+            due: The run to `retry` or `cancel`. The default is the latest loss, or the current run.
+            force: Lets `retry` repeat a run whose outcome is unknown.
+
+        Raises:
+            RefusedError: A member would refuse the order. Nothing has changed.
+        """
+        _fake_orders.check_arguments(action, due, force)
+        seconds = None if due is None else due.timestamp()
+
+        with self._locked():
+            link, lease = self._held()
+            if lease.is_lost:
+                raise AssertionError("the lease has ended: call grant first")
+            _fake_orders.apply(link.scheduler.find(job), action, seconds, force, self._time)
+            self._call(link, link.step)
+            self._run_until(self._time)
 
     def _run_until(self, target: float) -> None:
         """Moves the clock from event to event, while the holder leads."""
@@ -241,53 +272,49 @@ class _Link:
         self.loop = asyncio.get_running_loop()
         self.lease: _Lease | None = None
         self.jobs = jobs
-        # The jobs that run, by the id of their attempt.
-        self.running: dict[int, FakeJob] = {}
-        self._ids = itertools.count(1)
+        self.warnings = [warning for job in jobs for warning in job.warnings()]
+        self.scheduler = FakeScheduler(jobs, member._timeout)
         self._member, self._granted = member, asyncio.Event()
 
     def grant(self, lease: _Lease) -> None:
         self.lease = lease
         if self.jobs:
             lease.unended.clear()
-        for job in self.jobs:
-            job.resume(self._member._time)
+        self.scheduler.take_over(self._member._time)
         self.loop.call_soon_threadsafe(self._granted.set)
 
     def next_event(self, lease: _Lease) -> float:
-        for number, job in self.running.items():
+        now = self._member._time
+        for number in self.scheduler.running:
             if lease.unended[number].take_progress():
-                job.alive(self._member._time)
-
-        events = [alarm.time for alarm in lease.alarms]
-        events += [job.deadline for job in self.running.values()]
-        events += [job.ready_at() for job in self._idle_jobs(lease)]
-        return min(events, default=math.inf)
+                self.scheduler.alive(number, now)
+        return min([self.scheduler.next_event(now), *(alarm.time for alarm in lease.alarms)])
 
     def act(self, lease: _Lease) -> None:
         """Does what is due. Sleepers come first, so that one that ends just in time succeeds."""
-        now = self._member._time
-        if any(alarm.time <= now for alarm in lease.alarms):
+        if any(alarm.time <= self._member._time for alarm in lease.alarms):
             lease.notify()
-            return
+        else:
+            self.step()
 
-        for number, job in self.running.items():
-            if job.deadline <= now:
-                job.time_out()
-                lease.hung.discard(lease.unended[number])
-                lease.take_orders({"cancel": [number]})
+    def step(self) -> None:
+        self._deliver(self.scheduler.step(self._member._time))
 
-        for job in self._idle_jobs(lease):
-            if job.ready_at() <= now:
-                number = next(self._ids)
-                lease.take_orders({"start": [{"id": number, **job.start(now)}]})
-                lease.unended[number] = lease.attempts[number]
-                self.running[number] = job
+    def hand_over(self) -> None:
+        with self._member._changed:
+            self._deliver(self.scheduler.hand_over(self._member._time))
 
-    def _idle_jobs(self, lease: _Lease) -> list[FakeJob]:
-        if lease.is_stopping:
-            return []
-        return [job for job in self.jobs if job not in self.running.values()]
+    def _deliver(self, answer: Answer) -> None:
+        lease = self.lease
+        assert lease is not None
+        if answer.get("stop"):
+            lease.take_stop()
+        lease.take_orders(answer)
+
+        for number in [*answer.get("cancel", ()), *answer.get("stop_attempts", ())]:
+            lease.hung.discard(lease.unended[number])
+        for start in answer.get("start", ()):
+            lease.unended[start["id"]] = lease.attempts[start["id"]]
 
     async def lead(self) -> Lease | None:
         with self._member._changed:
@@ -299,19 +326,24 @@ class _Link:
     def report(self, ending: Ending) -> None:
         member = self._member
         with member._changed:
-            job = self.running.pop(ending.id, None)
-            if job is None or self.lease is None:
+            if ending.id not in self.scheduler.running or self.lease is None:
                 return
 
             del self.lease.unended[ending.id]
-            if error := job.end(member._time, ending.error, ending.is_interrupted):
-                member.failures.append(f"{job.name}: {error}")
+            if failure := self.scheduler.end(ending, member._time):
+                member.failures.append(failure)
+            self._deliver(self.scheduler.drive_handover(member._time))
             member._changed.notify_all()
 
     def leave(self) -> None:
-        if self.lease is not None:
-            self.lease.stop()
-            self.lease.take_orders({"done": True})
+        self.hand_over()
+        # The client counts the drain limit in real time, and the test may not move the clock.
+        limit = self._member._timeout
+        self.loop.call_later(limit - stop_margin(limit), self._stop_continuous_jobs)
+
+    def _stop_continuous_jobs(self) -> None:
+        with self._member._changed:
+            self._deliver(self.scheduler.drive_handover(math.inf))
 
     def release(self, error: str | None = None, finished: bool = False) -> None:
         if error is not None:
@@ -329,7 +361,7 @@ class _Link:
                 member._holder = None
             if self.lease is not None:
                 self.lease.lose()
-            for number in list(self.running):
+            for number in list(self.scheduler.running):
                 self.report(Ending(number, is_interrupted=True))
             member._changed.notify_all()
 
@@ -343,7 +375,9 @@ class _Alarm(NamedTuple):
 class _Lease(Lease):
     """Holds until it is lost, and sleeps on a clock that the test moves."""
 
-    def __init__(self, grant: Mapping[str, Any], member: FakeMember) -> None:
+    def __init__(
+        self, grant: Mapping[str, Any], member: FakeMember, scheduler: FakeScheduler
+    ) -> None:
         super().__init__(grant)
         self.is_confirmed = False
         self.alarms: list[_Alarm] = []
@@ -356,6 +390,12 @@ class _Lease(Lease):
         self._have_slept: weakref.WeakSet[_Sleeper] = weakref.WeakSet()
         self._member = member
         self._changed = member._changed
+        self._scheduler = scheduler
+
+    def lose(self, cause: str | None = None) -> None:
+        with self._changed:
+            self._scheduler.step_down(self._member._time)
+            super().lose(cause)
 
     def busy(self) -> list[Lease]:
         """Returns the work that must go on before the clock does."""
