@@ -5,10 +5,12 @@
 mod attempt;
 mod capacity;
 mod due_times;
+mod history;
 mod isolation;
 mod log;
 mod machine;
 mod plan;
+mod policy;
 mod schedule;
 mod scheduler;
 mod span;
@@ -33,7 +35,7 @@ use plan::Plan;
 pub mod internal {
     pub use super::attempt::{Attempt, Ending};
     pub use super::plan::Plan;
-    pub use super::scheduler::schedule;
+    pub use super::scheduler::{defers_stop, schedule};
 }
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
@@ -164,7 +166,8 @@ impl Job {
 }
 
 impl Jobs {
-    /// Validates a list of 1 to 128 jobs.
+    /// Validates a list of 1 to 128 jobs. It warns of a schedule that is easily misread, and of a
+    /// rare job that would give up early: in the log, or on stderr if there is no subscriber.
     ///
     /// # Errors
     /// [`JobError`] for the first invalid job, such as one with an impossible schedule.
@@ -174,6 +177,9 @@ impl Jobs {
         for job in jobs {
             let schedule = job.schedule.as_deref();
             plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
+            for warning in plan.warnings_of_last() {
+                crate::logging::warn_at_start(&warning);
+            }
             work.push(job.work);
         }
 
@@ -191,7 +197,7 @@ impl Jobs {
     /// stop and all attempts have ended. Dropping the future cancels them.
     ///
     /// # Errors
-    /// The last failure once all jobs have failed, which moves leadership. Also an error if another
+    /// A job's failure if another member should try, which moves leadership. Also an error if another
     /// list of jobs runs under this leadership.
     pub fn run(
         &self,

@@ -35,7 +35,7 @@ impl Entry {
     /// Sets `next` for this leader's clock and schedule. A due time that has passed stays due.
     pub(super) fn align(&mut self, schedule: &Schedule, now: WallTime) {
         let mut next = match self.next {
-            Some(next) if next <= now => next,
+            Some(next) if next <= now => schedule.corrected(next),
             _ => schedule.after(now),
         };
 
@@ -83,6 +83,14 @@ impl Entry {
         self.next = Some(schedule.after(due));
         self.align(schedule, now);
         missed
+    }
+
+    /// Records that an order has made up a due time, so that no step of the clock repeats it.
+    pub(super) fn mark_started(&mut self, due: WallTime, term: u64) {
+        let position = self.ran.partition_point(|range| range.last < due);
+        if self.ran.get(position).is_none_or(|range| due < range.first) {
+            self.ran.insert(position, DueRange { first: due, last: due, term, missed: 0 });
+        }
     }
 
     /// Records that a draining leader does not start this job when it is due, so that its
