@@ -51,9 +51,9 @@ pub(crate) struct RunDetails {
     /// The end of the first attempt that failed or timed out.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) first_failure: Option<WallTime>,
-    /// The members that have handed over after this run failed on them.
+    /// How often leadership has moved for this run alone.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) failed_on: Vec<NodeId>,
+    pub(crate) moves: usize,
     /// The members on which the job's last two attempts crashed, which may be of earlier runs.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) victims: Vec<NodeId>,

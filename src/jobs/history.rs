@@ -111,18 +111,17 @@ impl Entry {
         let Some(first) = self.next.filter(|next| self.paused.is_some() && *next <= now) else {
             return false;
         };
-        let due = schedule.newest(now).max(first);
-        let count = schedule.count(first, due, COUNT_MAX) + 1;
+        let skipped = Loss::between(first, schedule.newest(now), schedule, Reason::Paused, term);
         self.next = None;
         self.held = None;
         self.align(schedule, now);
 
         match self.lost.iter_mut().rfind(|loss| loss.reason == Reason::Paused) {
             Some(loss) if schedule.after(loss.due) == first => {
-                loss.due = due;
-                loss.count += count;
+                loss.due = skipped.due;
+                loss.count += skipped.count;
             }
-            _ => self.record_loss(Loss { first, count, ..Loss::of(due, Reason::Paused, term) }),
+            _ => self.record_loss(skipped),
         }
         true
     }
@@ -131,6 +130,18 @@ impl Entry {
 impl Loss {
     pub(super) fn of(due: WallTime, reason: Reason, term: u64) -> Loss {
         Loss { first: due, due, count: 1, term, reason, uncertain: false, error: None }
+    }
+
+    /// The due times from `first` to `last`. After a change of the schedule, `last` may be earlier.
+    pub(super) fn between(
+        first: WallTime,
+        last: WallTime,
+        schedule: &Schedule,
+        reason: Reason,
+        term: u64,
+    ) -> Loss {
+        let count = schedule.count(first, last, COUNT_MAX) + 1;
+        Loss { first, count, ..Loss::of(last.max(first), reason, term) }
     }
 
     /// Whether `due` is one of its due times, and not merely between them.

@@ -158,6 +158,12 @@ fn builder() -> TestClusterBuilder {
     TestCluster::builder(3).configure(|_, builder| builder.tolerate_pauses(SECOND * 2))
 }
 
+/// Simulating heartbeats takes most of a test's time. A crash takes long to notice with these.
+fn slow_builder() -> TestClusterBuilder {
+    let timing = hustings::config::Timing::of(SECOND * 3);
+    TestCluster::builder(3).leader_timeout(HOUR).configure(move |_, builder| builder.timing(timing))
+}
+
 async fn start(builder: TestClusterBuilder, jobs: impl IntoIterator<Item = Job>) -> TestCluster {
     let jobs = Jobs::new(jobs).unwrap();
     builder.start(move |lead| jobs.run(lead)).await.unwrap()

@@ -22,7 +22,7 @@ const VICTIM_WAIT_MIN: Duration = Duration::from_secs(1);
 pub(in crate::jobs) enum Move {
     /// Every job that has run since the failures began is failing.
     AllFailing(usize),
-    /// A rare run keeps failing, and another member has not tried it.
+    /// A rare run keeps failing here.
     RareRun(usize),
 }
 
@@ -39,15 +39,15 @@ impl Machine {
     }
 
     /// Records that this member hands over because of its failing jobs.
-    pub(in crate::jobs) fn record_move(&mut self) {
+    pub(in crate::jobs) fn record_move(&mut self, cause: Move) {
         self.is_moving = true;
         for slot in self.slots.iter().filter(|slot| slot.streak.is_some()) {
             let entry = entry_of(&mut self.table, slot);
             entry.held = None;
 
             let run = Lane::next(entry).unwrap_or(Lane::Schedule).of_mut(entry);
-            if run.unfinished().is_some() && !run.details_mut().failed_on.contains(&self.node) {
-                run.details_mut().failed_on.push(self.node.clone());
+            if run.unfinished().is_some() && matches!(cause, Move::RareRun(_)) {
+                run.details_mut().moves += 1;
             }
             self.is_dirty = true;
         }
@@ -112,12 +112,14 @@ impl Machine {
         let entry = self.table.jobs.get(&slot.spec.name);
         let Some(run) = entry.and_then(|entry| failing_rare_run(slot, entry)) else { return false };
 
-        let tried = run.run_details().map_or(&[][..], |details| &details.failed_on);
-        let has_target = self.able_members.iter().any(|node| !tried.contains(node));
-        let keeps_failing = slot.streak.is_some_and(|it| it.in_run >= FAILURES_BEFORE_MOVE);
-        has_target
-            && !tried.contains(&self.node)
-            && (keeps_failing || is_last_chance(slot, run, now))
+        // Members take over in rotation. The move that completes the round is kept for the last
+        // attempt, because an outage or a deploy may leave the run on the one broken host.
+        let moves = run.run_details().map_or(0, |details| details.moves);
+        let others = self.able_members.len();
+        if is_last_chance(slot, run, now) {
+            return others > 0 && moves <= others;
+        }
+        moves < others && slot.streak.is_some_and(|streak| streak.in_run >= FAILURES_BEFORE_MOVE)
     }
 }
 

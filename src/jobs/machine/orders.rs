@@ -130,6 +130,10 @@ impl Machine {
     }
 
     fn apply(&mut self, job: usize, order: &OrderRecord, now: Now) {
+        if order.action == Action::Pause {
+            self.record_missed(job, now.wall);
+        }
+
         let slot = &mut self.slots[job];
         let entry = entry_of(&mut self.table, slot);
         match order.action {

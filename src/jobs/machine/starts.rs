@@ -199,6 +199,30 @@ impl Machine {
         Some(missed)
     }
 
+    /// Records the due times that a job has missed so far, so that a pause is not blamed for them.
+    pub(super) fn record_missed(&mut self, job: usize, now: WallTime) {
+        let slot = &self.slots[job];
+        let entry = entry_of(&mut self.table, slot);
+        let (Some(schedule), Some(first)) = (&slot.spec.schedule, entry.next) else { return };
+        let newest = schedule.newest(now);
+        if newest <= first || entry.held.is_some() || entry.paused.is_some() {
+            return;
+        }
+
+        let reason = match entry.unfinished() {
+            Some(_) if entry.starts() == 1 && entry.reason().is_none() => Reason::Overrun,
+            Some(_) => Reason::Retrying,
+            None => {
+                reason_for_missing(entry, schedule.after(first), slot.period, self.took_over.wall)
+            }
+        };
+        let missed = Loss::between(first, schedule.before(newest), schedule, reason, self.term);
+        entry.missed = entry.missed.saturating_add(missed.count);
+        entry.next = Some(newest);
+        entry.record_loss(missed.clone());
+        self.losses.push((slot.spec.name.clone(), missed));
+    }
+
     /// Stores the span of a proposed attempt, so that a retry on another member can link to it.
     pub(in crate::jobs) fn set_span(&mut self, job: usize, span: TraceContext) {
         let slot = &self.slots[job];

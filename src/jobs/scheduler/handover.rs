@@ -45,10 +45,10 @@ impl Scheduler<'_> {
     /// Begins a move for failing jobs if it is time, and proposes the attempts that may start.
     pub(super) fn admit(&mut self, now: Now) -> Vec<Start> {
         let wanted = if self.is_stopping() { None } else { self.machine.wanted_move(now) };
-        if let Some(Move::AllFailing(job) | Move::RareRun(job)) = wanted
+        if let Some(cause @ (Move::AllFailing(job) | Move::RareRun(job))) = wanted
             && !self.machine.has_runs()
         {
-            self.machine.record_move();
+            self.machine.record_move(cause);
             self.failure = self.last_failures.remove(&job);
         }
 

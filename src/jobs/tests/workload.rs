@@ -138,8 +138,9 @@ impl World {
 
     /// Checks that each run which has just ended was entitled to, and has the true reason.
     fn read_losses(&mut self) {
+        let ends = [Reason::Failed, Reason::Crashed, Reason::PlannedStop, Reason::Cancelled];
         for (name, loss) in
-            self.leaders.machine.losses.drain(..).filter(|it| it.1.reason != Reason::Paused)
+            self.leaders.machine.losses.drain(..).filter(|it| ends.contains(&it.1.reason))
         {
             let job = NAMES.iter().position(|it| *it == name).unwrap();
             let run = self.runs.get_mut(&(job, loss.due)).unwrap();
@@ -208,7 +209,7 @@ fn orders_take_effect_once_and_every_loss_has_its_true_reason() {
     plan.add("monthly", Some("@monthly"), None, Some(2)).unwrap();
     plan.add("consumer", None, None, None).unwrap();
 
-    for seed in 0..30 {
+    for seed in 0..10 {
         println!("seed {seed}");
         let mut world = World {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),

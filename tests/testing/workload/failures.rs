@@ -7,14 +7,14 @@ async fn idle_jobs_do_not_keep_the_others_on_a_broken_host() {
     let work = Workload::default();
     let jobs = [work.frequent(), work.consumer(SECOND), work.nightly(SECOND), work.monthly()];
     let cluster = start(builder(), jobs).await;
-    sleep(NIGHT * 2 + SECOND / 2).await;
+    sleep(NIGHT + SECOND * 4 + SECOND / 2).await;
 
     let broken = cluster.leader().await;
     work.cut_database_from([broken.clone()]);
     sleep(SECOND * 20).await;
 
     assert_ne!(cluster.leader().await, broken);
-    work.assert_no_frequent_run_is_lost(65);
+    work.assert_no_frequent_run_is_lost(38);
 }
 
 #[tokio::test(start_paused = true)]
@@ -22,13 +22,13 @@ async fn a_job_that_is_broken_for_good_does_not_hide_a_broken_host() {
     let work = Workload::default();
     let bad = Job::scheduled("bad", "2s", |_, _| async { Err("a bug".into()) });
     let cluster = start(builder(), [bad, work.frequent(), work.nightly(SECOND)]).await;
-    sleep(NIGHT * 2 + SECOND).await;
+    sleep(NIGHT + SECOND * 4 + SECOND).await;
     assert_eq!(work.nodes("frequent").len(), 1);
 
     work.cut_database_from([cluster.leader().await]);
     sleep(SECOND * 20).await;
 
-    work.assert_no_frequent_run_is_lost(65);
+    work.assert_no_frequent_run_is_lost(38);
 }
 
 #[tokio::test(start_paused = true)]
@@ -36,12 +36,16 @@ async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended
     for attempts in [None, Some(2)] {
         let (work, healthy) = (Workload::default(), Workload::default());
         let nightly = attempts.into_iter().fold(work.nightly(SECOND), Job::attempts);
-        let jobs =
-            [nightly, relay(), healthy.job("long", "1 0 * * *", MINUTE * 3), healthy.frequent()];
-        let cluster = start(builder(), jobs).await;
+        let jobs = [
+            nightly,
+            relay(),
+            healthy.job("long", "1 0 * * *", MINUTE + SECOND * 20),
+            healthy.frequent(),
+        ];
+        let cluster = start(slow_builder(), jobs).await;
 
         work.cut_database_from([cluster.leader().await]);
-        sleep(NIGHT + MINUTE * 4).await;
+        sleep(NIGHT + SECOND * 90).await;
 
         assert_eq!(work.done("nightly"), [NIGHT]);
         assert_eq!((healthy.attempts("long").len(), healthy.done("long").len()), (1, 1));
@@ -53,20 +57,35 @@ async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended
 async fn retry_for_survives_any_shorter_outage_and_moves_once_to_each_member() {
     for (outage, is_done) in [(MINUTE * 4 - SECOND, true), (MINUTE * 4 + SECOND, false)] {
         let work = Workload::default();
-        let cluster = start(builder(), [work.nightly(SECOND).retry_for(MINUTE * 4), relay()]).await;
+        let cluster =
+            start(slow_builder(), [work.nightly(SECOND).retry_for(MINUTE * 4), relay()]).await;
         let outage = sleep(NIGHT + outage);
         let first_term = term(&cluster).await;
 
         work.cut_database_from(cluster.members());
         outage.await;
         work.cut_database_from([]);
-        sleep(MINUTE * 6).await;
+        sleep(MINUTE).await;
 
         assert_eq!(work.done("nightly").len(), usize::from(is_done));
         assert_eq!(losses(&cluster, "nightly").await.len(), usize::from(!is_done));
         assert_eq!(work.nodes("nightly").len(), 3);
-        assert_eq!(term(&cluster).await, first_term + 2);
+        assert_eq!(term(&cluster).await, first_term + 3);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rare_run_that_an_outage_has_left_on_the_broken_host_is_not_lost() {
+    let work = Workload::default();
+    let cluster =
+        start(slow_builder(), [work.nightly(SECOND).retry_for(MINUTE * 4), relay()]).await;
+    work.cut_database_from(cluster.members());
+    sleep(NIGHT + MINUTE * 3).await;
+
+    work.cut_database_from([cluster.leader().await]);
+    sleep(MINUTE * 2).await;
+
+    assert_eq!(work.done("nightly"), [NIGHT]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,7 +93,7 @@ async fn retry_for_ends_at_the_next_due_time_and_never_gives_fewer_than_three_at
     for (retry_for, attempts) in [(HOUR, 5), (SECOND / 1000, 3)] {
         let work = Workload::default();
         let jobs = [work.job("job", "1m", SECOND).retry_for(retry_for), relay()];
-        let cluster = start(builder(), jobs).await;
+        let cluster = start(slow_builder(), jobs).await;
 
         work.cut_database_from(cluster.members());
         sleep(MINUTE * 2 + SECOND).await;

@@ -122,17 +122,17 @@ async fn failback_cuts_off_no_run_even_if_runs_always_overlap() {
     let work = Workload::default();
     let jobs = [work.nightly(MINUTE * 2), work.job("busy", "20s", SECOND * 21), work.frequent()];
     let builder = builder().configure(|node, builder| {
-        builder.priority(if node.as_str() == "n1" { 9 } else { 1 }).failback_after(SECOND * 5)
+        builder.priority(if node.as_str() == "node-0" { 9 } else { 1 }).failback_after(SECOND * 5)
     });
     let cluster = start(builder, jobs.map(|job| job.attempts(1))).await;
     sleep(SECOND * 15).await;
-    cluster.stop("n1").await.unwrap();
+    cluster.stop("node-0").await.unwrap();
     sleep(NIGHT).await;
 
-    cluster.restart("n1").await.unwrap();
+    cluster.restart("node-0").await.unwrap();
     sleep(MINUTE * 2).await;
 
-    assert_eq!(cluster.leader().await.as_str(), "n1");
+    assert_eq!(cluster.leader().await.as_str(), "node-0");
     assert_eq!(work.done("nightly"), [NIGHT]);
     assert_eq!(work.done("busy").len(), work.attempts("busy").len() - 1);
     assert!(work.frequent_gap() < SECOND * 3);

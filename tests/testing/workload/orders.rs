@@ -124,3 +124,13 @@ async fn an_unknown_name_lists_the_known_ones_and_changes_nothing() {
     assert!(refusal.contains("nightly, monthly"), "{refusal}");
     assert_eq!(leader.proclaimed(), table);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_is_not_blamed_for_what_was_missed_before() {
+    let cluster = start(builder(), [Workload::default().job("slow", "2s", MINUTE)]).await;
+    sleep(SECOND * 15).await;
+
+    give(&cluster, JobOrder::pause("slow")).await.unwrap();
+
+    assert_eq!(losses(&cluster, "slow").await, ["overrun", "paused"]);
+}

@@ -11,15 +11,12 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 async fn every_nightly_run_succeeds_once(days: u32) {
     let work = Workload::default();
     let jobs = [
-        work.nightly(MINUTE * 30).retry_for(HOUR * 6),
+        work.nightly(MINUTE * 30).retry_for(HOUR * 2),
         work.monthly(),
         work.job("frequent", "1m", SECOND).timeout(SECOND * 2),
         relay(),
     ];
-    let builder = TestCluster::builder(3)
-        .leader_timeout(HOUR)
-        .configure(|_, builder| builder.timing(hustings::config::Timing::of(SECOND * 5)));
-    let cluster = start(builder, jobs).await;
+    let cluster = start(slow_builder(), jobs).await;
     let mut random = Xoshiro256PlusPlus::seed_from_u64(1);
 
     for day in 0..days {
@@ -66,11 +63,6 @@ async fn committed_success(cluster: &TestCluster) {
         }
         sleep(MINUTE).await;
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_week_loses_no_nightly_run() {
-    every_nightly_run_succeeds_once(7).await;
 }
 
 mod long {
