@@ -42,6 +42,8 @@ impl Entry {
             }
             // The older release has only retried a run that this one began.
             _ if self.run_details().is_some() => self.success,
+            // A full table drops the details of a run that this release has recorded as lost.
+            _ if self.lost.iter().any(|loss| Some(loss.due) == self.due) => self.success,
             _ => None,
         }
     }

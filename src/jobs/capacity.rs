@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::history::keep_last;
-use crate::job_table::{Entry, Outcome, Table, WallTime};
+use crate::job_table::{Entry, Table, WallTime};
 use crate::record::PROCLAIMED_LEN_MAX;
 
 /// The bytes reserved for an entry without its name and the parts that `encode` can leave out.
@@ -94,8 +94,8 @@ impl Table {
     pub(super) fn encode(&mut self) -> Bytes {
         const HISTORY: [fn(&mut Entry); 4] = [
             |entry| entry.lost.iter_mut().for_each(|loss| loss.error = None),
-            |entry| drop(entry.run.take_if(|_| entry.outcome == Some(Outcome::Succeeded))),
             |entry| keep_last(&mut entry.lost, 3),
+            drop_finished_details,
             |entry| keep_last(&mut entry.lost, 1),
         ];
         const ADDED: [fn(&mut Entry); 4] = [
@@ -118,7 +118,7 @@ impl Table {
             return value.into();
         }
 
-        self.reduce(&HISTORY, |table| table.is_too_long() || table.crowds_older_leaders());
+        self.reduce(&HISTORY, |table| table.crowds_older_leaders() || table.is_too_long());
         if self.crowds_older_leaders() {
             self.trim_orders(ORDERS_MIN);
         }
@@ -141,6 +141,12 @@ impl Table {
 
     fn is_too_long(&self) -> bool {
         json(self).len() > PROCLAIMED_LEN_MAX
+    }
+}
+
+fn drop_finished_details(entry: &mut Entry) {
+    if entry.unfinished().is_none() {
+        entry.run.take_if(|details| !details.excused);
     }
 }
 

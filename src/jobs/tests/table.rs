@@ -163,3 +163,17 @@ fn a_planned_stop_does_not_excuse_the_crash_of_an_older_leader_after_it() {
     assert_eq!((details.stops, details.crashes), (1, 1));
     assert_eq!(leaders.start()[0].attempt, 3);
 }
+
+#[test]
+fn the_longest_list_keeps_a_success_and_a_loss_of_each_job() {
+    let mut leaders = Leaders::new(&many(&"a".repeat(61), 128));
+    leaders.run(1, MINUTE);
+
+    leaders.advance(MINUTE);
+    leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+    leaders.commit();
+
+    for entry in leaders.committed.jobs.values() {
+        assert!(entry.last_success().is_some() && entry.lost.len() == 1, "{entry:?}");
+    }
+}
