@@ -46,7 +46,7 @@ def test_the_answers_have_the_documented_fields(lab):
     assert grant.pop("lease_ms") > 60_000 and grant.pop("fence") > 0 and grant.pop("node")
     leading = {"v": 1, "state": "leading", "stop": False}
     names = {"cluster": "jobs", "group": "mail", "traceparent": None, "drain_limit_ms": 7000}
-    assert grant == leading | names | {"features": ["deferred_stop", "late"]}
+    assert grant == leading | names
     renewal = holder.ask("renew", progress=True)
     assert renewal.pop("lease_ms") > 60_000 and renewal == leading
     assert holder.ask("release") == holder.ask("renew") == holder.ask("release") == IDLE

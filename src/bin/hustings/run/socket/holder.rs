@@ -105,6 +105,7 @@ pub(super) async fn hold(
     client: &mut Client,
     requested_at: Timestamp,
 ) -> WorkEnd {
+    let has_jobs = client.plan.names().next().is_some();
     let grant = Grant {
         fence: lead.fence().get(),
         cluster: policy.cluster.clone(),
@@ -112,7 +113,7 @@ pub(super) async fn hold(
         node: lead.node().to_string(),
         traceparent: lead.election_context().to_traceparent(),
         drain_limit_ms: millis(policy.drain_limit),
-        features: FEATURES,
+        features: if has_jobs { FEATURES } else { &[] },
         work_timeout_ms: policy.work_timeout.map(millis),
     };
     let may_be_killed = policy.kills_holder && client.process.kill_handle().is_ok();
@@ -134,7 +135,7 @@ pub(super) async fn hold(
         sparing: may_be_killed.then(|| Sparing::begin(elector, lead, policy)),
     };
 
-    if client.plan.names().next().is_none() {
+    if !has_jobs {
         return holder.serve(&client.process).await;
     }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
-/// The additions to this version that a client may use only if its grant names them.
+/// The additions for jobs that a client may use only if its grant names them.
 pub(super) const FEATURES: &[&str] = &["deferred_stop", "late"];
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -108,6 +108,7 @@ pub(super) struct Grant {
     pub(super) node: String,
     pub(super) traceparent: Option<String>,
     pub(super) drain_limit_ms: u64,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(super) features: &'static [&'static str],
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) work_timeout_ms: Option<u64>,
