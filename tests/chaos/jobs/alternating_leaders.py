@@ -35,9 +35,10 @@ YEARLY = Job("yearly", 365 * 86400, 0, 0, retry_for=3600)
 class Mixed(Cluster):
     """One old member and two new ones, of which one leads at first."""
 
-    def __init__(self, lab: Lab, *jobs: Job) -> None:
+    def __init__(self, lab: Lab, *jobs: Job, tolerate_pauses: str = "2s") -> None:
         super().__init__(lab, "mixed", "python", [TICK, CONSUMER, *jobs])
         self.settings["HUSTINGS_DRAIN_LIMIT"] = "2s"
+        self.settings["HUSTINGS_TOLERATE_PAUSES"] = tolerate_pauses
         self.start(NEW + OTHER_NEW)
         self.start_old()
         self.wait_until_ready()
@@ -150,8 +151,8 @@ def test_history_outlasts_the_old_leader_and_stale_fields_are_ignored(lab: Lab) 
     cluster = Mixed(lab, REPORT)
     cluster.await_job(REPORT, lambda it: it.get("success"))
     cancelled = cluster.hold_next(REPORT)
-    cluster.order("cancel", REPORT, "--wait")
     cluster.order("pause", REPORT)
+    cluster.order("cancel", REPORT, "--wait")
     cluster.set_mode(REPORT, "")
 
     # The old leader goes on with later runs, beside the details of the cancelled one.
@@ -243,8 +244,9 @@ def test_only_a_new_leader_takes_orders(lab: Lab) -> None:
 
 
 def test_the_old_leader_can_commit_the_largest_list_with_full_history(lab: Lab) -> None:
-    jobs = [Job(f"{number:064}", 3, 1, 0) for number in range(126)]
-    cluster = Mixed(lab, *jobs)
+    jobs = [Job(f"{number:064}", 4, 1, 0) for number in range(126)]
+    # A debug build is busy for a while when all of them are due.
+    cluster = Mixed(lab, *jobs, tolerate_pauses="8s")
     await_all(cluster, jobs, outcome="succeeded")
 
     for job in jobs:
