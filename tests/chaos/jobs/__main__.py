@@ -159,7 +159,8 @@ def judge(nemesis: Nemesis) -> list[str]:
         elif job.attempts:
             history = History(job, lines, entries, nemesis.stored[job.name], nemesis.faults)
             violations += history.violations()
-            violations += [f"{job.name}: {text}" for text in account.check_due_times()]
+            reasons = [*account.check_due_times(), *account.check_history()]
+            violations += [f"{job.name}: {text}" for text in reasons]
         else:
             violations += account.violations()
 

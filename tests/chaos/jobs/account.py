@@ -19,6 +19,7 @@ SLACK = 1
 # The limits in docs/jobs.md.
 DEFAULT_ATTEMPTS = 3
 PLANNED_STOPS_MAX = 10
+LOSSES_MAX = 10
 
 
 class Answer(NamedTuple):
@@ -86,7 +87,7 @@ class Account:
     def violations(self) -> list[str]:
         found = [*overlaps(self.lines), *self.check_answers(), *self.check_pauses()]
         if self.job.period:
-            found += [*self.check_due_times(), *self.check_orders()]
+            found += [*self.check_due_times(), *self.check_history(), *self.check_orders()]
             for run in self.runs.values():
                 found += [f"{run.due} {text}" for text in self.check_attempts(run)]
                 found += [f"{run.due} {text}" for text in self.check_outcomes(run)]
@@ -131,7 +132,7 @@ class Account:
         """Whether the attempt has failed, or a fault may have crashed it."""
         for *_, last in run.attempts:
             if last.attempt == number:
-                return last.event == "fail" or self.may_crash(last.time, last.time + SLACK)
+                return last.event == "fail" or self.may_crash(last.time, last.time)
         return self.may_crash(*run.span())
 
     # Reasons.
@@ -152,6 +153,19 @@ class Account:
                 yield from self.check_loss(run, loss)
             elif not has_succeeded(run) and due != self.entries[-1].due:
                 yield f"{due} did not succeed, and has no recorded reason"
+
+    def check_history(self) -> Iterator[str]:
+        """A loss stays until it is retried, or newer ones replace it."""
+        for before, after in pairwise(self.entries):
+            # A withdrawn start and an undone jump of the clock take their missed due times back.
+            if len(after.lost) >= LOSSES_MAX or after.missed < before.missed:
+                continue
+
+            retried = {it.due for it in after.orders if it.action == "retry"}
+            for due in {loss.last for loss in before.lost} - retried:
+                is_true_time = self.entries[0].next <= due <= self.entries[-1].next
+                if is_true_time and not any(it.first <= due <= it.last for it in after.lost):
+                    yield f"the loss of {due} was forgotten"
 
     def check_loss(self, run: Run, loss: Loss) -> Iterator[str]:
         if not self.is_true(run, loss):
@@ -305,7 +319,7 @@ class Account:
         return [it for it in self.faults if it.disturbs(self.job, since, until)]
 
     def may_crash(self, since: float, until: float) -> bool:
-        return any(fault.crashes for fault in self.causes(since, until))
+        return any(fault.crashes for fault in self.causes(since, until + SLACK))
 
 
 def has_succeeded(run: Run) -> bool:

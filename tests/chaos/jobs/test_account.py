@@ -53,6 +53,12 @@ def test_a_due_time_needs_a_success_or_a_reason() -> None:
     assert "did not end" in judge(attempt(100, "step"), entries=[Entry(100, 1, "succeeded")])
 
 
+def test_a_loss_stays_in_the_history() -> None:
+    recorded = [Entry(0, 0, "", lost=(Loss(100, 100, "downtime"),))]
+    assert not judge([], "downtime", entries=recorded, fault=CRASH)
+    assert "forgotten" in judge([], entries=recorded, fault=CRASH)
+
+
 def test_true_reasons_pass() -> None:
     assert not judge(attempts("fail", "fail", "fail"), "failed")
     assert not judge(attempts("step", "step", "step"), "crashed", fault=CRASH)
