@@ -187,6 +187,7 @@ def test_a_run_that_a_leaving_client_cuts_off_is_a_planned_stop(lab, start):
     assert (retry.due, retry.number) == (run.due, 2)
 
 
+@pytest.mark.long
 def test_an_operator_runs_cancels_pauses_and_resumes(lab, start):
     member = lab.member(LONG_LEASE)
     start(member.socket, YEARLY, RELAY)
