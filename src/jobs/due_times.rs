@@ -153,6 +153,7 @@ impl Entry {
 
         if let Some(position) = jump {
             self.ran.truncate(position);
+            self.lost.retain(|loss| loss.due <= now);
         }
     }
 

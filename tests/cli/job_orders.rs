@@ -198,28 +198,6 @@ async fn a_wait_outlives_its_member_and_handovers_name_the_run_that_they_cut_off
     assert!(wait.succeed().ends_with("has succeeded\n"));
 }
 
-/// The tool and the member's port each have a timeout of about a minute for other requests.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_and_a_drain_wait_for_over_a_minute() {
-    let cluster = Cluster::start(LONG, None).await;
-    cluster.job("run report", 0);
-    cluster.await_attempt(1).await;
-    let mut transfer = Background::start(&["transfer", cluster.address(2), "--to-member", "n1"]);
-    transfer.await_progress("n0 waits for job report (due ");
-
-    let drain = Order::Drain { member: Some(node(0)), force: false };
-    let drain = status::order(cluster.address(0), None, &Security::Insecure, &drain, LONG);
-    let (drained, ()) = tokio::join!(drain, async {
-        tokio::time::sleep(Duration::from_secs(61)).await;
-        cluster.report.send_replace(Report::Succeeds);
-    });
-
-    assert_eq!(drained.as_deref(), Ok("n0 is drained; n1 leads"));
-    transfer.await_progress("of at most 5m");
-    transfer.await_progress("has succeeded");
-    assert_eq!(transfer.succeed(), "n1 leads\n");
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_outlasts_its_connection_and_a_cancel_ends_its_wait() {
     let cluster = Cluster::start(LONG, None).await;
@@ -273,4 +251,32 @@ async fn an_order_needs_an_operators_certificate_and_records_its_name() {
     assert!(send("guest").await.unwrap_err().to_string().contains("not authorized"));
     let record: Value = serde_json::from_str(&send("ops").await.unwrap()).unwrap();
     assert_eq!(record["by"], format!("certificate ops: {}", "é".repeat(39)));
+}
+
+mod long {
+    use super::*;
+
+    /// The tool and the member's port each have a timeout of about a minute for other requests.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_transfer_and_a_drain_wait_for_over_a_minute() {
+        let cluster = Cluster::start(LONG, None).await;
+        cluster.job("run report", 0);
+        cluster.await_attempt(1).await;
+        let mut transfer =
+            Background::start(&["transfer", cluster.address(2), "--to-member", "n1"]);
+        transfer.await_progress("n0 waits for job report (due ");
+
+        let drain = Order::Drain { member: Some(node(0)), force: false };
+        let drain = status::order(cluster.address(0), None, &Security::Insecure, &drain, LONG);
+        let (drained, ()) = tokio::join!(drain, async {
+            tokio::time::sleep(Duration::from_secs(61)).await;
+            cluster.report.send_replace(Report::Succeeds);
+        });
+
+        assert_eq!(drained.as_deref(), Ok("n0 is drained; n1 leads"));
+        transfer.await_progress("of at most 5m");
+        transfer.await_progress("has succeeded");
+        assert_eq!(transfer.succeed(), "n1 leads\n");
+    }
 }

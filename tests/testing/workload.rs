@@ -161,7 +161,9 @@ fn builder() -> TestClusterBuilder {
 /// Simulating heartbeats takes most of a test's time. A crash takes long to notice with these.
 fn slow_builder() -> TestClusterBuilder {
     let timing = hustings::config::Timing::of(SECOND * 3);
-    TestCluster::builder(3).leader_timeout(HOUR).configure(move |_, builder| builder.timing(timing.clone()))
+    TestCluster::builder(3)
+        .leader_timeout(HOUR)
+        .configure(move |_, builder| builder.timing(timing.clone()))
 }
 
 async fn start(builder: TestClusterBuilder, jobs: impl IntoIterator<Item = Job>) -> TestCluster {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{End, Lane, Machine, Now, entry_of};
 use crate::job_table::{Action, Entry, Loss, OrderRecord, Outcome, Pause, Reason, WallTime};
+use crate::jobs::due_times::FAR;
 use crate::jobs::schedule::Schedule;
 use crate::observer::order_box::OrderRequest;
 use crate::types::{Time, truncated};
@@ -113,7 +114,7 @@ impl Machine {
                 Ok(Some(self.unused_due(&request.job, schedule, now)))
             }
             (Action::Retry, Some(schedule), None) => {
-                run_to_retry(entry, schedule, request).map(Some)
+                run_to_retry(entry, schedule, request, now).map(Some)
             }
         }
     }
@@ -264,6 +265,7 @@ fn run_to_retry(
     entry: &Entry,
     schedule: &Schedule,
     request: &OrderRequest,
+    now: WallTime,
 ) -> Result<WallTime, String> {
     let latest = entry.lost.iter().map(|loss| loss.due).max();
     let Some(due) = request.due.or(latest).or(entry.due) else {
@@ -271,6 +273,9 @@ fn run_to_retry(
     };
 
     match entry.lost.iter().rfind(|loss| loss.has(due, schedule)) {
+        Some(_) if due > now + FAR => {
+            Err(format!("has lost {due}, which is ahead of the leader's clock: check the clocks"))
+        }
         Some(loss) if loss.uncertain && !request.force => Err(format!(
             "has an unknown outcome for {due}: the run may have done its work. Check that, and repeat it with --force"
         )),

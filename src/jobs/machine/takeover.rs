@@ -167,7 +167,6 @@ impl Machine {
             // had jumped forward, its runs are forgotten, so that they run at their real time.
             entry.undo_jump(schedule, due.since(now), now);
             entry.align(schedule, now);
-            entry.lost.retain(|loss| loss.due <= now);
 
             // The job is paused if its coming due times have all started before.
             let is_paused = entry.next > Some(schedule.after(now + FAR));

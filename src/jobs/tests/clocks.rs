@@ -100,3 +100,15 @@ fn a_clock_that_is_reset_by_years_and_corrected_repeats_nothing() {
     assert_eq!(leaders.run(2, MINUTE), [at("2026-01-01T00:11:00Z")]);
     assert_eq!(leaders.committed.jobs["a"].missed, 0);
 }
+
+#[test]
+fn a_leader_whose_clock_is_behind_keeps_the_losses() {
+    let plan = plan(&[("a", "1m")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.run(2, MINUTE * 3);
+
+    leaders.step_back(HOUR);
+    leaders.elect(&plan);
+
+    assert_eq!(leaders.committed.jobs["a"].lost.len(), 2);
+}

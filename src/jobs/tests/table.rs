@@ -107,6 +107,22 @@ fn version_1_with_missed_runs_and_an_undeclared_job_opens_whole() {
     assert_opens_and_retries(stored);
 }
 
+#[test]
+fn version_1_with_orders_opens_whole_and_they_still_apply() {
+    let stored = include_bytes!("../../../tests/storage/formats/jobs-v1-orders/table.json");
+    let mut table = Table::decode(stored).unwrap();
+    assert_eq!(table.encode(), stored[..]);
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.now.wall = table.jobs["report"].at.unwrap() + MINUTE;
+    leaders.term = 2;
+    leaders.committed = table;
+    leaders.elect(&plan(&[("broken", "4s"), ("sync", "3s"), ("monthly", "30d")]));
+
+    let starts: Vec<_> = leaders.start().iter().map(|it| (it.job, it.attempt)).collect();
+    assert_eq!(starts, [(2, 3)], "the others are paused");
+}
+
 fn assert_opens_and_retries(stored: &[u8]) {
     let mut table = Table::decode(stored).unwrap();
     assert_eq!(table.encode(), stored[..]);

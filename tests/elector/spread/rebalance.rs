@@ -169,47 +169,6 @@ async fn groups_spread_and_return_over_real_sockets() {
     shards.stop_all().await;
 }
 
-#[cfg(feature = "jobs")]
-#[tokio::test]
-async fn balancing_cuts_off_no_scheduled_run() {
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use hustings::jobs::{Job, Jobs};
-
-    static UNFINISHED: AtomicUsize = AtomicUsize::new(0);
-    let always_busy = |lead| {
-        let job = Job::scheduled("long", "1s", |lead, _| async move {
-            UNFINISHED.fetch_add(1, Ordering::Relaxed);
-            lead.sleep(Duration::from_secs(25)).await?;
-            UNFINISHED.fetch_sub(1, Ordering::Relaxed);
-            Ok(())
-        });
-        Jobs::new([job]).expect("valid").run(lead)
-    };
-
-    for is_automatic in [true, false] {
-        UNFINISHED.store(0, Ordering::Relaxed);
-        let mut shards = Shards::new(1, 3, 2, if is_automatic { rebalancing } else { |_, it| it });
-        for at in 0..3 {
-            shards.start(at).await;
-        }
-        shards.work_with(0, always_busy);
-        pass(130).await;
-        assert_eq!(shards.loads(), [2, 0, 0]);
-
-        shards.work_with(1, always_busy);
-        pass(2).await;
-        if !is_automatic {
-            assert_eq!(hustings::elector::balance(&shards.members[0]).await, 1);
-        }
-        pass(70).await;
-
-        assert_eq!(shards.loads(), [1, 1, 0]);
-        assert!(UNFINISHED.load(Ordering::Relaxed) <= 2, "only those in progress");
-        shards.stop_all().await;
-    }
-}
-
 mod long {
     use super::*;
 
@@ -231,5 +190,48 @@ mod long {
         let before = shards.starts_on(2);
         pass(50).await;
         assert!(shards.starts_on(2) - before <= 2, "{} tries", shards.starts_on(2) - before);
+    }
+
+    #[cfg(feature = "jobs")]
+    #[tokio::test]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn balancing_cuts_off_no_scheduled_run() {
+        use std::sync::atomic::{AtomicUsize, Ordering};
+
+        use hustings::jobs::{Job, Jobs};
+
+        static UNFINISHED: AtomicUsize = AtomicUsize::new(0);
+        let always_busy = |lead| {
+            let job = Job::scheduled("long", "1s", |lead, _| async move {
+                UNFINISHED.fetch_add(1, Ordering::Relaxed);
+                lead.sleep(Duration::from_secs(25)).await?;
+                UNFINISHED.fetch_sub(1, Ordering::Relaxed);
+                Ok(())
+            });
+            Jobs::new([job]).expect("valid").run(lead)
+        };
+
+        for is_automatic in [true, false] {
+            UNFINISHED.store(0, Ordering::Relaxed);
+            let mut shards =
+                Shards::new(1, 3, 2, if is_automatic { rebalancing } else { |_, it| it });
+            for at in 0..3 {
+                shards.start(at).await;
+            }
+            shards.work_with(0, always_busy);
+            pass(130).await;
+            assert_eq!(shards.loads(), [2, 0, 0]);
+
+            shards.work_with(1, always_busy);
+            pass(2).await;
+            if !is_automatic {
+                assert_eq!(hustings::elector::balance(&shards.members[0]).await, 1);
+            }
+            pass(70).await;
+
+            assert_eq!(shards.loads(), [1, 1, 0]);
+            assert!(UNFINISHED.load(Ordering::Relaxed) <= 2, "only those in progress");
+            shards.stop_all().await;
+        }
     }
 }
