@@ -3,7 +3,7 @@
 //!
 //! This module is public for `hustings run` only, and not part of the API.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,10 +38,13 @@ pub(crate) fn log_and_wait(line: impl FnOnce() + Send + 'static) {
 }
 
 /// Warns of a mistake in the set-up. The application may not have installed its subscriber yet, and
-/// the warning then goes to standard error.
+/// the warning then goes to standard error, once.
 pub(crate) fn warn_at_start(warning: &str) {
     if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
-        let _ = writeln!(io::stderr(), "hustings: warning: {warning}");
+        static WRITTEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+        if WRITTEN.lock().unwrap_or_else(PoisonError::into_inner).insert(warning.to_owned()) {
+            let _ = writeln!(io::stderr(), "hustings: warning: {warning}");
+        }
     } else {
         tracing::warn!(target: "hustings::election", "{warning}");
     }

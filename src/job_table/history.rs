@@ -15,7 +15,7 @@ pub(crate) struct Success {
     pub(crate) ran_ms: Option<u64>,
 }
 
-/// A run that ended without success, or consecutive due times that never started.
+/// One or more consecutive due times that did not succeed, for one reason.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Loss {
     /// The first of `count` due times, of which `due` is the last.

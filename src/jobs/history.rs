@@ -83,6 +83,24 @@ impl Entry {
         keep_last(&mut self.lost, LOSSES_MAX);
     }
 
+    /// Makes room by joining consecutive losses of one kind, so that an outage keeps all its runs.
+    pub(super) fn join_losses(&mut self, schedule: &Schedule) {
+        if self.lost.len() + 1 < LOSSES_MAX {
+            return;
+        }
+
+        self.lost.dedup_by(|later, earlier| {
+            let is_alike = (later.reason, later.uncertain) == (earlier.reason, earlier.uncertain);
+            let is_next = schedule.before(later.first) == earlier.due
+                && schedule.after(earlier.due) == later.first;
+            if is_alike && is_next {
+                let count = earlier.count + later.count;
+                *earlier = Loss { first: earlier.first, count, ..later.clone() };
+            }
+            is_alike && is_next
+        });
+    }
+
     /// Removes one due time from the losses, which may split a range. Returns the loss that had it.
     pub(super) fn forget_loss(&mut self, due: WallTime, schedule: &Schedule) -> Option<Loss> {
         let position = self.lost.iter().rposition(|loss| loss.has(due, schedule))?;

@@ -6,7 +6,7 @@ use super::plan::Spec;
 use crate::elector::{RETRY_MAX, RETRY_MIN};
 use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, Reason, WallTime};
 
-const ATTEMPTS_DEFAULT: u32 = 3;
+pub(super) const ATTEMPTS_DEFAULT: u32 = 3;
 /// Under `retry_for`, a run that kills its process must not do so for hours.
 const CRASHES_MAX: u32 = 3;
 const PLANNED_STOPS_MAX: u32 = 10;

@@ -57,6 +57,9 @@ pub struct JobStatus {
     /// The run that an operator has ordered, until it ends.
     #[serde(default)]
     pub ordered: Option<OrderedRunStatus>,
+    /// Whether a handover, a move or an ordered run has held it back. Its due times are made up.
+    #[serde(default)]
+    pub held: bool,
 }
 
 /// A successful run of a job.
@@ -113,6 +116,10 @@ pub struct OrderedRunStatus {
     pub outcome: Option<String>,
     /// The start of that attempt, while it runs.
     pub running_since: Option<String>,
+    /// The text of its last failure.
+    pub error: Option<String>,
+    /// The end of its backoff.
+    pub retry_at: Option<String>,
 }
 
 /// An operator's committed order about one job. Times are in RFC 3339, in UTC.
@@ -140,8 +147,6 @@ pub struct JobOrderStatus {
 impl JobStatus {
     pub(crate) fn new(name: &str, entry: &Entry, leader_term: Option<Term>) -> JobStatus {
         let details = entry.attempt_details();
-        let retry_at = entry.unfinished().and(details).and_then(|last| last.retry_at);
-
         JobStatus {
             name: name.to_owned(),
             declared: entry.undeclared.is_none(),
@@ -157,7 +162,8 @@ impl JobStatus {
             reason: entry.reason().map(|reason| reason.code().to_owned()),
             late: details.is_some_and(|last| last.late),
             running_since: running_since(entry, leader_term),
-            retry_at: retry_at.map(|at| at.to_string()),
+            retry_at: retry_at(entry),
+            held: entry.held.is_some() && entry.next <= entry.held,
             last_success: entry.last_success().map(|success| JobSuccessStatus {
                 due: success.due.to_string(),
                 at: success.at.to_string(),
@@ -192,6 +198,8 @@ impl OrderedRunStatus {
             attempt: run.starts(),
             outcome: outcome(run, leader_term),
             running_since: running_since(run, leader_term),
+            error: run.error.clone(),
+            retry_at: retry_at(run),
         })
     }
 }
@@ -221,4 +229,8 @@ fn outcome(run: &Entry, leader_term: Option<Term>) -> Option<String> {
 
 fn running_since(run: &Entry, leader_term: Option<Term>) -> Option<String> {
     if run.runs_under(leader_term) { run.at.map(|at| at.to_string()) } else { None }
+}
+
+fn retry_at(run: &Entry) -> Option<String> {
+    run.unfinished().and(run.attempt_details())?.retry_at.map(|at| at.to_string())
 }

@@ -132,6 +132,13 @@ async fn execute(command: &Command, out: &mut dyn Write) -> Result<Verdict, Fail
         order = order.due(due);
     }
 
+    if matches!(command, Command::Resume(_)) {
+        let jobs = cluster.newest_status().await.jobs;
+        if jobs.iter().any(|job| job.name == arguments.name && job.paused.is_none()) {
+            warn(&format!("job {} is not paused", arguments.name));
+        }
+    }
+
     let mut record = cluster.commit(order.by(operator()), &id).await?;
     if !is_cancel && !matches!(command, Command::Resume(_)) && record.result.is_none() {
         warn_of_older_members(&cluster.survey().await);

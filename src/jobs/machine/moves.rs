@@ -8,7 +8,7 @@ use crate::job_table::{Entry, MOVE_WAIT_MAX, Reason, VICTIM_WAIT_MAX};
 use crate::jobs::due_times::FAR;
 use crate::jobs::history::VICTIMS_MAX;
 use crate::jobs::plan::RARE_PERIOD;
-use crate::jobs::policy::Budget;
+use crate::jobs::policy::{ATTEMPTS_DEFAULT, Budget};
 
 /// A job that is due this soon will show whether the host is at fault.
 const EVIDENCE_WAIT: Duration = Duration::from_secs(10);
@@ -43,7 +43,11 @@ impl Machine {
         self.is_moving = true;
         for slot in self.slots.iter().filter(|slot| slot.streak.is_some()) {
             let entry = entry_of(&mut self.table, slot);
-            entry.held = None;
+
+            // What a deploy has held survives one broken host, but is not carried through an outage.
+            if entry.failures > ATTEMPTS_DEFAULT {
+                entry.held = None;
+            }
 
             let run = Lane::next(entry).unwrap_or(Lane::Schedule).of_mut(entry);
             if run.unfinished().is_some() && matches!(cause, Move::RareRun(_)) {

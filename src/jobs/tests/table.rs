@@ -193,3 +193,16 @@ fn the_longest_list_keeps_a_success_and_a_loss_of_each_job() {
         assert!(entry.last_success().is_some() && entry.lost.len() == 1, "{entry:?}");
     }
 }
+
+#[test]
+fn a_long_outage_keeps_all_its_lost_runs() {
+    let mut leaders = Leaders::new(&many("a", 1));
+    for _ in 0..50 {
+        leaders.advance(MINUTE);
+        leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+    }
+    leaders.commit();
+
+    let lost = &leaders.committed.jobs["a000"].lost;
+    assert_eq!(lost.iter().map(|loss| loss.count).sum::<u64>(), 50);
+}

@@ -88,6 +88,22 @@ async fn a_long_run_holds_up_only_the_handover_and_the_runs_that_might_not_fit()
 }
 
 #[tokio::test(start_paused = true)]
+async fn held_runs_survive_a_successor_without_its_database() {
+    let work = Workload::default();
+    let jobs = [work.nightly(SECOND * 20), work.frequent()];
+    let cluster = start(with_drain_limit(MINUTE), jobs).await;
+    sleep(NIGHT + SECOND).await;
+
+    let leader = cluster.leader().await;
+    let broken = cluster.members().into_iter().find(|member| *member != leader);
+    work.cut_database_from(broken.clone());
+    cluster.elector(leader).transfer_to(broken).await.unwrap();
+    sleep(SECOND * 10).await;
+
+    work.assert_no_frequent_run_is_lost(40);
+}
+
+#[tokio::test(start_paused = true)]
 async fn overlapping_runs_do_not_prolong_a_handover() {
     let work = Workload::default();
     let jobs = [work.job("a", "4s", SECOND * 4), work.job("b", "7s", SECOND * 7)];

@@ -140,6 +140,7 @@ impl<'a> Cluster<'a> {
     /// Polls the members until the run of a committed order has ended.
     pub(super) async fn await_result(&mut self, id: &str) -> Result<JobOrderStatus, Failure> {
         let mut reported_at = Instant::now();
+        let mut shown_attempt = 0;
         while reported_at.elapsed() < UNREPORTED_MAX {
             let has_answered = self.refresh().await.is_ok();
             let record = self.status.job_orders.iter().find(|order| order.id == id);
@@ -149,6 +150,16 @@ impl<'a> Cluster<'a> {
                     return Ok(record.clone());
                 }
                 reported_at = Instant::now();
+
+                // Retries can go on for hours.
+                let job = self.status.jobs.iter().find(|job| job.name == record.job);
+                if let Some(run) = job.and_then(|job| job.ordered.as_ref()) {
+                    let ended = run.attempt.saturating_sub(u32::from(run.running_since.is_some()));
+                    if ended > shown_attempt && run.error.is_some() {
+                        shown_attempt = ended;
+                        warn(&super::list::ordered_run(run));
+                    }
+                }
             }
 
             // Any one member may be cut off, behind, or of an older release.

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, Status};
+use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, OrderedRunStatus, Status};
 use serde_json::json;
 
 use super::cluster::Cluster;
@@ -47,7 +47,7 @@ pub(super) async fn run(
     } else {
         let losses = jobs.iter().flat_map(|job| job.lost.iter().map(|loss| loss_row(job, loss)));
         section("Jobs", JOBS, jobs.iter().copied().map(job_row), out)?;
-        section("\nLost runs", LOSSES, losses, out)?;
+        section("\nLost runs (up to ten rows for each job)", LOSSES, losses, out)?;
         section("\nOrders", ORDERS, orders.map(order_row), out)?;
     }
     Ok(Verdict::Success)
@@ -117,17 +117,22 @@ fn state(job: &JobStatus) -> String {
     if let Some(pause) = &job.paused {
         parts.push(format!("paused by {} at {}", pause.by, pause.at));
     }
-    if let Some(run) = &job.ordered {
-        parts.push(match &run.outcome {
-            Some(outcome) => {
-                format!("ordered: {outcome} (due {}, attempt {})", run.due, run.attempt)
-            }
-            None => format!("ordered: waiting (due {})", run.due),
-        });
+    if job.held && job.running_since.is_none() {
+        parts.push("held until leadership has moved".to_owned());
     }
+    parts.extend(job.ordered.as_ref().map(ordered_run));
     parts.extend(last_attempt(job));
 
     if parts.is_empty() { "idle".to_owned() } else { parts.join("; ") }
+}
+
+pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
+    let Some(outcome) = &run.outcome else { return format!("ordered: waiting (due {})", run.due) };
+
+    let mut text = format!("ordered: {outcome} (due {}, attempt {})", run.due, run.attempt);
+    text.extend(run.retry_at.iter().map(|at| format!(", retry at {at}")));
+    text.extend(run.error.iter().map(|error| format!(", last error: {error}")));
+    text
 }
 
 /// Describes the job's last attempt, unless its run has succeeded, if only in a repeat.
