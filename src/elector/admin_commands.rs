@@ -9,7 +9,7 @@ use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
 use crate::driver::{Obstacle, Standby, target};
 use crate::event::Role;
 use crate::node::MembershipRefused;
-use crate::observer::HandoverReason;
+use crate::observer::{HandoverReason, WorkState};
 use crate::status::Order;
 use crate::types::{GroupId, NodeId};
 
@@ -66,6 +66,11 @@ pub(super) async fn execute(
             elector.undrain().await.map_err(|error| error.to_string())?;
             if elector.is_witness() {
                 return Ok(format!("{me} is undrained; as a witness, it still runs no work"));
+            }
+            if elector.work_state() == WorkState::Stopping {
+                return Ok(format!(
+                    "{me} may run work again, but its handover cannot be called off: its current work still ends at the drain limit"
+                ));
             }
             Ok(format!("{me} may run work again"))
         }

@@ -352,6 +352,12 @@ impl Drop for Scheduler<'_> {
         let session = &self.lead.session;
         session.lease.set_awaits_runs(false);
         session.handle.gauges.running_work().run_gate.lock().is_busy = false;
+
+        // At the drain limit, the scheduler is dropped before its attempts can report.
+        if session.lease.is_stop_planned() {
+            let end = End::new(Outcome::Interrupted, Reason::PlannedStop);
+            self.running.values().for_each(|running| running.span.end(&end, false));
+        }
     }
 }
 

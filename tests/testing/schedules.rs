@@ -112,38 +112,6 @@ async fn show_progress(lead: Leadership) -> Result<(), BoxError> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_nightly_job_runs_once_each_night_of_a_year_with_daily_deploys() {
-    const DAY: u64 = 24 * 3600;
-    let nightly = Starts::default();
-    let job = nightly.job("nightly", "30 2 * * * Europe/Berlin", |lead| async move {
-        Ok(lead.sleep(SECOND * 2).await?)
-    });
-    let cluster = start(builder(), [job]).await;
-    cluster.leader().await;
-
-    let mut expected = Vec::new();
-    for day in 0..365 {
-        // Summer time skips 02:30 on day 87, and repeats it on day 297.
-        let minute_in_utc = match day {
-            87 => 60,
-            88..=297 => 30,
-            _ => 90,
-        };
-        let due = day * DAY + minute_in_utc * 60;
-        expected.push((due, 1));
-
-        // The deploy comes before, at, during or after the run.
-        cluster.set_date(first_date() + Duration::from_secs(due - 1));
-        let night = sleep(SECOND * 5);
-        sleep(Duration::from_millis(day % 8 * 500)).await;
-        restart_leader(&cluster).await;
-        night.await;
-    }
-
-    assert_eq!(nightly.attempts(), expected);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_deploy_that_waits_for_a_long_run_skips_and_repeats_nothing() {
     let (long, quick) = (Starts::default(), Starts::default());
     let jobs = [
@@ -372,4 +340,41 @@ async fn a_job_that_cannot_be_stopped_is_retried_on_another_member() {
 
     assert_ne!(first_node, second_node);
     assert!(second.due == first.due && second.attempt > first.attempt);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_nightly_job_runs_once_each_night_of_a_year_with_daily_deploys() {
+        const DAY: u64 = 24 * 3600;
+        let nightly = Starts::default();
+        let job = nightly.job("nightly", "30 2 * * * Europe/Berlin", |lead| async move {
+            Ok(lead.sleep(SECOND * 2).await?)
+        });
+        let cluster = start(builder(), [job]).await;
+        cluster.leader().await;
+
+        let mut expected = Vec::new();
+        for day in 0..365 {
+            // Summer time skips 02:30 on day 87, and repeats it on day 297.
+            let minute_in_utc = match day {
+                87 => 60,
+                88..=297 => 30,
+                _ => 90,
+            };
+            let due = day * DAY + minute_in_utc * 60;
+            expected.push((due, 1));
+
+            // The deploy comes before, at, during or after the run.
+            cluster.set_date(first_date() + Duration::from_secs(due - 1));
+            let night = sleep(SECOND * 5);
+            sleep(Duration::from_millis(day % 8 * 500)).await;
+            restart_leader(&cluster).await;
+            night.await;
+        }
+
+        assert_eq!(nightly.attempts(), expected);
+    }
 }

@@ -274,23 +274,6 @@ async fn orders_and_losses_are_read_back_and_are_no_incident() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_or_a_cancel_ends_the_failures_of_a_job() {
-    for order in [JobOrder::pause("mail"), JobOrder::cancel("mail")] {
-        let mail = Job::scheduled("mail", "1m", |_, _| async { Err("no mail server".into()) });
-        let group = Recorded::start(3, [mail, Job::scheduled("sync", "1s", succeed)]).await;
-        sleep(62 * SECOND).await;
-
-        let leader = group.cluster.elector(group.cluster.leader().await);
-        leader.order_job(order).await.expect("it is committed");
-        sleep(20 * SECOND).await;
-
-        let review = why(&group.journal());
-        assert_eq!(review.state.status, Status::Healthy, "{review}");
-        assert!(review.to_json()["gap"]["to"].is_string(), "{review}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn why_counts_missed_due_times() {
     let group = Recorded::start(3, [Job::scheduled("report", "1h", succeed)]).await;
 
@@ -456,4 +439,26 @@ fn check(evidence: &str) -> Outcome {
 
 fn why(evidence: &str) -> Review {
     review(&history(records(evidence)).expect("a group"), Wanted::Newest).expect("a review")
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_pause_or_a_cancel_ends_the_failures_of_a_job() {
+        for order in [JobOrder::pause("mail"), JobOrder::cancel("mail")] {
+            let mail = Job::scheduled("mail", "1m", |_, _| async { Err("no mail server".into()) });
+            let group = Recorded::start(3, [mail, Job::scheduled("sync", "1s", succeed)]).await;
+            sleep(62 * SECOND).await;
+
+            let leader = group.cluster.elector(group.cluster.leader().await);
+            leader.order_job(order).await.expect("it is committed");
+            sleep(20 * SECOND).await;
+
+            let review = why(&group.journal());
+            assert_eq!(review.state.status, Status::Healthy, "{review}");
+            assert!(review.to_json()["gap"]["to"].is_string(), "{review}");
+        }
+    }
 }

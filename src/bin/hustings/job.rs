@@ -142,6 +142,7 @@ async fn execute(command: &Command, out: &mut dyn Write) -> Result<Verdict, Fail
     let mut record = cluster.commit(order.by(operator()), &id).await?;
     if !is_cancel && !matches!(command, Command::Resume(_)) && record.result.is_none() {
         warn_of_older_members(&cluster.survey().await);
+        warn_of_other_run(&cluster.newest_status().await, &record);
     }
     if wait && record.result.is_none() {
         let _ = writeln!(stderr(), "{}; waiting for its end", printable(&describe(&record)));
@@ -195,6 +196,22 @@ fn describe(order: &JobOrderStatus) -> String {
     let due = order.due.as_ref().map(|due| format!(" (due {due})")).unwrap_or_default();
     let error = order.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
     format!("order {id}: job {job}{due} {state}{error}")
+}
+
+/// Warns of a run that a pause does not stop, or that an ordered run has to wait for.
+fn warn_of_other_run(status: &Status, order: &JobOrderStatus) {
+    let Some(job) = status.jobs.iter().find(|job| job.name == order.job) else { return };
+    let Some(ordered) = &job.ordered else { return };
+    let remedy = format!("To end it, use `hustings job cancel` with --due {}", ordered.due);
+
+    let is_retrying = job.retry_at.is_some() && job.paused.is_none();
+    if order.action == "pause" {
+        warn(&format!("the ordered run and its retries go on during the pause. {remedy}"));
+    } else if let Some(due) =
+        job.due.as_ref().filter(|_| is_retrying || job.running_since.is_some())
+    {
+        warn(&format!("the ordered run waits for the unfinished one that was due {due}. {remedy}"));
+    }
 }
 
 /// Warns of each member that would, or might, ignore a pause or an ordered run on taking over.

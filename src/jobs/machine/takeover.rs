@@ -196,7 +196,8 @@ impl Entry {
         if let Some(limit) = self.attempt_details().and_then(|last| last.drain_ms) {
             let limit = format_duration(Duration::from_millis(limit));
             self.outcome = Some(Outcome::Interrupted);
-            self.error = Some(format!("it reported no end within the drain_limit of {limit}"));
+            self.error =
+                Some(format!("it reported no end in a handover with a drain_limit of {limit}"));
         } else {
             self.outcome = Some(Outcome::Unknown);
             self.failures = self.failures.saturating_add(u32::from(self.unfinished().is_some()));

@@ -194,8 +194,8 @@ impl World {
     }
 }
 
-fn check_seeds(clocks: Clocks) {
-    for seed in 0..100 {
+fn check_seeds(clocks: Clocks, count: u64) {
+    for seed in 0..count {
         let mut world = World {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             seed,
@@ -212,17 +212,17 @@ fn check_seeds(clocks: Clocks) {
 
 #[test]
 fn every_due_time_runs_or_is_counted_as_missed() {
-    check_seeds(Clocks::Right);
+    check_seeds(Clocks::Right, 20);
 }
 
 #[test]
 fn clock_steps_and_offsets_never_repeat_a_run() {
-    check_seeds(Clocks::Skewed);
+    check_seeds(Clocks::Skewed, 20);
 }
 
 #[test]
 fn only_the_runs_of_a_leader_that_was_far_ahead_repeat() {
-    check_seeds(Clocks::FarAhead);
+    check_seeds(Clocks::FarAhead, 20);
 }
 
 #[test]
@@ -349,4 +349,16 @@ fn after_two_crashes_a_run_is_kept_apart_from_continuous_jobs_and_last_attempts(
 
     leaders.end(alone, Outcome::Succeeded);
     assert_eq!(leaders.start().len(), 3);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow: .ci/full runs it"]
+    fn the_promise_holds_for_many_seeds() {
+        for clocks in [Clocks::Right, Clocks::Skewed, Clocks::FarAhead] {
+            check_seeds(clocks, 100);
+        }
+    }
 }

@@ -91,7 +91,7 @@ impl World {
             (Action::Pause, _) => drop(self.paused.insert(job)),
             (_, None) => drop(self.paused.remove(&job)),
             (Action::Cancel, Some(due)) => {
-                self.runs.get_mut(&(job, due)).unwrap().is_cancelled = true
+                self.runs.get_mut(&(job, due)).unwrap().is_cancelled = true;
             }
             (_, Some(due)) => {
                 let before = self.runs.insert((job, due), RunLog::default()).unwrap_or_default();

@@ -36,26 +36,6 @@ async fn an_ordered_run_holds_the_schedule_for_an_hour() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handover_holds_runs_and_retries() {
-    let list = [
-        lasting("long", "@daily", 200),
-        lasting("sync", "2s", 0),
-        Job::scheduled("mail", "@daily", fail),
-    ];
-    let cluster = start(members().configure(|_, it| it.drain_limit(300 * SECOND)), list).await;
-    go_to(&cluster, "2026-01-02T00:00:00Z").await;
-    let leader = cluster.leader().await;
-
-    let elector = cluster.elector(&leader);
-    tokio::spawn(async move { elector.resign().await });
-    assert_never(&cluster, JobOverdue, 150).await;
-    assert_eq!(jobs(&cluster, &leader).await[1].attempt, 1, "the retry is held");
-
-    assert_never(&cluster, JobOverdue, 60).await;
-    assert_ne!(cluster.leader().await, leader);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_last_attempt_waits_for_a_move() {
     let list = [lasting("long", "@daily", 200), Job::scheduled("mail", "@daily", fail)];
     let cluster = start(members(), list).await;
@@ -81,4 +61,29 @@ async fn a_run_waits_for_a_victim_of_its_crashes() {
     let leader = cluster.leader().await;
     assert_eq!(jobs(&cluster, &leader).await[0].reason.as_deref(), Some("crashed"));
     assert_eq!(detail(&cluster, &leader, JobOverdue), None);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_handover_holds_runs_and_retries() {
+        let list = [
+            lasting("long", "@daily", 200),
+            lasting("sync", "2s", 0),
+            Job::scheduled("mail", "@daily", fail),
+        ];
+        let cluster = start(members().configure(|_, it| it.drain_limit(300 * SECOND)), list).await;
+        go_to(&cluster, "2026-01-02T00:00:00Z").await;
+        let leader = cluster.leader().await;
+
+        let elector = cluster.elector(&leader);
+        tokio::spawn(async move { elector.resign().await });
+        assert_never(&cluster, JobOverdue, 150).await;
+        assert_eq!(jobs(&cluster, &leader).await[1].attempt, 1, "the retry is held");
+
+        assert_never(&cluster, JobOverdue, 60).await;
+        assert_ne!(cluster.leader().await, leader);
+    }
 }

@@ -44,22 +44,6 @@ async fn nine_planned_stops_use_no_attempt_and_cost_no_other_job_a_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn planned_stops_end_a_run_after_ten_or_at_its_explicit_attempts() {
-    for (attempts, starts) in [(None, 10), (Some(1), 1), (Some(12), 12)] {
-        let work = Workload::default();
-        let nightly = attempts.into_iter().fold(work.nightly(HOUR), Job::attempts);
-        let cluster = start(builder(), [nightly]).await;
-        sleep(NIGHT + SECOND).await;
-
-        stop_as_planned(&cluster, 13).await;
-
-        assert_eq!(work.attempts("nightly").len(), starts);
-        assert_eq!(losses(&cluster, "nightly").await, ["planned_stop"]);
-        assert!(status(&cluster, "nightly").await.error.unwrap().contains("drain_limit of 10s"));
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_long_run_holds_up_only_the_handover_and_the_runs_that_might_not_fit() {
     let work = Workload::default();
     let jobs = [
@@ -152,4 +136,27 @@ async fn failback_cuts_off_no_run_even_if_runs_always_overlap() {
     assert_eq!(work.done("nightly"), [NIGHT]);
     assert_eq!(work.done("busy").len(), work.attempts("busy").len() - 1);
     assert!(work.frequent_gap() < SECOND * 3);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn planned_stops_end_a_run_after_ten_or_at_its_explicit_attempts() {
+        for (attempts, starts) in [(None, 10), (Some(1), 1), (Some(12), 12)] {
+            let work = Workload::default();
+            let nightly = attempts.into_iter().fold(work.nightly(HOUR), Job::attempts);
+            let cluster = start(builder(), [nightly]).await;
+            sleep(NIGHT + SECOND).await;
+
+            stop_as_planned(&cluster, 13).await;
+
+            assert_eq!(work.attempts("nightly").len(), starts);
+            assert_eq!(losses(&cluster, "nightly").await, ["planned_stop"]);
+            assert!(
+                status(&cluster, "nightly").await.error.unwrap().contains("drain_limit of 10s")
+            );
+        }
+    }
 }

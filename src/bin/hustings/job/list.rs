@@ -118,7 +118,7 @@ fn state(job: &JobStatus) -> String {
         parts.push(format!("paused by {} at {}", pause.by, pause.at));
     }
     if job.held && job.running_since.is_none() {
-        parts.push("held until leadership has moved".to_owned());
+        parts.push("held back, to be made up".to_owned());
     }
     parts.extend(job.ordered.as_ref().map(ordered_run));
     parts.extend(last_attempt(job));
