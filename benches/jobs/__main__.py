@@ -21,7 +21,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=60, help="lateness: runs in each row (60)")
     parser.add_argument("--seconds", type=int, default=90, help="overhead: its length (90)")
     parser.add_argument(
-        "--start-up", type=int, default=45, help="long: seconds until it is due (45)"
+        "--start-up", type=int, default=60, help="long: seconds until it is due (60)"
     )
     parser.add_argument("--baseline", type=Path, help="another checkout, built for release")
     options = parser.parse_args()

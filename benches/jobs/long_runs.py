@@ -22,6 +22,7 @@ from servers import Servers, scratch_folder
 # Seconds. The platform kills a replica `GRACE` after its drain limit.
 OUTAGE = 40
 GRACE = 5
+START_LIMIT = 180
 # A run that has not ended this long after its due time, and makes no progress, is lost.
 LOST_AFTER = 150
 
@@ -62,15 +63,14 @@ class Trial(Cluster):
         arguments = [script, self.way, self.port, self.due, self.scenario.drain_limit]
         return [*member, sys.executable, *map(str, arguments)]
 
-    def play(self, due: int) -> None:
+    def prepare(self, due: int) -> None:
         self.due = due
         for node in NODES:
             self.start_replica(node)
         self.wait_for_members()
-        if time.time() > due - 5:
-            raise SystemExit("the replicas started too slowly: raise --start-up")
 
-        time.sleep(due + self.scenario.begins - time.time())
+    def play(self) -> None:
+        time.sleep(self.due + self.scenario.begins - time.time())
         if self.scenario.is_deploy:
             self.deploy()
         else:
@@ -99,7 +99,13 @@ class Trial(Cluster):
     def start_replica(self, node: str) -> None:
         known = len(self.events("replica", "ready"))
         self.start(node)
-        until(lambda: self.events("replica", "ready")[known:], f"{node} of {self.folder.name}")
+
+        deadline = time.monotonic() + START_LIMIT
+        while len(self.events("replica", "ready")) == known:
+            if node in self.exited() or time.monotonic() > deadline:
+                log = (self.folder / f"{node}.log").read_text()
+                raise RuntimeError(f"{node} of {self.folder.name} did not start:\n{log[-2000:]}")
+            time.sleep(0.25)
 
     def wait_for_members(self) -> None:
         if self.has_members:
@@ -137,7 +143,10 @@ def long_runs(start_up: int, baseline: Path | None) -> None:
 
         due = int(time.time()) + start_up
         with ThreadPoolExecutor(len(trials)) as pool:
-            list(pool.map(lambda trial: trial.play(due), trials))
+            list(pool.map(lambda trial: trial.prepare(due), trials))
+            if (lacking := time.time() + 5 - due) > 0:
+                raise SystemExit(f"the replicas started {lacking:.0f} s too late: raise --start-up")
+            list(pool.map(Trial.play, trials))
 
         print("| fault | system | done after, s | starts | steps | ends | consumer's pause, s |")
         print("|---" * 7 + "|")
