@@ -20,9 +20,6 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1, help="restarts: their times and order (1)")
     parser.add_argument("--runs", type=int, default=60, help="lateness: runs in each row (60)")
     parser.add_argument("--seconds", type=int, default=90, help="overhead: its length (90)")
-    parser.add_argument(
-        "--start-up", type=int, default=60, help="long: seconds until it is due (60)"
-    )
     parser.add_argument("--baseline", type=Path, help="another checkout, built for release")
     options = parser.parse_args()
     if min(options.rounds, options.runs, options.seconds) < 1:
@@ -38,7 +35,7 @@ def main() -> None:
     if options.part == "restarts":
         compare(options.rounds, options.seed)
     elif options.part == "long":
-        long_runs(options.start_up, baseline)
+        long_runs(baseline)
     elif options.part == "lateness":
         lateness(options.runs, baseline)
     else:

@@ -23,6 +23,8 @@ from servers import Servers, scratch_folder
 OUTAGE = 40
 GRACE = 5
 START_LIMIT = 180
+# The time that loaded replicas get to declare the job.
+NOTICE = 20
 # A run that has not ended this long after its due time, and makes no progress, is lost.
 LOST_AFTER = 150
 
@@ -60,16 +62,15 @@ class Trial(Cluster):
     def command(self) -> list[str]:
         member = [self.program, "run", "--standby", "--"] if self.has_members else []
         script = Path(__file__).resolve().with_name("nightly.py")
-        arguments = [script, self.way, self.port, self.due, self.scenario.drain_limit]
+        arguments = [script, self.way, self.port, self.scenario.drain_limit]
         return [*member, sys.executable, *map(str, arguments)]
 
-    def prepare(self, due: int) -> None:
-        self.due = due
+    def prepare(self) -> None:
         for node in NODES:
             self.start_replica(node)
-        self.wait_for_members()
 
-    def play(self) -> None:
+    def play(self, due: int) -> None:
+        self.due = due
         time.sleep(self.due + self.scenario.begins - time.time())
         if self.scenario.is_deploy:
             self.deploy()
@@ -133,7 +134,7 @@ class Trial(Cluster):
         return [self.scenario.name, self.way, done, *map(str, counts), pause]
 
 
-def long_runs(start_up: int, baseline: Path | None) -> None:
+def long_runs(baseline: Path | None) -> None:
     systems = ["hustings", "APScheduler", "DBOS", *(["baseline"] if baseline else [])]
     with Lab() as lab, scratch_folder() as template, Servers(Path(PROGRAM), template) as servers:
         trials = [Trial(lab, servers, system, it) for it in SCENARIOS for system in systems]
@@ -141,12 +142,13 @@ def long_runs(start_up: int, baseline: Path | None) -> None:
             if baseline and trial.way == "baseline":
                 use_checkout(trial, baseline)
 
-        due = int(time.time()) + start_up
         with ThreadPoolExecutor(len(trials)) as pool:
-            list(pool.map(lambda trial: trial.prepare(due), trials))
-            if (lacking := time.time() + 5 - due) > 0:
-                raise SystemExit(f"the replicas started {lacking:.0f} s too late: raise --start-up")
-            list(pool.map(Trial.play, trials))
+            list(pool.map(Trial.prepare, trials))
+
+            due = int(time.time()) + NOTICE
+            (lab.directory / "due.new").write_text(str(due))
+            (lab.directory / "due.new").rename(lab.directory / "due")
+            list(pool.map(lambda trial: trial.play(due), trials))
 
         print("| fault | system | done after, s | starts | steps | ends | consumer's pause, s |")
         print("|---" * 7 + "|")

@@ -1,6 +1,6 @@
 """One replica with a nightly job and a continuous one, under hustings, APScheduler or DBOS.
 
-The arguments are the system, PostgreSQL's port, the due time and the drain limit in seconds.
+The arguments are the system, PostgreSQL's port and the drain limit in seconds.
 The log is that of tests/chaos/jobs/worker.py. SIGTERM lets the run end, and then exits.
 """
 
@@ -14,22 +14,30 @@ import threading
 import time
 from collections.abc import Callable
 from datetime import datetime, timezone
+from pathlib import Path
 from typing import Any
 
 import psycopg
 
 SYSTEM = sys.argv[1]
-PORT, DUE, DRAIN_LIMIT = map(int, sys.argv[2:])
+PORT, DRAIN_LIMIT = map(int, sys.argv[2:])
 DATABASE = f"bench@127.0.0.1:{PORT}/postgres"
 HOST = os.environ["JOBS_HOST"]
-AT = datetime.fromtimestamp(DUE, timezone.utc)
 STEPS = 60
 TICK = 0.05
 
 
 def log(job: str, event: str) -> None:
     with open("runs.txt", "a") as file:
-        file.write(f"{time.time()} {HOST} {os.getpid()} {job} {DUE} 1 {event}\n")
+        file.write(f"{time.time()} {HOST} {os.getpid()} {job} 0 1 {event}\n")
+
+
+def await_due() -> datetime:
+    """Reports that the replica has loaded. The due time is chosen once all have."""
+    log("replica", "ready")
+    while not Path("../due").exists():
+        time.sleep(0.25)
+    return datetime.fromtimestamp(int(Path("../due").read_text()), timezone.utc)
 
 
 def step() -> None:
@@ -64,13 +72,12 @@ def run_hustings(**options: Any) -> None:
 
         nightly(confirmed_step)
 
-    # Cron has no seconds. This period of three weeks is due at DUE, and has a daily job's backoff.
+    # Cron has no seconds. This period of three weeks is due then, and has a daily job's backoff.
     jobs = [
-        Job("nightly", run, schedule=f"{DUE}ms", **options),
+        Job("nightly", run, schedule=f"{await_due().timestamp():.0f}ms", **options),
         Job("consumer", lambda lead: consume(lead.sleep)),
     ]
     with blocking.start(jobs):
-        log("replica", "ready")
         signal.sigwait([signal.SIGTERM])
 
 
@@ -84,7 +91,7 @@ def run_apscheduler() -> None:
         scheduler = BackgroundScheduler(jobstores={"default": store}, timezone="UTC")
         scheduler.start()
         if scheduler.get_job("nightly") is None:
-            daily = {"hour": AT.hour, "minute": AT.minute, "second": AT.second}
+            daily = {"hour": at.hour, "minute": at.minute, "second": at.second}
             scheduler.add_job(nightly, "cron", id="nightly", misfire_grace_time=None, **daily)
 
         # The consumer goes on while the shutdown waits for the run.
@@ -100,7 +107,7 @@ def run_apscheduler() -> None:
             consumer.join()
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    log("replica", "ready")
+    at = await_due()
     while True:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
         with (
@@ -133,17 +140,19 @@ def run_dbos() -> None:
     def run(due: datetime, context: None) -> None:
         nightly(durable_step)
 
+    workflow = DBOS.workflow()(run)
+    DBOS.launch()
+
+    at = await_due()
     schedule = {
         "schedule_name": "nightly",
-        "workflow_fn": DBOS.workflow()(run),
-        "schedule": f"{AT.second} {AT.minute} {AT.hour} * * *",
+        "workflow_fn": workflow,
+        "schedule": f"{at.second} {at.minute} {at.hour} * * *",
         "context": None,
         "automatic_backfill": True,
     }
-    DBOS.launch()
     DBOS.apply_schedules([schedule])
 
-    log("replica", "ready")
     signal.sigwait([signal.SIGTERM])
     DBOS.destroy(workflow_completion_timeout_sec=DRAIN_LIMIT)
 
