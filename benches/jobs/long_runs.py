@@ -22,6 +22,9 @@ from servers import Servers, scratch_folder
 # Seconds. The platform kills a replica `GRACE` after its drain limit.
 OUTAGE = 40
 GRACE = 5
+START_LIMIT = 180
+# The time that loaded replicas get to declare the job.
+NOTICE = 20
 # A run that has not ended this long after its due time, and makes no progress, is lost.
 LOST_AFTER = 150
 
@@ -59,18 +62,16 @@ class Trial(Cluster):
     def command(self) -> list[str]:
         member = [self.program, "run", "--standby", "--"] if self.has_members else []
         script = Path(__file__).resolve().with_name("nightly.py")
-        arguments = [script, self.way, self.port, self.due, self.scenario.drain_limit]
+        arguments = [script, self.way, self.port, self.scenario.drain_limit]
         return [*member, sys.executable, *map(str, arguments)]
+
+    def prepare(self) -> None:
+        for node in NODES:
+            self.start_replica(node)
 
     def play(self, due: int) -> None:
         self.due = due
-        for node in NODES:
-            self.start_replica(node)
-        self.wait_for_members()
-        if time.time() > due - 5:
-            raise SystemExit("the replicas started too slowly: raise --start-up")
-
-        time.sleep(due + self.scenario.begins - time.time())
+        time.sleep(self.due + self.scenario.begins - time.time())
         if self.scenario.is_deploy:
             self.deploy()
         else:
@@ -99,7 +100,13 @@ class Trial(Cluster):
     def start_replica(self, node: str) -> None:
         known = len(self.events("replica", "ready"))
         self.start(node)
-        until(lambda: self.events("replica", "ready")[known:], f"{node} of {self.folder.name}")
+
+        deadline = time.monotonic() + START_LIMIT
+        while len(self.events("replica", "ready")) == known:
+            if node in self.exited() or time.monotonic() > deadline:
+                log = (self.folder / f"{node}.log").read_text()
+                raise RuntimeError(f"{node} of {self.folder.name} did not start:\n{log[-2000:]}")
+            time.sleep(0.25)
 
     def wait_for_members(self) -> None:
         if self.has_members:
@@ -127,7 +134,7 @@ class Trial(Cluster):
         return [self.scenario.name, self.way, done, *map(str, counts), pause]
 
 
-def long_runs(start_up: int, baseline: Path | None) -> None:
+def long_runs(baseline: Path | None) -> None:
     systems = ["hustings", "APScheduler", "DBOS", *(["baseline"] if baseline else [])]
     with Lab() as lab, scratch_folder() as template, Servers(Path(PROGRAM), template) as servers:
         trials = [Trial(lab, servers, system, it) for it in SCENARIOS for system in systems]
@@ -135,8 +142,12 @@ def long_runs(start_up: int, baseline: Path | None) -> None:
             if baseline and trial.way == "baseline":
                 use_checkout(trial, baseline)
 
-        due = int(time.time()) + start_up
         with ThreadPoolExecutor(len(trials)) as pool:
+            list(pool.map(Trial.prepare, trials))
+
+            due = int(time.time()) + NOTICE
+            (lab.directory / "due.new").write_text(str(due))
+            (lab.directory / "due.new").rename(lab.directory / "due")
             list(pool.map(lambda trial: trial.play(due), trials))
 
         print("| fault | system | done after, s | starts | steps | ends | consumer's pause, s |")
