@@ -68,7 +68,7 @@ class Account:
     def __post_init__(self) -> None:
         newest = {record.id: record for entry in self.entries for record in entry.orders}
         self.orders = sorted(newest.values(), key=lambda record: record.at)
-        self.losses = list(dict.fromkeys(loss for entry in self.entries for loss in entry.lost))
+        self.losses = recorded_losses(self.entries)
 
         self.runs: dict[tuple[float, Record | None], Run] = {}
         for line in self.lines:
@@ -320,6 +320,18 @@ class Account:
 
     def may_crash(self, since: float, until: float) -> bool:
         return any(fault.crashes for fault in self.causes(since, until + SLACK))
+
+
+def recorded_losses(entries: list[Entry]) -> list[Loss]:
+    """Returns every loss in the order of its commit, unless a withdrawn start took it back."""
+    losses = dict.fromkeys(loss for entry in entries[:1] for loss in entry.lost)
+    for before, after in pairwise(entries):
+        if after.missed < before.missed:
+            for loss in set(before.lost) - set(after.lost):
+                if loss.last >= after.due:
+                    del losses[loss]
+        losses.update(dict.fromkeys(after.lost))
+    return list(losses)
 
 
 def has_succeeded(run: Run) -> bool:

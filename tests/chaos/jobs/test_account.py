@@ -59,6 +59,13 @@ def test_a_loss_stays_in_the_history() -> None:
     assert "forgotten" in judge([], entries=recorded, fault=CRASH)
 
 
+def test_a_withdrawn_start_takes_its_loss_back() -> None:
+    skipping = Entry(200, 1, "running", missed=1, lost=(Loss(100, 100, "delayed"),))
+    entries = [skipping, Entry(0, 0, "", next=100)]
+    assert not judge(attempt(205), entries=entries)
+    assert "no recorded reason" in judge([], entries=entries)
+
+
 def test_true_reasons_pass() -> None:
     assert not judge(attempts("fail", "fail", "fail"), "failed")
     assert not judge(attempts("step", "step", "step"), "crashed", fault=CRASH)
