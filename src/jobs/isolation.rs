@@ -64,8 +64,9 @@ impl Risk {
         Risk { suspicion, is_last_attempt, period }
     }
 
-    /// Whether this attempt must wait for another, which has run for `elapsed`.
-    pub(super) fn waits_for(self, running: Risk, elapsed: Duration) -> bool {
+    /// Whether this attempt must wait for another, which has run for `elapsed`. If this is a
+    /// retry, it has `waited` so far.
+    pub(super) fn waits_for(self, running: Risk, elapsed: Duration, waited: Duration) -> bool {
         let has_turn = elapsed < TURN_MAX;
 
         // Two scheduled suspects do not overlap, so that the next crash hits only one. If either
@@ -78,7 +79,10 @@ impl Risk {
         if running.suspicion == Suspicion::Continuous && elapsed >= self.period / 2 {
             return false;
         }
-        has_turn && (self.avoids(running) || running.avoids(self))
+
+        // Another job's last attempts may follow each other without a gap.
+        let gives_way = self.avoids(running) && waited < TURN_MAX;
+        has_turn && (gives_way || running.avoids(self))
     }
 
     /// Whether this job has crashed repeatedly, and so must not overlap with `other`: an

@@ -194,6 +194,11 @@ impl Machine {
         excluded.map(|slot| slot.spec.name.as_str()).collect()
     }
 
+    /// The time since the job's last attempt in this term, or else since the takeover.
+    fn idle_for(&self, slot: &Slot, now: Now) -> Duration {
+        now.monotonic.since(slot.last_end.map_or(self.took_over.monotonic, |(at, _)| at))
+    }
+
     /// The declared jobs that are not excluded.
     fn jobs(&self) -> impl Iterator<Item = (&Slot, &Entry)> {
         self.slots.iter().filter_map(|slot| Some((slot, self.table.jobs.get(&slot.spec.name)?)))

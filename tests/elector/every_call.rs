@@ -31,7 +31,7 @@ enum Limit {
     Shutdown,
 }
 
-const CALLS: [(&str, Limit); 22] = [
+const CALLS: [(&str, Limit); 24] = [
     ("status", Limit::AtOnce),
     ("collective_state", Limit::AtOnce),
     ("handle", Limit::AtOnce),
@@ -52,6 +52,8 @@ const CALLS: [(&str, Limit); 22] = [
     ("while_leader", Limit::Shutdown),
     ("while_leader_until", Limit::Shutdown),
     ("stopped", Limit::Shutdown),
+    ("order_job", Limit::Shutdown),
+    ("wait_for_job_order", Limit::Shutdown),
     ("lost", Limit::Shutdown),
     ("lease_lost", Limit::Shutdown),
 ];
@@ -82,6 +84,12 @@ async fn call(name: &str, elector: &Elector, lead: &Leadership) {
         "while_leader" => _ = elector.while_leader(work).await,
         "while_leader_until" => _ = elector.while_leader_until(elector.stopped(), work).await,
         "stopped" => elector.stopped().await,
+        #[cfg(feature = "jobs")]
+        "order_job" => _ = elector.order_job(hustings::jobs::JobOrder::run("job")).await,
+        #[cfg(feature = "jobs")]
+        "wait_for_job_order" => _ = elector.wait_for_job_order("id").await,
+        #[cfg(not(feature = "jobs"))]
+        "order_job" | "wait_for_job_order" => {}
         "lost" => _ = lead.lost().await,
         "lease_lost" => _ = lead.lease_lost().await,
         _ => panic!("{name} is not called"),

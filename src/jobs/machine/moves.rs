@@ -69,9 +69,7 @@ impl Machine {
     /// Whether a job that is ready keeps its attempt for another member, or waits for a victim.
     pub(super) fn waits_for_member(&self, slot: &Slot, lane: Lane, now: Now) -> bool {
         let run = lane.of(&self.table.jobs[&slot.spec.name]);
-        let idle_since = slot.last_end.map_or(self.took_over.monotonic, |(at, _)| at);
-        let waited =
-            now.monotonic.since(idle_since).max(now.wall.since(run.at.unwrap_or(now.wall)));
+        let waited = self.idle_for(slot, now).max(now.wall.since(run.at.unwrap_or(now.wall)));
 
         // A third crash in a row could leave the service without any replica.
         if has_victims(run) {

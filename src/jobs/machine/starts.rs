@@ -54,9 +54,13 @@ impl Machine {
         // jobs, which tend to be short, go before rare ones.
         ready.sort_by_key(|(rank, ..)| *rank);
         let mut starts = Vec::new();
-        for (_, job, lane, risk) in ready {
+        for ((_, is_new_run, _), job, lane, risk) in ready {
+            let waited =
+                if is_new_run { Duration::ZERO } else { self.idle_for(&self.slots[job], now) };
             let mut others = self.slots.iter().filter_map(Slot::started);
-            if !others.any(|other| risk.waits_for(other.risk, now.monotonic.since(other.at))) {
+            if !others
+                .any(|other| risk.waits_for(other.risk, now.monotonic.since(other.at), waited))
+            {
                 starts.push(self.start(job, lane, risk, now));
             }
         }

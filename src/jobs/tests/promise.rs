@@ -351,6 +351,25 @@ fn after_two_crashes_a_run_is_kept_apart_from_continuous_jobs_and_last_attempts(
     assert_eq!(leaders.start().len(), 3);
 }
 
+#[test]
+fn overlapping_last_attempts_hold_up_a_suspect_for_only_half_a_minute() {
+    let mut plan = plan(&[("suspect", "1h")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(HOUR);
+    leaders.start();
+    plan.add("early", Some("1s"), None, Some(1)).unwrap();
+    plan.add("late", Some("20s"), None, Some(1)).unwrap();
+    leaders.elect(&plan);
+    leaders.start();
+    leaders.advance(SECOND);
+    leaders.elect(&plan);
+
+    for (wait, job) in [(0, 1), (20, 2), (10, 0)] {
+        leaders.advance(SECOND * wait);
+        assert_eq!(leaders.start().iter().map(|start| start.job).collect::<Vec<_>>(), [job]);
+    }
+}
+
 mod long {
     use super::*;
 
