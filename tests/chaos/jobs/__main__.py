@@ -6,6 +6,7 @@ See tests/chaos/README.md. The seed fixes the faults and their order, but not th
 from __future__ import annotations
 
 import argparse
+import os
 import random
 import shutil
 import subprocess
@@ -60,8 +61,11 @@ def main() -> None:
 
     counts: dict[str, Counter[str]] = {way: Counter() for way in options.ways}
     failures = []
-    with ProcessPoolExecutor(len(plans)) as pool:
-        for each, count in zip(plans, pool.map(play, plans, range(len(plans)))):
+    # More clusters at once would saturate the machine, and jobs that are due each second would skip.
+    workers = min(len(plans), 5 * (os.cpu_count() or 1))
+    delays = [index % workers for index in range(len(plans))]
+    with ProcessPoolExecutor(workers) as pool:
+        for each, count in zip(plans, pool.map(play, plans, delays)):
             counts[each.way] += count
 
     total = sum(counts.values(), Counter[str]())
