@@ -85,7 +85,7 @@ class Run:
     def __init__(self, lab, seed, clients, slack):
         self.lab, self.rng, self.slack = lab, random.Random(seed), slack
         self.store, self.faults, self.holders = Store(lab), [], []
-        self.failures, self.has_failed = 0, set()
+        self.doublings = Counter()
         self.network = lab.keep(contextlib.closing(Network()))
         self.replicas = {
             it.name: Replica(lab, it, choose_workers(self.rng, clients), self.rng.random() < 0.5)
@@ -111,8 +111,8 @@ class Run:
         self.member = self.replicas[name].member
         self.holders.append(describe(self.pid, self.replicas[name]))
         limit, outcome, fails = KINDS[kind]
-        self.failures += fails
-        self.has_failed |= {name} if fails else set()
+        if fails:
+            self.doublings[name] += len({name, *self.doublings})
         self.began = now()
         try:
             getattr(self, kind)()
@@ -124,9 +124,8 @@ class Run:
     def backoff(self, kind):
         """The wait that docs/work.md allows a member whose own work has failed."""
         starters = self.replicas.keys() if kind == "rolling_deploy" else {self.store.holder[2]}
-        if not starters & self.has_failed:
-            return 0.0
-        return min(BACKOFF_MIN * 2**self.failures, BACKOFF_MAX)
+        doublings = max(self.doublings[name] for name in starters)
+        return min(BACKOFF_MIN * 2**doublings, BACKOFF_MAX) if doublings else 0.0
 
     def await_successor(self):
         wait_until(lambda: self.store.holder[1] > self.fence, "a successor writes")
