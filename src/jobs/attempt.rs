@@ -70,6 +70,8 @@ pub(super) struct Running {
     stop_by: Time,
     /// Why it was cancelled.
     cancellation: Option<Reason>,
+    /// Its last progress before it timed out.
+    silent_since: Option<Time>,
     /// It was in progress when a handover began.
     pub(super) is_awaited: bool,
     pub(super) stage: Stage,
@@ -189,6 +191,7 @@ impl Running {
             limit,
             stop_by: Time::NEVER,
             cancellation: None,
+            silent_since: None,
             is_awaited: false,
             stage,
         };
@@ -252,6 +255,7 @@ impl Running {
 
     pub(super) fn cancel(&mut self, reason: Reason, now: Time) {
         if self.cancellation.is_none() {
+            self.silent_since = (reason == Reason::TimedOut).then(|| self.session.alive_at());
             self.session.cancel();
             self.cancellation = Some(reason);
             self.stage = Stage::Cancelled { at: now };
@@ -308,7 +312,7 @@ impl Running {
         let is_late = has_returned && !is_continuous && outcome != Outcome::Succeeded;
         let is_unseen = self.stuck_since().is_some();
         let has_died = failure.as_ref().is_some_and(WorkFailure::is_death);
-        let silent_for = self.silence();
+        let silent_for = self.silent_since.map(|since| lease.now().since(since));
         let end =
             End { outcome, reason, error, is_final, is_late, is_unseen, has_died, silent_for };
         (end, failure)
@@ -317,18 +321,6 @@ impl Running {
     /// When it last reported progress, or else began. `None` if it need not report any.
     pub(super) fn alive_at(&self) -> Option<Time> {
         matches!(self.limit, Some(Limit::Silence(_))).then(|| self.session.alive_at())
-    }
-
-    /// The time since the last progress of an attempt that has timed out for lack of it.
-    fn silence(&self) -> Option<Duration> {
-        let (Some(Reason::TimedOut), Some(Limit::Silence(limit))) = (self.cancellation, self.limit)
-        else {
-            return None;
-        };
-        Some(limit.saturating_add(match self.stage {
-            Stage::Cancelled { at } => self.session.lease.now().since(at),
-            _ => self.session.cancel_limit(),
-        }))
     }
 
     /// Why the attempt was interrupted, if this member knows.

@@ -137,7 +137,7 @@ pub(super) struct End {
     pub(super) is_unseen: bool,
     /// It failed because its process died.
     pub(super) has_died: bool,
-    /// The time without progress for which it timed out.
+    /// The time since its last progress, if it timed out.
     pub(super) silent_for: Option<Duration>,
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct FailingJob {
     pub(crate) failures: Vec<(usize, Run)>,
     /// Whether only this job failed: another one worked meanwhile.
     pub(crate) is_alone: bool,
+    /// The times in which its attempts reported no progress.
+    silences: Vec<(Moment, Moment)>,
     /// A continuous job records no success.
     is_continuous: bool,
     /// Whether the leader has reported that a run gave up.
@@ -92,7 +94,9 @@ impl<'h> Finder<'h> {
                 let Some(failing) = self.open.remove(job) else { return };
                 self.found.push(failing.end(event.at));
             }
-            Fact::Alive(sign) if !self.open.is_empty() => self.apply_sign(event.at, sign),
+            Fact::Alive(sign) if sign.role == Role::Leader || !self.open.is_empty() => {
+                self.apply_sign(event.at, sign)
+            }
             _ => {}
         }
     }
@@ -116,15 +120,18 @@ impl<'h> Finder<'h> {
 
         // Forget the progress that this failed attempt may have reported itself. Of a long attempt
         // only the last `PAIR_WITHIN` is discounted: its older progress was real work.
+        let silence = attempt.silent_for.unwrap_or_default();
+        let surely_silent_from = event.at.before(silence.saturating_sub(BACKOFF_MAX));
         if attempt.ran.is_some_and(|ran| ran > PROGRESS_LEAD) {
             let accounted = began.max(event.at.before(PAIR_WITHIN)).before(PROGRESS_LEAD);
-            self.progress.truncate(self.progress.partition_point(|at| *at < accounted));
+            let recent =
+                self.progress.split_off(self.progress.partition_point(|at| *at < accounted));
+            self.progress.extend(recent.into_iter().filter(|at| *at > surely_silent_from));
         }
 
         // A continuous job may have worked for days. So it counts as down only from its failure, or
         // after a timeout from the start of its silence.
         let is_continuous = attempt.due.is_none();
-        let silence = attempt.silent_for.unwrap_or_default();
         let from = if is_continuous { event.at.before(silence) } else { began };
         let run = Run {
             has_start: !is_continuous && attempt.ran.is_some(),
@@ -133,6 +140,9 @@ impl<'h> Finder<'h> {
             ..Run::new(from, event.at, end)
         };
         self.add_failure(event, attempt.job.clone(), run, is_continuous);
+        if let Some(failing) = self.open.get_mut(&attempt.job) {
+            failing.silences.push((surely_silent_from, event.at));
+        }
     }
 
     /// A job without a timeout never fails. Its hang shows only in the next run, which is overdue.
@@ -171,6 +181,7 @@ impl<'h> Finder<'h> {
             sequel: Sequel::StillFailing,
             failures: Vec::new(),
             is_alone: false,
+            silences: Vec::new(),
             has_given_up: false,
             is_continuous,
         });
@@ -292,7 +303,8 @@ impl FailingJob {
             return false;
         };
         let until = if last.has_end { last.from } else { self.until.before(PROGRESS_LEAD) };
-        let next = progress.get(progress.partition_point(|at| *at <= first.until));
-        next.is_some_and(|at| *at < until)
+        self.silences.iter().chain([&(first.until, until)]).any(|(from, until)| {
+            progress.get(progress.partition_point(|at| at <= from)).is_some_and(|at| at < until)
+        })
     }
 }
