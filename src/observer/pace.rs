@@ -20,11 +20,17 @@ pub(crate) struct Pace {
     first: AtomicU64,
     last: AtomicU64,
     longest_gap: AtomicU64,
+    /// The longest silence that has ended. It may have been a rest or an outage, so it raises the
+    /// limit less than a gap does.
+    longest_silence: AtomicU64,
 }
 
 impl Pace {
     pub(crate) fn record(&self, at: Time) {
         match self.last() {
+            Some(last) if self.is_silence(at.since(last)) => {
+                self.longest_silence.fetch_max(nanos(at.since(last)), Ordering::Relaxed);
+            }
             Some(last) => self.expect_gap(at.since(last)),
             None => self.first.store(at.0, Ordering::Relaxed),
         }
@@ -51,13 +57,19 @@ impl Pace {
     /// Returns the time of the last report, if reports were regular and have stopped.
     pub(crate) fn stopped_at(&self, now: Time) -> Option<Time> {
         let last = self.last()?;
-        let span = last.since(Time(self.first.load(Ordering::Relaxed)));
-        if self.count.load(Ordering::Relaxed) < REGULAR_COUNT || span < REGULAR_SPAN {
-            return None;
+        let gap = now.since(last);
+        let is_unusual = nanos(gap) / 2 >= self.longest_silence.load(Ordering::Relaxed);
+        (is_unusual && self.is_silence(gap)).then_some(last)
+    }
+
+    fn is_silence(&self, gap: Duration) -> bool {
+        if gap < SILENCE_MIN || self.count.load(Ordering::Relaxed) < REGULAR_COUNT {
+            return false;
         }
 
+        let first = Time(self.first.load(Ordering::Relaxed));
+        let span = Time(self.last.load(Ordering::Relaxed)).since(first);
         let longest_gap = Duration::from_nanos(self.longest_gap.load(Ordering::Relaxed));
-        let limit = longest_gap.saturating_mul(SILENT_GAPS).max(SILENCE_MIN);
-        (now.since(last) >= limit).then_some(last)
+        span >= REGULAR_SPAN && gap >= longest_gap.saturating_mul(SILENT_GAPS)
     }
 }

@@ -108,6 +108,21 @@ async fn a_partial_view_claims_neither_health_nor_the_lack_of_a_leader() {
     assert_verdict(&[&a, "--alone"], 1, &verdict).await;
 }
 
+#[tokio::test]
+async fn a_majority_that_does_not_answer_may_have_a_leader() {
+    let silent = [listen().await, listen().await];
+    let [a, ..] = group(|[a, ..]| {
+        a["leader"] = Value::Null;
+        for (index, (_, address)) in silent.iter().enumerate() {
+            a["members"][index + 1]["address"] = json!(address);
+        }
+    })
+    .await;
+
+    let (code, out, _) = ask(&["status", "--timeout", "2s", &a]).await;
+    assert!(code == 1 && out.contains("UNKNOWN (page)"), "{out}");
+}
+
 async fn assert_verdict(arguments: &[&str], exit: i32, verdict: &str) -> String {
     let (code, out, err) = ask(&[&["status", "--timeout", "60s"], arguments].concat()).await;
     assert_eq!((code, out.lines().nth(1).map(str::trim)), (exit, Some(verdict)), "{out}{err}");

@@ -138,11 +138,9 @@ impl Machine {
 
             // An attempt that hangs lasts too, until its timeout.
             let worked = started.alive_at.unwrap_or(now.monotonic).since(started.at);
-            let has_recovered =
-                worked >= recovery || now.monotonic.since(started.at) >= RECOVERY_MAX;
 
             let entry = entry_of(&mut self.table, slot);
-            if entry.failures > 0 && has_recovered {
+            if entry.failures > 0 && worked >= recovery {
                 entry.failures = 0;
                 entry.error = None;
                 slot.streak = None;

@@ -48,7 +48,7 @@ async fn work_that_stops_reporting_progress_is_shown_and_not_killed() {
     sleep(SECOND * 18).await;
     assert!(conditions(&cluster).await.is_empty());
     sleep(SECOND * 12).await;
-    assert_eq!(conditions(&cluster).await, ["work_silent page true []"]);
+    assert_eq!(conditions(&cluster).await, ["work_silent page false []"]);
     let age = leader_status(&cluster).await.work.unwrap().progress_ago_ms.unwrap();
     assert!((30_000..30_500).contains(&age), "{age}");
 
@@ -59,8 +59,23 @@ async fn work_that_stops_reporting_progress_is_shown_and_not_killed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_long_silence_does_not_hide_the_next() {
+    let work = Workload::default();
+    let cluster = start(builder(), [swallowing("silent", &work)]).await;
+
+    for (seconds, is_reported) in [(25, true), (25, false), (60, true)] {
+        work.cut_database_from([]);
+        sleep(SECOND * 5).await;
+        work.cut_database_from(cluster.members());
+        sleep(SECOND * seconds).await;
+
+        assert_eq!(conditions(&cluster).await.len(), usize::from(is_reported), "{seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn another_jobs_progress_does_not_hide_a_silent_job() {
-    for (timeout, rating) in [(None, "page true"), (Some(HOUR), "ticket false")] {
+    for (timeout, rating) in [(None, "page false"), (Some(HOUR), "ticket false")] {
         let work = Workload::default();
         let mut silent = swallowing("silent", &work);
         if let Some(timeout) = timeout {
@@ -97,7 +112,7 @@ async fn a_sleep_after_a_batch_and_a_single_burst_are_no_silence() {
     let cluster = start(builder(), jobs).await;
     sleep(MINUTE).await;
 
-    assert_eq!(conditions(&cluster).await, ["work_silent page true [ended]"]);
+    assert_eq!(conditions(&cluster).await, ["work_silent page false [ended]"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -198,5 +213,16 @@ mod long {
         work.cut_database_from([]);
         sleep(SECOND * 15).await;
         assert!(conditions(&cluster).await.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_hung_job_with_a_long_timeout_does_not_recover_by_lasting() {
+        let hung = Job::continuous("hung", |_| std::future::pending()).timeout(MINUTE * 15);
+        let cluster = start(slow_builder(), [hung]).await;
+
+        sleep(MINUTE * 43).await;
+
+        assert!(conditions(&cluster).await.contains(&"job_failing page true [hung]".to_owned()));
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hustings::observer::Severity;
 use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use tokio::time::Instant;
 
@@ -49,6 +50,8 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
         "job_overdue" if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) => {
             false
         }
+        // It blocks no rollout, because a deploy may be its remedy. Here it is of the new release.
+        "work_silent" => status.rate(condition).0 == Severity::Page,
         _ => status.rate(condition).1,
     })
 }
