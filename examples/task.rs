@@ -26,20 +26,18 @@
 //!   `answers`, so the number of a task's rows is the index of its next step. `attempt_stored` runs
 //!   that step, and calls `save` to store the attempt count for later leaders. A task without
 //!   retries left is set to NULL.
-//! - [`write()`] runs one statement in a fenced transaction. `BIND_SQL` checks that the database
-//!   belongs to this cluster and group, and `ENTER_SQL` that no newer leader has written. Each
-//!   changes one row if its check passes.
+//! - [`write()`] runs one statement in a fenced transaction.
 
 #![allow(clippy::print_stdout, reason = "it shows which replica works")]
 
 use std::time::Duration;
 
 use hustings::agent::Attempt::{Done, GaveUp};
-use hustings::agent::{Retry, Step, StepError, Task};
-use hustings::elector::Fence;
+use hustings::agent::{Retry, Step, Task};
+use hustings::elector::FencedResource;
 use hustings::{BoxError, Elector, Leadership, telemetry};
 use rusqlite::types::Null;
-use rusqlite::{Connection, Params};
+use rusqlite::{Connection, OptionalExtension, Params};
 use serde_json::{from_str, to_string};
 use tokio::signal;
 
@@ -90,12 +88,10 @@ async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
 
 /// Runs one statement in a fenced transaction.
 fn write(db: &Connection, lead: &Leadership, sql: &str, row: impl Params) -> Result<(), BoxError> {
-    let transaction = db.unchecked_transaction()?;
-    let entered = transaction.execute(Fence::BIND_SQL, ("tasks", lead.fence().group_key()))? == 1
-        && transaction.execute(Fence::ENTER_SQL, ("tasks", lead.fence().as_i64()))? == 1;
-    if !entered {
-        return Err(StepError::FenceRefused.into());
-    }
+    let tasks = FencedResource::sqlite("tasks");
+    let transaction = tasks.fence_blocking(lead, db.unchecked_transaction()?, |db, sql| {
+        db.query_row(&sql, (), |row| row.get(0)).optional()
+    })?;
 
     transaction.execute(sql, row)?;
     Ok(transaction.commit()?)
@@ -142,7 +138,7 @@ pub(crate) async fn serve(
         .await?;
 
     let db = Connection::open("data/tasks.db")?;
-    db.execute_batch(&[TABLES, Fence::TABLE_SQL, Fence::GROUP_TABLE_SQL].join(";"))?;
+    db.execute_batch(TABLES)?;
     for id in new_tasks {
         submit(&db, &id)?;
     }

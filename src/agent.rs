@@ -30,7 +30,7 @@
 //! | work that outlives its leader | [`Task`]: [`attempt_stored`](Task::attempt_stored) for each step, [`take_over`](Task::take_over) after a failover |
 //! | the number of open tasks | [`Backlog`] |
 //! | an agent's state | [`AgentState`]; [`Agent::publish`] for a worker that is no member |
-//! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`Fence::ENTER_SQL`](crate::elector::Fence::ENTER_SQL) |
+//! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`FencedResource`](crate::FencedResource) |
 //!
 //! Prompts, responses, tool arguments and tool results are recorded only if [`Agent::recording`]
 //! sets a rule.

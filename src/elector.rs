@@ -72,7 +72,7 @@ pub use carrier::{Carrier, CarrierError};
 #[cfg(feature = "agent")]
 pub(crate) use current_work::fail_if_dropped;
 pub use drain::{DrainDone, DrainError};
-pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
+pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence, FenceError, FencedResource};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
 pub use handover::FAREWELL_MAX;

@@ -129,6 +129,7 @@ pub mod architecture {}
 
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/internals/protocol.md")]
+#[doc = include_str!("../docs/internals/fence.md")]
 pub mod design {}
 
 #[doc = include_str!("guide/links.md")]

@@ -174,9 +174,9 @@ pub mod guide;
 
 pub use config::Timing;
 pub use elector::{
-    BoxError, Elector, ElectorBuilder, Fence, GiveUp, Health, LeadError, Leader, Leadership,
-    LossCause, MembershipError, ProclaimError, Readiness, ResignError, StartError, StartWhen,
-    StatusError, TransferError, View,
+    BoxError, Elector, ElectorBuilder, Fence, FenceError, FencedResource, GiveUp, Health,
+    LeadError, Leader, Leadership, LossCause, MembershipError, ProclaimError, Readiness,
+    ResignError, StartError, StartWhen, StatusError, TransferError, View,
 };
 #[cfg(feature = "service")]
 pub use service::Service;

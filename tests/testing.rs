@@ -9,6 +9,8 @@ mod testing {
     mod causes;
     mod failures;
     mod faults;
+    #[cfg(all(feature = "jobs", feature = "_sqlite"))]
+    mod fenced;
     mod jobs;
     mod lifecycle;
     #[cfg(feature = "jobs")]

@@ -60,7 +60,7 @@ const NEWEST: &str = "raft-fence";
 ///   then take effect after those of the newer leader.
 ///
 /// The layer does not cover writes after the handler has returned, or fences that another replica
-/// has seen: for that, keep the fence with the data ([`Fence::ENTER_SQL`]). To keep the fence
+/// has seen: for that, keep the fence with the data ([`crate::FencedResource`]). To keep the fence
 /// across restarts, see [`store_with`](FenceLayer::store_with).
 ///
 /// Any client can forge a fence, so authenticate requests before they reach this layer.

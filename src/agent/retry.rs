@@ -85,8 +85,8 @@ impl Task {
     /// # Errors
     /// Fails only if the leadership is over; return the error from your leader-only code. It is, or
     /// has as a source, a [`StepError`](super::StepError), a
-    /// [`LossCause`](crate::elector::LossCause) or an
-    /// [`OutdatedFence`](crate::elector::OutdatedFence). If your store refuses the step's fence,
+    /// [`LossCause`](crate::elector::LossCause), a [`FenceError`](crate::elector::FenceError) or an
+    /// [`OutdatedFence`](crate::elector::OutdatedFence). If another store refuses the step's fence,
     /// have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused).
     pub async fn attempt<T, F>(
         &self,

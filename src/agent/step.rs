@@ -37,7 +37,8 @@ pub enum StepError {
 }
 
 impl Step {
-    /// The fencing token. Check it in the transaction of each write: see [`Fence::ENTER_SQL`].
+    /// The fencing token. Check it in the transaction of each write: see
+    /// [`FencedResource`](crate::elector::FencedResource).
     #[must_use]
     pub fn fence(&self) -> Fence {
         self.fence
@@ -156,6 +157,7 @@ pub(super) fn interruption(
 ) -> Option<&'static str> {
     successors(Some(error), |error| (*error).source()).find_map(|error| {
         let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
+            || matches!(error.downcast_ref(), Some(crate::elector::FenceError::Refused { .. }))
             || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
         let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
         is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))

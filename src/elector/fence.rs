@@ -1,12 +1,18 @@
 //! The fencing token (*fence*), and the limits shared by every resource that checks one.
 
+mod error;
+mod postgres;
+mod resource;
 mod sql;
+mod sqlite;
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+pub use self::error::FenceError;
+pub use self::resource::FencedResource;
 use crate::types::Term;
 
 /// The default limit on a new leader's wait for an unfinished write of an older leader.

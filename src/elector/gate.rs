@@ -34,7 +34,7 @@ pub use refusal::{FenceRefusal, OutdatedFence};
 /// tokio runtime, the wait needs the runtime's timers enabled.
 ///
 /// For a resource that outlives the process, keep the token beside it, in the transaction of the
-/// write: see [`Fence::ENTER_SQL`].
+/// write: see [`FencedResource`](super::FencedResource).
 #[derive(Debug)]
 pub struct FenceGate<T> {
     admission: Arc<Admission>,

@@ -208,7 +208,8 @@ fn finish_run(
     };
 
     if still_leads || gives_up(&error) {
-        session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
+        let failure = session.fences.with_blocker(WorkFailure::with_causes(&*error));
+        session.set_work_end(WorkEnd::Failed(failure));
         return ControlFlow::Break(Err(LeadError::Work(error)));
     }
 

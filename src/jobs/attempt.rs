@@ -304,6 +304,7 @@ impl Running {
             _ if is_planned || self.stop_by != Time::NEVER => Reason::PlannedStop,
             _ => Reason::Crashed,
         });
+        let failure = failure.map(|failure| self.session.fences.with_blocker(failure));
         let error = match &failure {
             Some(failure) => Some(WorkFailure::of_error(failure).to_string()),
             None if outcome == Outcome::Interrupted => self.interruption().map(str::to_owned),

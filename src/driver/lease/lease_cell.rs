@@ -94,6 +94,7 @@ pub(crate) struct LeaseCell {
     /// The longest wait for the lease to end after the drain limit. The lease of a single member
     /// needs no acknowledgement, and never ends.
     lease_max: Duration,
+    pub(crate) tolerated_pause: Duration,
     revoked_at: AtomicU64,
     /// The work's deadline after a revocation.
     drain_until: AtomicU64,
@@ -128,6 +129,7 @@ impl LeaseCell {
             phase: watch::Sender::new(Phase::Open),
             drain_limit,
             lease_max: timing.election_timeout_min + timing.promise,
+            tolerated_pause: timing.tolerated_pause(),
             revoked_at: AtomicU64::new(u64::MAX),
             drain_until: AtomicU64::new(u64::MAX),
         }

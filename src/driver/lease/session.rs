@@ -68,6 +68,7 @@ pub(crate) struct Session {
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
+    pub(crate) fences: super::fences::Fences,
     stop_token: CancellationToken,
     /// The cause of the lease's loss, fixed when the session ends.
     loss: OnceLock<LossCause>,
@@ -177,6 +178,7 @@ impl Session {
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
+            fences: super::fences::Fences::default(),
             was_polled: AtomicBool::new(false),
             slow_drain_logged: AtomicBool::new(false),
             guard: Mutex::new(Some(guard)),

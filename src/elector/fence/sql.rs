@@ -44,6 +44,8 @@ impl Fence {
     /// SQL that checks and stores the fence, in SQLite or PostgreSQL. Run it before each write, in
     /// the same transaction. Its parameters are a resource name and [`as_i64`](Fence::as_i64).
     ///
+    /// Prefer [`FencedResource`](super::FencedResource), which also refuses an ended attempt.
+    ///
     /// Also commit it once before the work's first read. Until then the former leader can still
     /// write, and so complete a job that you have just read as open.
     ///
@@ -56,19 +58,6 @@ impl Fence {
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
     /// indefinitely. [The guide](crate::guide::guarantees) has the whole recipe, the errors to
     /// retry, and how to reset a wrong fence.
-    ///
-    /// ```ignore
-    /// database.busy_timeout(FENCE_WAIT_MAX)?;
-    /// let transaction = database.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    /// if transaction.execute(Fence::BIND_SQL, ("orders", fence.group_key()))? == 0 {
-    ///     return Err("the orders belong to another group".into());
-    /// }
-    /// if transaction.execute(Fence::ENTER_SQL, ("orders", fence.as_i64()))? == 0 {
-    ///     return Err("the fence is outdated or implausible".into());
-    /// }
-    /// // The write itself, and then:
-    /// transaction.commit()?;
-    /// ```
     pub const ENTER_SQL: &str = "INSERT INTO raft_fence (resource, newest) SELECT resource, fence \
         FROM (SELECT CAST($1 AS TEXT) AS resource, CAST($2 AS BIGINT) AS fence) AS given \
         WHERE fence - COALESCE((SELECT newest FROM raft_fence WHERE resource = given.resource), 0) <= 274877906944 \

@@ -46,6 +46,7 @@ pub(super) struct Supervisor {
     /// See [`Launch::enters_pwd`].
     enters_pwd: bool,
     advertise: String,
+    tolerance: Duration,
     data: Option<PathBuf>,
     /// The start of the names of this member's temporary directories, by which orphans are found.
     prefix: Prefix,
@@ -94,6 +95,7 @@ impl Supervisor {
             restart: arguments.restart,
             enters_pwd: super::command::is_in_pwd(),
             advertise: settings.advertise.clone().unwrap_or_default(),
+            tolerance: settings.tolerate_pauses.unwrap_or(hustings::settings::TOLERATE_PAUSES),
             data: settings.data.clone(),
             prefix,
             runner,
@@ -342,6 +344,7 @@ impl Supervisor {
             // `HUSTINGS_*` variables, and would take `HUSTINGS_GROUP` for its own group.
             ("RAFT_FENCE_GROUP", member.group.to_string()),
             ("RAFT_LEADER_ADDRESS", self.advertise.clone()),
+            ("RAFT_TOLERATE_PAUSES_MS", self.tolerance.as_millis().to_string()),
             ("TRACEPARENT", traceparent.unwrap_or_default()),
         ];
         self.launch_with(variables.map(|(name, value)| (name, value.into())))

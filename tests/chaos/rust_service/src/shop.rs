@@ -7,12 +7,11 @@ use std::{fs, process};
 
 use axum::Router;
 use axum::routing::get;
-use hustings::elector::FENCE_WAIT_MAX;
 use hustings::jobs::{Job, Run};
-use hustings::{BoxError, Fence, Leadership, Service, Settings};
+use hustings::{BoxError, FencedResource, Leadership, Service, Settings};
 use serde_json::json;
 use sqlx::postgres::PgPoolOptions;
-use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, PgTransaction, query, raw_sql};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, PgTransaction, Row, query, raw_sql};
 use tokio::runtime::Handle;
 
 use crate::{spawn_server, variable};
@@ -30,7 +29,6 @@ pub async fn run(port: u16) -> Result<(), BoxError> {
 
     // The member votes during the migration.
     let service = Service::start(Settings::from_env()?).await?;
-    raw_sql(Fence::POSTGRES_TABLES_SQL).execute(&pool).await?;
     raw_sql(AssertSqlSafe(fs::read_to_string("app.sql")?)).execute(&pool).await?;
 
     let page = json!({ "release": variable("RELEASE")? }).to_string();
@@ -58,19 +56,19 @@ fn chat() -> Job {
 
 async fn run_once(
     db: &mut PgConnection,
-    job: &str,
+    job: &'static str,
     lead: Leadership,
     run: Run,
 ) -> Result<(), BoxError> {
     let due = i64::try_from(run.due.duration_since(UNIX_EPOCH)?.as_secs())?;
 
-    begin_fenced(db, job, lead.fence()).await?.commit().await?;
+    FencedResource::postgres(job).fence(&lead, db.begin().await?, fetch).await?.commit().await?;
     if query(FIND).bind(job).bind(due).fetch_optional(&mut *db).await?.is_some() {
         return Ok(());
     }
 
     call_upstream(&format!("/{job}/{due}/{}/{}", lead.node(), process::id()))?;
-    let written = write_effect(db, job, due, lead.fence()).await;
+    let written = write_effect(db, job, due, &lead).await;
     println!("ended {job} {due} in {}", process::id());
     written
 }
@@ -86,39 +84,19 @@ fn call_upstream(path: &str) -> Result<(), BoxError> {
 
 async fn write_effect(
     db: &mut PgConnection,
-    job: &str,
+    job: &'static str,
     due: i64,
-    fence: Fence,
+    lead: &Leadership,
 ) -> Result<(), BoxError> {
-    let insert = query(INSERT).bind(job).bind(due).bind(fence.as_i64()).bind(variable("RELEASE")?);
+    let token = lead.fence().as_i64();
+    let insert = query(INSERT).bind(job).bind(due).bind(token).bind(variable("RELEASE")?);
 
-    let mut transaction = begin_fenced(db, job, fence).await?;
-    insert.execute(&mut *transaction).await?;
-    Ok(transaction.commit().await?)
+    let mut tx = FencedResource::postgres(job).fence(lead, db.begin().await?, fetch).await?;
+    insert.execute(&mut *tx).await?;
+    Ok(tx.commit().await?)
 }
 
-async fn begin_fenced<'a>(
-    db: &'a mut PgConnection,
-    resource: &str,
-    fence: Fence,
-) -> Result<PgTransaction<'a>, BoxError> {
-    let group = fence.group_key();
-    let token = fence.as_i64();
-
-    let mut transaction = db.begin().await?;
-    let limits = query(AssertSqlSafe(Fence::postgres_limits_sql(FENCE_WAIT_MAX)));
-    limits.execute(&mut *transaction).await?;
-    let lock = query(AssertSqlSafe(Fence::postgres_lock_sql(FENCE_WAIT_MAX)));
-    lock.bind(resource).bind(group).bind(token).execute(&mut *transaction).await?;
-
-    let bind = query(Fence::BIND_SQL).bind(resource).bind(group);
-    if bind.execute(&mut *transaction).await?.rows_affected() == 0 {
-        return Err(format!("{resource} belongs to another cluster or group").into());
-    }
-
-    let enter = query(Fence::ENTER_SQL).bind(resource).bind(token);
-    if enter.execute(&mut *transaction).await?.rows_affected() == 0 {
-        return Err(format!("fence {fence} was refused").into());
-    }
-    Ok(transaction)
+async fn fetch(tx: &mut PgTransaction<'_>, sql: String) -> sqlx::Result<Option<String>> {
+    let rows = raw_sql(AssertSqlSafe(sql)).fetch_all(&mut **tx).await?;
+    rows.first().map(|row| row.try_get(0)).transpose()
 }

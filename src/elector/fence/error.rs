@@ -1,0 +1,62 @@
+//! The errors of a fenced transaction.
+
+use super::Fence;
+use crate::elector::{BoxError, FenceRefusal, LossCause};
+
+pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(
+    "no transaction is open, so the fence would protect nothing. Pass a transaction, and run the \
+     fence's statements in it",
+);
+pub(super) const NO_RESULT: FenceError = FenceError::Misuse(
+    "a statement's result is missing. The function that runs it must return the first column of \
+     the first row",
+);
+
+/// The reason why a [`FencedResource`](super::FencedResource) did not fence a transaction.
+///
+/// Return it with `?`. In a task's step, `Refused` and `Ended` end the work without using up a
+/// retry. In a job, `Ended` is no failure, and the others fail the attempt.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum FenceError {
+    /// The database refused the token. A retry under this leadership cannot succeed.
+    #[error("fence {fence} was refused for {resource:?}: {}", explain(*reason))]
+    #[non_exhaustive]
+    Refused {
+        /// The resource's name.
+        resource: String,
+        /// The refused token.
+        fence: Fence,
+        /// Why it was refused.
+        reason: FenceRefusal,
+    },
+    /// The attempt has timed out or was cancelled, or the leadership is over.
+    #[error("the fence was refused, because its attempt or its leadership has ended")]
+    Ended(#[source] LossCause),
+    /// A statement failed, or the wait for the resource timed out. This holds the driver's error.
+    #[error("the fence failed")]
+    Database(#[source] BoxError),
+    /// The call is wrong. The text has the remedy.
+    #[error("cannot fence: {0}")]
+    Misuse(&'static str),
+}
+
+fn explain(reason: FenceRefusal) -> &'static str {
+    match reason {
+        FenceRefusal::WrongGroup => {
+            "it belongs to another cluster or group. Use another resource name, or after a \
+             renaming delete its row in the table raft_fence_group"
+        }
+        FenceRefusal::Implausible => "it is too far above the token in the table raft_fence",
+        FenceRefusal::Outdated | FenceRefusal::Busy => {
+            "a newer leader has written. If this cluster is new, reset the table raft_fence"
+        }
+    }
+}
+
+/// Whether the error or a source has this text. Drivers have no common type for a server's error.
+pub(super) fn mentions(error: &BoxError, text: &str) -> bool {
+    let error: &dyn std::error::Error = &**error;
+    std::iter::successors(Some(error), |error| (*error).source())
+        .any(|error| error.to_string().contains(text))
+}
