@@ -1,7 +1,7 @@
 // A clock that counts suspend. `process.hrtime` does on macOS, and does not on Linux. There,
 // `os.uptime` does, but is rounded down to 10 ms.
 
-import os from "node:os";
+import { os } from "./builtins.js";
 
 const IS_LINUX = process.platform === "linux";
 

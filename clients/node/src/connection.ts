@@ -1,8 +1,8 @@
 // One connection to the member: it waits for one leadership, and renews its lease.
 
-import net from "node:net";
-import { StringDecoder } from "node:string_decoder";
+import type { Socket } from "node:net";
 
+import { StringDecoder, net } from "./builtins.js";
 import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
 import { ATTEMPTS_DEFAULT, type Job } from "./job.js";
@@ -40,7 +40,7 @@ export class Connection {
   #settle!: (outcome: Lease | Setback) => void;
   #refuse!: (error: HustingsError) => void;
   readonly #path: string;
-  readonly #socket: net.Socket;
+  readonly #socket: Socket;
   #lease: Lease | undefined;
   #unread = "";
   /** The time at which each unanswered request was sent. */
@@ -223,7 +223,7 @@ export class Connection {
 
     const asked = now();
     const hadEnded = asked >= lease.validUntil;
-    lease.validUntil = Math.max(lease.validUntil, validUntil);
+    lease.extend(validUntil);
     // Only a blocked process reads an answer after the work was due to be cancelled.
     const wasBlocked = asked >= Math.min(this.#cancelAt, lease.validUntil);
     this.#cancelAt = Math.max(lease.validUntil, wasBlocked ? asked + GRACE_MS : -Infinity);

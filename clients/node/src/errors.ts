@@ -1,4 +1,4 @@
-import { inspect } from "node:util";
+import { inspect } from "./builtins.js";
 
 /** The member keeps this much of an error. */
 const ERROR_BYTES_MAX = 256;
@@ -38,7 +38,7 @@ export function describe(error: unknown): string {
   let text = headline(error);
   let rootAt = 0;
   for (const cause of chainOf(error).slice(1)) {
-    const message = cause instanceof Error ? cause.message : cause;
+    const message = cause instanceof Error ? messageOf(cause) : cause;
     if (typeof message === "string" && message !== "" && text.includes(message)) {
       rootAt = text.lastIndexOf(message);
     } else {
@@ -51,19 +51,54 @@ export function describe(error: unknown): string {
 }
 
 /** Logs a failure, with the causes that lie too deep for the console. */
-export function logFailure(subject: string, error: unknown): void {
+export function logFailure(subject: string, original: unknown): void {
+  const error = withoutValues(original);
   const hidden = chainOf(error).slice(LOGGED_DEPTH).map(headline);
   const shown = hidden.length === 0 ? "" : inspect(error);
   const lines = hidden.filter((cause) => !shown.includes(cause)).map((cause) => `\ncaused by ${cause}`);
   console.error(`hustings: ${subject} failed:`, error, ...lines);
 }
 
+/** Returns the error, or if it holds the values of a query, a copy of its chain without them. */
+export function withoutValues(error: unknown): unknown {
+  const chain = chainOf(error);
+  if (!chain.some(hasValues)) return error;
+
+  return chain.reduceRight((cause, link) => {
+    if (!(link instanceof Error)) return link;
+
+    const copy = new Error(messageOf(link), cause === undefined ? {} : { cause });
+    const frames = (link.stack ?? "").replace(link.message, "").match(/^ {4}at .*/gm) ?? [];
+    copy.stack = [headline(link), ...frames].join("\n");
+    return Object.assign(copy, { name: link.name }, "code" in link ? { code: link.code } : {});
+  }, undefined);
+}
+
+/** PostgreSQL's detail of a violated constraint, SQLSTATE 23, quotes the row. */
+function hasValues(error: unknown): boolean {
+  return error instanceof Error && (messageOf(error) !== error.message || sqlstateOf(error).startsWith("23"));
+}
+
+/** Drizzle appends a query's values, and PostgreSQL quotes an invalid one under SQLSTATE 22. */
+function messageOf(error: Error): string {
+  // Code can set a message to anything.
+  const message = String(error.message as unknown).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
+  if (!sqlstateOf(error).startsWith("22")) return message;
+
+  // Knex puts the statement first, which quotes names.
+  return message.replace(/(: |value )".*"/s, '$1"…"');
+}
+
+function sqlstateOf(error: Error): string {
+  return "severity" in error && "code" in error ? String(error.code) : "";
+}
+
 function headline(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${error.message}` : inspect(error);
+  return error instanceof Error ? `${error.name}: ${messageOf(error)}` : inspect(error);
 }
 
 /** Returns the error and its causes, the root cause last. */
-function chainOf(error: unknown): unknown[] {
+export function chainOf(error: unknown): unknown[] {
   const chain = [error];
   while (error instanceof Error) {
     // A failed connection has one error for each address, and no message of its own.

@@ -13,17 +13,25 @@
  */
 
 import * as block from "./fence/block.js";
-import { Claim } from "./fence/claim.js";
+import { Claim, WAITS } from "./fence/claim.js";
 import { explainingTimeouts } from "./fence/limits.js";
-import { type Client, type Pool, withSession } from "./fence/session.js";
+import { type Client, type Pool, type Session, withSession } from "./fence/session.js";
 import type { Leadership } from "./leadership.js";
+import { warningOnce } from "./warnings.js";
+
+const warn = warningOnce();
 
 export interface FenceOptions {
   /**
-   * The milliseconds that a statement may take, 2000 by default. The transaction may be idle for
-   * half of that.
+   * The milliseconds that a statement may take. The transaction may be idle for half of that. By
+   * default, they are 2000 and 1000 plus the member's `tolerate_pauses`.
    */
   waitMax?: number;
+  /**
+   * Lets a `transaction` run beside other shared ones. Use it for writes that do not depend on what
+   * the block reads. `enter` is always exclusive, and refuses this.
+   */
+  shared?: boolean;
 }
 
 /**
@@ -38,10 +46,22 @@ export async function enter(
   lead?: Leadership,
   options: FenceOptions = {},
 ): Promise<void> {
-  const claim = new Claim(resource, lead, options.waitMax);
-  await withSession(db, (session) =>
-    explainingTimeouts(session, claim, () => block.enter(session, claim)),
-  );
+  const claim = claimOf(resource, lead, options);
+  if (claim.isShared) throw new TypeError("enter is always exclusive: pass `shared` only to transaction");
+
+  // A pool replaces a connection that it had lost.
+  for (let tries = 1; ; tries += 1) {
+    let used: Session | undefined;
+    try {
+      await withSession(db, resource, (session) => {
+        used = session;
+        return explainingTimeouts(session, claim, () => block.enter(session, claim));
+      });
+      return;
+    } catch (error) {
+      if (!used?.pool || !used.lostBy || tries === WAITS) throw error;
+    }
+  }
 }
 
 /**
@@ -68,9 +88,16 @@ export async function transaction<D extends Pool | Client, T>(
     );
   }
 
-  const claim = new Claim(resource, lead, options.waitMax);
+  const claim = claimOf(resource, lead, options);
   const withClient = body as (client: Client) => T | PromiseLike<T>;
-  return withSession(db, (session) =>
+  return withSession(db, resource, (session) =>
     explainingTimeouts(session, claim, () => block.transaction(session, claim, withClient)),
   );
+}
+
+function claimOf(resource: string, lead: Leadership | undefined, options: FenceOptions): Claim {
+  for (const name of Object.keys(options).filter((name) => name !== "waitMax" && name !== "shared")) {
+    warn(`the fence has no option "${name}". It takes waitMax and shared`);
+  }
+  return new Claim(resource, lead, options);
 }

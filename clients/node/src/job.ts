@@ -1,7 +1,6 @@
 // The declaration of a job. This module checks types, and the member checks names and schedules.
 
-import { inspect, types } from "node:util";
-
+import { inspect, types } from "./builtins.js";
 import type { Leadership } from "./leadership.js";
 
 export const ATTEMPTS_DEFAULT = 3;

@@ -1,7 +1,7 @@
-import { inspect } from "node:util";
-
+import { inspect } from "./builtins.js";
 import { now } from "./clock.js";
 import { Attempt, type Lease } from "./lease.js";
+import { processWide } from "./process-wide.js";
 import { inLinkedSpan } from "./tracing.js";
 
 /** A longer sleep only waits for the stop. */
@@ -51,7 +51,7 @@ export interface Leadership {
 }
 
 /** The lease behind each `lead`, for the fence. */
-export const leases = new WeakMap<Leadership, Lease>();
+export const leases = processWide("leases", new WeakMap<Leadership, Lease>());
 
 export function leadershipOf(lease: Lease): Leadership {
   const { fence, node, traceparent } = lease.grant;

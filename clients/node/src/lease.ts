@@ -2,11 +2,14 @@
 
 import { now } from "./clock.js";
 import { HustingsError } from "./errors.js";
+import { processWide } from "./process-wide.js";
 
 /** Node runs a timer with a longer delay at once. */
 export const TIMER_MAX = 2 ** 31 - 1;
 /** The time that a continuous job gets to stop, unless the drain limit is very short or long. */
 export const STOP_TIME_MS = 10_000;
+/** Only a test double grants a longer lease. */
+const LEASE_MAX_MS = 3_600_000;
 
 export interface Grant {
   fence: number;
@@ -50,13 +53,15 @@ export interface TestClock {
 }
 
 /** The clock of each `FakeMember` in this process, by the path of its socket. */
-export const testClocks = new Map<string, TestClock>();
+export const testClocks = processWide("testClocks", new Map<string, TestClock>());
 
 /** The leaderships whose work has not ended in this process. */
-export const heldLeases = new Set<Lease>();
+export const heldLeases = processWide("heldLeases", new Set<Lease>());
 
 export class Lease {
   validUntil = -Infinity;
+  /** The longest lease so far, rounded down to seconds. It follows `tolerate_pauses`. */
+  toleratedPause = 0;
   hasProgress = false;
   longestSleep = 0;
   /** The member expects a gap of 2 s between reports of progress anyway. */
@@ -93,6 +98,12 @@ export class Lease {
 
   holds(): boolean {
     return !this.signal.aborted && now() < this.validUntil;
+  }
+
+  extend(validUntil: number): void {
+    this.validUntil = Math.max(this.validUntil, validUntil);
+    const left = Math.floor((validUntil - now()) / 1000) * 1000;
+    if (left < LEASE_MAX_MS) this.toleratedPause = Math.max(this.toleratedPause, left);
   }
 
   takeOrders({ start = [], stopAttempts = [], cancel = [], done = false }: Partial<Orders>): void {

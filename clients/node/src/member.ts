@@ -1,7 +1,6 @@
 // Finds the member that a call uses, or the explicit choice to run without one.
 
-import { inspect } from "node:util";
-
+import { inspect } from "./builtins.js";
 import { HustingsError } from "./errors.js";
 import { testClocks } from "./lease.js";
 

@@ -1,9 +1,8 @@
 // Adds the election to each span of the work, because a kill loses all the span's open ancestors.
 
-import { AsyncLocalStorage } from "node:async_hooks";
-
 import type * as OpenTelemetry from "@opentelemetry/api";
 
+import { AsyncLocalStorage } from "./builtins.js";
 import type { Grant } from "./lease.js";
 
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
@@ -68,8 +67,12 @@ export function markDropped(api: typeof OpenTelemetry, span: OpenTelemetry.Span,
 export class ElectionProcessor {
   /** Under a plain `hustings run`, the whole process is the work. */
   command: Work | undefined;
+  /** A span of the work has ended since the last flush. */
+  #hasNewSpans = false;
   #isFlushDue = false;
+  /** The end of the last flush that was requested, and of the last that has begun. */
   #flushed = Promise.resolve();
+  #exported = Promise.resolve();
   #isShutDown = false;
 
   constructor(
@@ -116,28 +119,38 @@ export class ElectionProcessor {
     if (work === undefined) return;
     work.openSpans.delete(span);
 
-    if (!this.#isFlushDue && hasUsage(span)) {
-      this.#isFlushDue = true;
-      setTimeout(() => void this.#flushInTurn(), FLUSH_DELAY_MS).unref();
-    }
+    this.#hasNewSpans = true;
+    if (hasUsage(span)) this.requestFlush();
+  }
+
+  requestFlush(): void {
+    if (this.#isFlushDue || !this.#hasNewSpans) return;
+    this.#isFlushDue = true;
+    setTimeout(() => void this.flushWork(), FLUSH_DELAY_MS).unref();
   }
 
   /** One flush runs at a time: an exporter drops spans when too many of its requests are open. */
-  async #flushInTurn(): Promise<void> {
-    await this.#flushed;
-    this.#isFlushDue = false;
-    // The SDK reports a failed export by itself.
-    if (!this.#isShutDown) this.#flushed = this.flush().catch(() => undefined);
+  flushWork(): Promise<void> {
+    this.#flushed = this.#flushed.then(async () => {
+      this.#isFlushDue = false;
+      if (this.#isShutDown || !this.#hasNewSpans) return;
+
+      this.#hasNewSpans = false;
+      // The SDK reports a failed export by itself.
+      this.#exported = this.flush().catch(() => undefined);
+      await this.#exported;
+    });
+    return this.#flushed;
   }
 
   /** The application's own flush must also wait for the spans that ours has taken. */
   forceFlush(): Promise<void> {
-    return this.#flushed;
+    return this.#exported;
   }
 
   shutdown(): Promise<void> {
     this.#isShutDown = true;
-    return this.#flushed;
+    return this.#exported;
   }
 }
 

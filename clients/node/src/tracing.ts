@@ -2,12 +2,15 @@
 
 import type * as OpenTelemetry from "@opentelemetry/api";
 
-import { describe } from "./errors.js";
+import { describe, withoutValues } from "./errors.js";
 import { Attempt, type Lease, rfc3339 } from "./lease.js";
 import { currentWork, ElectionProcessor, markDropped, spanContextOf, Work, WORK_KEY } from "./span-processor.js";
 
 /** The descriptions of the samplers that keep every trace which starts in this process. */
 const KEEPS_ALL = /^(ParentBased\{root=)?(AlwaysOnSampler|TraceIdRatioBased\{1\})/;
+
+/** How long a call that ends waits for the export of its spans. */
+const FLUSH_WAIT_MS = 2000;
 
 type Api = typeof OpenTelemetry;
 
@@ -26,7 +29,7 @@ interface Dispatcher {
 }
 
 let loaded: Api | null | undefined;
-let hasLinkedProvider = false;
+const processors = new Set<ElectionProcessor>();
 const works = new WeakMap<Lease, Work>();
 const warned = new Set<string>();
 
@@ -50,7 +53,21 @@ export function linkSpans(provider?: object): void {
   }
 
   const processor = install(api, chosen);
-  if (processor !== undefined) processor.command = commandWork();
+  if (processor === undefined) return;
+  processor.command = commandWork();
+  if (processor.command) process.once("beforeExit", () => void flushSpans());
+}
+
+/** Exports the spans of the work, since the process may exit next. */
+export async function flushSpans(): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  const expired = new Promise<false>((resolve) => (timer = setTimeout(resolve, FLUSH_WAIT_MS, false)));
+  const flushed = Promise.all([...processors].map((processor) => processor.flushWork()));
+
+  if (!(await Promise.race([flushed, expired]))) {
+    console.warn(`hustings: the last spans were not exported within ${FLUSH_WAIT_MS} ms. Check the collector`);
+  }
+  clearTimeout(timer);
 }
 
 /** Calls the work, and links the spans that start in it until it has ended. */
@@ -72,6 +89,7 @@ export async function traced<T>(lease: Lease, body: () => T | PromiseLike<T>): P
   } finally {
     work.hasEnded = true;
     lease.beforeLoss = undefined;
+    for (const processor of processors) processor.requestFlush();
   }
 }
 
@@ -106,7 +124,7 @@ export async function inLinkedSpan<T>(
     try {
       return await currentWork.run(work, body);
     } catch (error) {
-      if (error instanceof Error) span.recordException(error);
+      if (error instanceof Error) span.recordException(withoutValues(error) as Error);
       const message = error instanceof Error ? describe(error) : undefined;
       span.setStatus({ code: api.SpanStatusCode.ERROR, message });
       throw error;
@@ -144,7 +162,7 @@ function linkGlobalProvider(api: Api, lease: Lease): void {
     return;
   }
 
-  if (!hasLinkedProvider && isSdkLoaded()) {
+  if (processors.size === 0 && isSdkLoaded()) {
     warnOnce(
       "the OpenTelemetry SDK is loaded, but no global tracer provider is registered. If you record " +
         "spans, register it before the work starts, or call linkSpans(provider)",
@@ -185,7 +203,7 @@ function install(api: Api, provider: Provider): ElectionProcessor | undefined {
     processor = new ElectionProcessor(api, async () => dispatcher.forceFlush(), mayDrop(provider));
     // The array may be the application's own.
     dispatcher._spanProcessors = [processor, ...dispatcher._spanProcessors];
-    hasLinkedProvider = true;
+    processors.add(processor);
   }
   return processor;
 }

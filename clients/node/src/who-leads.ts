@@ -1,7 +1,6 @@
 // Tells any process who leads, whether or not it seeks leadership.
 
-import net from "node:net";
-
+import { net } from "./builtins.js";
 import { afterPoll, LINE_MAX } from "./connection.js";
 import { HustingsError } from "./errors.js";
 import { heldLeases, testClocks } from "./lease.js";

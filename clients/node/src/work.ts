@@ -1,8 +1,6 @@
 // Runs the work under each leadership.
 
-import { resolve } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
-
+import { delay, paths } from "./builtins.js";
 import { runAttempts } from "./attempts.js";
 import { now } from "./clock.js";
 import { Connection, type Link, type Setback } from "./connection.js";
@@ -11,7 +9,8 @@ import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
 import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
-import { traced } from "./tracing.js";
+import { processWide } from "./process-wide.js";
+import { flushSpans, traced } from "./tracing.js";
 import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warningOnce, warnOfReturn } from "./warnings.js";
 import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 
@@ -42,7 +41,7 @@ interface Call {
   holding?: Promise<void>;
 }
 
-const calls = new Set<Call>();
+const calls = processWide("calls", new Set<Call>());
 
 /**
  * Calls `work(lead)` each time this process becomes the leader.
@@ -73,7 +72,7 @@ export async function whileLeader<T>(
   const path = mode === undefined ? socketPath(socket) : "";
   if (mode !== undefined) console.warn(`hustings: HUSTINGS_LEAD=${mode}: ${MODE_WARNINGS[mode]}`);
 
-  const call = { key: resolve(path), mode };
+  const call = { key: paths.resolve(path), mode };
   if (rivalsOf(call).length > 0) {
     console.warn(
       "hustings: this process already seeks leadership, and only one call leads at a time, so " +
@@ -87,6 +86,7 @@ export async function whileLeader<T>(
     return await contend(checked, path, call, signal);
   } finally {
     calls.delete(call);
+    await flushSpans();
   }
 }
 

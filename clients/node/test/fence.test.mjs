@@ -7,20 +7,27 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { format } from "node:util";
 
+import { sql } from "drizzle-orm";
+import { drizzle } from "drizzle-orm/node-postgres";
+import { integer, pgTable } from "drizzle-orm/pg-core";
 import { Job, whileLeader } from "hustings";
 import { enter, transaction } from "hustings/fence";
 import { FakeMember } from "hustings/testing";
+import knex from "knex";
 import pg from "pg";
 
+import { describe, logFailure } from "../dist/errors.js";
 import { groupKey } from "../dist/fence/claim.js";
-import * as sql from "../dist/fence/sql.js";
+import templates from "../dist/fence/postgres.js";
 import { leadershipOf } from "../dist/leadership.js";
 import { Attempt, Lease } from "../dist/lease.js";
 import { startPostgres } from "./postgres.mjs";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const SERVER = startPostgres();
+const ORDERS = pgTable("orders", { number: integer() });
 const PATIENT = { waitMax: 60_000 };
 const REFUSED = { name: "HustingsError", code: "FENCE_REFUSED" };
 /** `Fence::group_key` of the cluster "planner" and the group "main". */
@@ -31,6 +38,13 @@ const leader = (fence, group) => leadershipOf(leaseOf(fence, group));
 const add = (db, number) => db.query("INSERT INTO orders VALUES ($1)", [number]);
 const fenced = (db, lead, body) => transaction(db, "orders", lead, body, PATIENT);
 const write = (db, lead) => fenced(db, lead, (client) => add(client, lead.fence));
+
+/** Imports a JavaScript block of the manual. */
+function documented(index) {
+  const [, block] = [...readFileSync(`${ROOT}docs/fences.md`, "utf8").matchAll(/```js\n(.*?)```/gs)][index];
+  const source = block.replace(/from "(.*)"/g, (_, name) => `from "${import.meta.resolve(name)}"`);
+  return import(`data:text/javascript,${encodeURIComponent(source)}`);
+}
 
 async function addAndFail(client) {
   await add(client, 9);
@@ -163,7 +177,10 @@ test("no write is lost in silence, or escapes the block", async (t) => {
       await Promise.allSettled([client.query(statement)]);
       await Promise.allSettled([add(client, 9)]);
     };
-    await assert.rejects(fenced(pool, leader(1), body), /ended or has failed/, statement);
+    for (const shared of [false, true]) {
+      const call = transaction(pool, "orders", leader(1), body, { shared });
+      await assert.rejects(call, /ended or has failed/, statement);
+    }
   }
 
   const leaked = await fenced(pool, leader(1), (client) => client);
@@ -197,9 +214,7 @@ test("an attempt that ends in the block commits nothing", async (t) => {
 test("the documented work runs under the fake member", async (t) => {
   const { pool, committed } = await database(t);
   await pool.query("DROP TABLE raft_fence_group");
-  const [, block] = /```js\n(.*?)```/s.exec(readFileSync(`${ROOT}docs/fences.md`, "utf8"));
-  const source = block.replace("hustings/fence", import.meta.resolve("hustings/fence"));
-  const { order } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
+  const { order } = await documented(0);
 
   const member = await FakeMember.start({ timeout: 60_000 });
   const closing = new AbortController();
@@ -242,28 +257,84 @@ test("mistakes get an error that names the remedy", async (t) => {
   await assert.rejects(transaction(pool, "orders", addAndFail), /fourth argument/);
 });
 
-// examples/agents/tests ties the guide's recipe and Python's group keys to the Rust library.
-test("Node, Python and the Rust recipe agree on statements and group keys", () => {
+test("nested blocks on a pool do not wait for each other", async (t) => {
+  const { pool, committed } = await database(t);
+  const single = new pg.Pool({ ...SERVER, max: 1 });
+  t.after(() => single.end());
+  const nest = (db, resource) =>
+    fenced(db, leader(1), async (client) => {
+      await transaction(db, resource, leader(1), (inner) => add(inner, 1));
+      await addAndFail(client);
+    });
+
+  await assert.rejects(nest(pool, "orders"), RangeError);
+  await assert.rejects(nest(single, "other"), RangeError);
+  assert.deepEqual(await committed(), []);
+
+  await assert.rejects(nest(pool, "other"), RangeError);
+  assert.deepEqual(await committed(), [1]);
+});
+
+test("enter tries again after a pool has lost its connection", async (t) => {
+  const { pool, committed } = await database(t);
+  await pool.query(`CREATE SEQUENCE tries;
+    CREATE FUNCTION end_first() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      PERFORM pg_terminate_backend(pg_backend_pid()) WHERE nextval('tries') = 1;
+      RETURN new;
+    END $$;
+    CREATE TRIGGER end_first BEFORE UPDATE ON raft_fence FOR EACH ROW EXECUTE FUNCTION end_first()`);
+
+  await enter(pool, "orders", leader(2));
+
+  assert.deepEqual(await committed("SELECT newest FROM raft_fence, tries WHERE last_value = 2"), ["2"]);
+});
+
+test("the documented calls of Drizzle and Knex write in the fenced transaction", async (t) => {
+  const { pool, committed } = await database(t);
+  const { withDrizzle, withKnex } = await documented(1);
+  async function writeBoth() {
+    await withDrizzle(pool, leader(1), ORDERS);
+    await withKnex(pool, leader(1), knex({ client: "pg" }));
+  }
+
+  await assert.rejects(fenced(pool, leader(1), (db) => writeBoth().then(() => addAndFail(db))), RangeError);
+  await writeBoth();
+
+  assert.deepEqual(await committed(), [1, 2]);
+});
+
+test("an ORM's error is reported with its cause and its limit, and without its values", async (t) => {
+  const { pool } = await database(t);
+  const logged = t.mock.method(globalThis.console, "error", () => undefined);
+
+  for (const [body, cause] of [
+    [(db) => drizzle(db).insert(ORDERS).values({ number: "secret" }), /invalid input syntax/],
+    [(db) => knex({ client: "pg" })("orders").insert({ number: "secret" }).connection(db), /invalid input syntax/],
+    [(db) => drizzle(db).execute(sql`SELECT ${"secret"}::text, pg_sleep(60)`), /waitMax.*statement timeout/],
+  ]) {
+    const error = await transaction(pool, "orders", leader(1), body, { waitMax: 600 }).catch((error) => error);
+    logFailure("the job", error);
+
+    assert.match(describe(error), cause);
+    assert.doesNotMatch(format(describe(error), ...logged.mock.calls.at(-1).arguments), /secret/);
+  }
+});
+
+// examples/agents/tests ties Python's group keys to the Rust library.
+test("Node, Python and Rust agree on statements and group keys", () => {
   const groups = ["main", "search", "a", "b", "größe"];
   const script = `import json, sys
-from hustings._fence import claim, sql
-times = dict(statement_ms=2000, idle_ms=1000, transaction_ms=4000)
-statements = {name: text.format(**times) for name, text in vars(sql).items() if name.isupper()}
+from hustings._fence import claim, postgres
+statements = {name: text for name, text in vars(postgres).items() if name.isupper()}
 print(json.dumps([statements, [str(claim.group_key("planner", it)) for it in sys.argv[1:]]]))`;
   const cwd = `${ROOT}clients/python/src`;
   const printed = execFileSync("python3", ["-B", "-c", script, ...groups], { cwd });
   const [python, keys] = JSON.parse(printed);
   assert.deepEqual(groups.map((group) => groupKey("planner", group)), keys);
+  assert.deepEqual({ ...templates }, python);
 
-  const node = { ...sql, LIMITS: sql.limits(2000, 1000), LOCK: sql.lock(4000, 1000) };
-  for (const name of Object.keys(python)) {
-    const isOnlyInPython = ["TABLE", "GROUP_TABLE", "HAS_WRITTEN"].includes(name);
-    if (!isOnlyInPython) assert.equal(node[name], python[name], name);
-  }
-
-  const words = (text) => text.replace(/\s+/g, " ");
-  const guide = words(readFileSync(`${ROOT}docs/guarantees.md`, "utf8"));
-  for (const name of ["POSTGRES_TABLES", "LIMITS", "LOCK", "BIND", "ENTER"]) {
-    assert.ok(guide.includes(`${words(node[name])};`), name);
+  for (const name of ["prepare", "open", "blocker"]) {
+    const original = readFileSync(`${ROOT}src/elector/fence/postgres/${name}.sql`, "utf8");
+    assert.equal(templates[name.toUpperCase()], original.replace(/^ *--.*\n/gm, "").trim());
   }
 });

@@ -144,3 +144,25 @@ for (const [ratio, mark] of [[undefined], [1], [0.5, true]]) {
     assert.deepEqual(marks, [mark, mark, undefined]);
   });
 }
+
+for (const isCollectorDown of [false, true]) {
+  test(`a call that ends exports its spans within a bound; collector down: ${isCollectorDown}`, async (t) => {
+    const pending = [];
+    const exporter = {
+      export(spans, done) {
+        pending.push(() => done({ code: 0 }));
+        if (!isCollectorDown) pending[0]();
+      },
+    };
+    const batches = new BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 });
+    const provider = new NodeTracerProvider({ spanProcessors: [batches] });
+    linkSpans(provider);
+
+    const { stop, warn } = await start(t, (lead) => lead.sleep(Infinity).then(() => emit(provider)));
+    await stop();
+
+    assert.equal(pending.length, 1);
+    assert.equal(warn.mock.calls.some((call) => call.arguments[0].includes("not exported")), isCollectorDown);
+    pending[0]();
+  });
+}

@@ -1,7 +1,7 @@
 """One interface to each library that `hustings.fence` takes, on a table `orders`.
 
 FENCE_DRIVERS=all runs every pairing of library and driver. FENCE_DJANGO=psycopg2 changes the driver
-of Django, which has one for each process.
+of Django, which has one for each process. FENCE_SHARED=1 makes the blocks shared.
 """
 
 import asyncio
@@ -20,6 +20,7 @@ import hustings
 from hustings import fence
 from hustings._leadership import Lease
 
+SHARED = bool(os.environ.get("FENCE_SHARED"))
 DRIVERS = ["sqlite3", "psycopg", "asyncpg", "session+asyncpg", "django+postgresql"]
 if os.environ.get("FENCE_DRIVERS") == "all":
     DRIVERS = ["sqlite3", "psycopg", "psycopg_async", "asyncpg"]
@@ -31,6 +32,8 @@ if os.environ.get("FENCE_DRIVERS") == "all":
     ]
 
 
+# A leadership remembers that it has entered.
+@functools.cache
 def leader(token, group="main"):
     return hustings.Leadership(Lease({"fence": token, "cluster": "planner", "group": group}))
 
@@ -82,6 +85,7 @@ class Store:
     """An empty database, apart from the table `orders`."""
 
     def __init__(self, driver, request):
+        leader.cache_clear()
         self.library, _, self.driver = driver.rpartition("+")
         self.is_sqlite = "sqlite" in driver
         self.is_async = "async" in driver or "aio" in driver
@@ -190,8 +194,10 @@ class Database:
     async def enter(self, lead, wait_max=PATIENCE):
         await result(self._enter(self.own, "orders", lead, wait_max=wait_max))
 
-    def fenced(self, lead, resource="orders", wait_max=PATIENCE):
-        return entered(self._transaction(self.own, resource, lead, wait_max=wait_max))
+    def fenced(self, lead, resource="orders", wait_max=PATIENCE, shared=SHARED):
+        return entered(
+            self._transaction(self.own, resource, lead, wait_max=wait_max, shared=shared)
+        )
 
     async def write(self, lead):
         async with self.fenced(lead):

@@ -31,6 +31,7 @@ CASES = {
     "quoted": (wrapped("db (no table)", cause=ROOT), "db (no table)"),
     "no message": (wrapped("db", cause=TimeoutError()), "db: TimeoutError"),
     "cancelled": (wrapped("late", cause=asyncio.CancelledError()), "late"),
+    "with values": (wrapped("db\n[parameters: ('secret',)]", cause=ROOT), "db: OSError: no table"),
     "cyclic": (cyclic(), "db: ValueError: again"),
     "long": (wrapped("é" * 500, cause=ROOT), "é" * 111 + "…: OSError: no table"),
     "long and quoted": (wrapped("x" * 500 + " no table", cause=ROOT), "x" * 231 + "…: no table"),

@@ -208,7 +208,7 @@ async def test_a_serializable_block_sees_the_job_that_it_waited_for(store, _):
         other = threads.submit(other_job)
         holders = "SELECT pid FROM pg_locks WHERE locktype = 'advisory'"
         wait_for("the other job", lambda: store.committed(holders))
-        async with store.connect() as db, db.fenced(leader(1)):
+        async with store.connect() as db, db.fenced(leader(1), shared=False):
             await db.run(increment)
         other.result()
 

@@ -15,7 +15,7 @@ from support import PATIENCE, copy_blocks
 
 from hustings import Leadership
 from hustings._leadership import Attempt
-from hustings.fence import FenceRefused
+from hustings.fence import FenceRefused, transaction
 
 pytestmark = pytest.mark.xdist_group("postgres")
 CONFIG = {"configurable": {"thread_id": "customer"}}
@@ -118,6 +118,17 @@ async def test_the_successors_first_read_fences_every_write(store, open_saver):
             await call(store, new, method, *arguments, **options)
 
         assert store.committed("SELECT count(*) FROM checkpoints") == [0]
+
+
+@in_loop
+async def test_a_further_saver_does_not_wait_for_a_shared_writer(store, open_saver):
+    async with open_saver(leader(1)) as first, open_saver(leader(1)) as second:
+        await result(first.setup())
+        with store.plain() as db, transaction(db, "chat", leader(1), shared=True, wait_max=20):
+            graph = parallel(answer).compile(checkpointer=second)
+            await call(store, graph, "invoke", QUESTION, CONFIG)
+
+    assert "" not in store.committed("SELECT task_path FROM checkpoint_writes")
 
 
 @in_loop

@@ -229,3 +229,27 @@ def test_work_and_model_calls_are_marked_if_the_sampler_may_drop_spans(ratio, ma
     record({})
 
     assert marks == [mark, mark, None]
+
+
+@pytest.mark.parametrize("is_collector_down", [False, True])
+def test_a_call_that_ends_exports_its_spans_within_a_bound(
+    run_once, caplog, monkeypatch, is_collector_down
+):
+    class Exporter(InMemorySpanExporter):
+        def export(self, spans):
+            if is_collector_down:
+                repaired.wait()
+            return super().export(spans)
+
+    monkeypatch.setattr("hustings._tracing.FLUSH_WAIT", 0.2 if is_collector_down else 60)
+    repaired, exporter, provider = threading.Event(), Exporter(), TracerProvider()
+    provider.add_span_processor(BatchSpanProcessor(exporter, schedule_delay_millis=3_600_000))
+    hustings.link_spans(provider)
+
+    run_once(lambda lead: provider.get_tracer("library").start_span("outer").end())
+    exported = len(exporter.get_finished_spans())
+    repaired.set()
+    provider.shutdown()
+
+    assert exported == (0 if is_collector_down else 1)
+    assert ("were not exported" in caplog.text) == is_collector_down

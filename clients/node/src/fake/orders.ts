@@ -1,7 +1,6 @@
 // Applies an operator's order to the test double's model of a job.
 
-import { inspect, types } from "node:util";
-
+import { inspect, types } from "../builtins.js";
 import { HustingsError } from "../errors.js";
 import { rfc3339 } from "../lease.js";
 import type { FakeJob } from "./job.js";

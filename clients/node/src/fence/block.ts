@@ -1,13 +1,14 @@
 // The course of a fenced block: who commits it, what is retried, and what a failure undoes.
 
 import { type Claim, WAITS } from "./claim.js";
-import { codeOf, TIMED_OUT } from "./limits.js";
+import { codeOf } from "./limits.js";
 import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
 
 type Body<T> = (client: Client) => T | PromiseLike<T>;
 
-const NOT_SERIALIZABLE = "40001";
+/** A failure to serialize, and a deadlock. */
+const CONFLICTS: unknown[] = ["40001", "40P01"];
 /** No transaction, a failed transaction, and no such savepoint. */
 const MARK_IS_GONE: unknown[] = ["25P01", "25P02", "3B001"];
 
@@ -19,22 +20,21 @@ export async function enter(session: Session, claim: Claim): Promise<void> {
     );
   }
 
-  await committing(session, async () => {
-    await session.run("BEGIN");
-    await claim.setLimits(session);
-    await session.run(sql.POSTGRES_TABLES);
-  });
-  await committing(session, () => begin(session, claim, { isEmpty: true }));
+  await retrying(session, claim, () => claim.enter(session));
 }
 
 export async function transaction<T>(session: Session, claim: Claim, body: Body<T>): Promise<T> {
   if (await session.isInCallersTransaction()) return join(session, claim, body);
 
   return committing(session, async () => {
-    await begin(session, claim, { isEmpty: false });
-    await session.run(sql.MARK);
+    // A busy job could outdate each new snapshot, so in the end an older one has to do.
+    await retrying(session, claim, (isEarly) => claim.begin(session, isEarly));
+
+    // A shared block's last statement notices a lost fence without a savepoint.
+    const hasMark = !claim.isShared;
+    if (hasMark) await session.run(sql.MARK);
     const result = await session.lend(body);
-    await verify(session, claim);
+    await verify(session, claim, hasMark);
     return result;
   });
 }
@@ -50,22 +50,19 @@ async function committing<T>(session: Session, steps: () => Promise<T>): Promise
   }
 }
 
-async function begin(session: Session, claim: Claim, block: { isEmpty: boolean }): Promise<void> {
-  const freshUntil = performance.now() + WAITS * claim.waitMax;
+/** Takes the fence again after a conflict. No statement of the user's has run by then. */
+async function retrying(session: Session, claim: Claim, open: (isEarly: boolean) => Promise<void>): Promise<void> {
+  const earlyUntil = performance.now() + WAITS * claim.statementMax;
   let triesLeft = WAITS;
 
   for (;;) {
-    // A busy job could outdate each new snapshot, so in the end an older one has to do.
-    const isEarly = performance.now() < freshUntil;
+    const isEarly = performance.now() < earlyUntil;
     try {
-      await session.run("BEGIN");
-      await claim.lock(session);
-      await claim.check(session, isEarly && !block.isEmpty);
+      await open(isEarly);
       return;
     } catch (error) {
-      const code = codeOf(error);
-      if (code === TIMED_OUT || !isEarly) triesLeft -= 1;
-      if (triesLeft === 0 || (code !== TIMED_OUT && code !== NOT_SERIALIZABLE)) throw error;
+      if (!isEarly) triesLeft -= 1;
+      if (triesLeft === 0 || !CONFLICTS.includes(codeOf(error))) throw error;
       await session.rollBack();
     }
   }
@@ -77,14 +74,8 @@ async function join<T>(session: Session, claim: Claim, body: Body<T>): Promise<T
     throw error;
   };
 
-  await claim.lock(session, WAITS).catch(fail);
-  await claim.check(session).catch(fail);
-  if (!session.outer && !(await session.run(sql.IS_OUTSIDE_SAVEPOINT, claim.resource))) {
-    throw new Error(
-      "the fenced block is inside a savepoint, whose rollback would drop the fence. " +
-        "Open the block outside the savepoint",
-    );
-  }
+  await claim.join(session).catch(fail);
+  if (!session.outer && !claim.isShared) await claim.verifyNoSavepoint(session);
 
   await session.run(sql.MARK);
   let result: T;
@@ -96,6 +87,7 @@ async function join<T>(session: Session, claim: Claim, body: Body<T>): Promise<T
   }
 
   await verify(session, claim).catch(fail);
+  if (!session.outer && claim.isShared) await claim.verifyNoSavepoint(session).catch(fail);
   return result;
 }
 
@@ -122,11 +114,12 @@ async function failTransaction(session: Session, cause: unknown): Promise<void> 
 }
 
 /** Rejects unless the fence has held throughout the block, and the transaction can commit. */
-async function verify(session: Session, claim: Claim): Promise<void> {
+async function verify(session: Session, claim: Claim, hasMark = true): Promise<void> {
   if (session.failure !== undefined) throw session.failure;
 
   try {
-    await session.run(sql.RELEASE);
+    if (hasMark) await session.run(sql.RELEASE);
+    if (claim.isShared) await claim.close(session);
   } catch (error) {
     throw MARK_IS_GONE.includes(codeOf(error)) ? brokenError({ cause: error }) : error;
   }

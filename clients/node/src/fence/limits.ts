@@ -1,13 +1,12 @@
 // Names `waitMax` in the errors that it has caused. They keep their classes and codes.
 
-import { inspect } from "node:util";
-
+import { inspect } from "../builtins.js";
+import { chainOf } from "../errors.js";
 import type { Claim } from "./claim.js";
 import type { Session } from "./session.js";
 
-export const TIMED_OUT = "57014";
+const TIMED_OUT = "57014";
 const IDLE_TIMED_OUT = "25P03";
-const TRANSACTION_TIMED_OUT = "25P04";
 
 /** An error passes through each block around the one that has explained it. */
 const explained = new WeakSet<Error>();
@@ -23,13 +22,11 @@ export async function explainingTimeouts<T>(
   } catch (error) {
     if (!(error instanceof Error) || explained.has(error)) throw error;
 
-    // A query on the caller's own client learns only that the connection has failed.
-    const reason = error.message.includes("not queryable") ? (session.lostBy ?? error) : error;
-    const advice = adviceFor(reason, claim.waitMax, performance.now() - started);
-    if (advice !== undefined) {
-      const limit = `the fence of ${inspect(claim.resource)} has waitMax ${claim.waitMax}`;
-      explain(error, `${limit}, and ${advice}, or raise waitMax`);
-    }
+    // An ORM wraps pg's error. A query on the caller's own client learns only that it has failed.
+    const root = chainOf(error).findLast((cause) => cause instanceof Error) ?? error;
+    const reason = root.message.includes("not queryable") ? (session.lostBy ?? root) : root;
+    const cause = await causeOf(reason, session, claim, performance.now() - started);
+    if (cause !== undefined) explain(error, cause);
     throw error;
   }
 }
@@ -39,18 +36,26 @@ export function codeOf(error: unknown): unknown {
 }
 
 /** A timeout that comes before the fence's is the application's own. */
-function adviceFor(error: Error, waitMax: number, elapsed: number): string | undefined {
+async function causeOf(error: Error, session: Session, claim: Claim, elapsed: number): Promise<string | undefined> {
   const code = codeOf(error);
-  const idleMax = Math.floor(waitMax / 2);
-  if (code === IDLE_TIMED_OUT && elapsed >= idleMax) {
-    const cause = `the transaction was idle for over ${idleMax} ms, which closes its connection`;
-    return `${cause}. Do slow work outside the block`;
+  if (code === IDLE_TIMED_OUT && elapsed >= claim.idleMax) {
+    const cause = `the transaction was idle for over ${claim.idleMax} ms, which closes its connection`;
+    return blame(claim, `${cause}. Do slow work outside the block`);
   }
 
-  if (elapsed < waitMax) return undefined;
-  if (code === TRANSACTION_TIMED_OUT) return "the transaction took too long. Split it";
-  if (code !== TIMED_OUT || error.message.includes("user request")) return undefined;
-  return "a statement ran or waited for a lock too long. Shorten it or the transaction that blocks it";
+  // The fence's own wait names its cause, and a cancellation is the application's.
+  const isExplained = /^the fence of|user request/.test(error.message);
+  if (code !== TIMED_OUT || elapsed < claim.statementMax || isExplained) return undefined;
+
+  const blocker = await claim.findBlocker(session);
+  if (blocker !== undefined) return `a statement outlasted waitMax, and ${blocker}`;
+  return blame(claim, "a statement ran or waited for a lock too long. Shorten it or the transaction that blocks it");
+}
+
+function blame(claim: Claim, advice: string): string {
+  const limit = claim.hasDefaultLimits ? "its default limits" : `waitMax ${claim.statementMax}`;
+  const above = claim.hasDefaultLimits ? ` above ${2 * claim.idleMax}` : "";
+  return `the fence of ${inspect(claim.resource)} has ${limit}, and ${advice}, or raise waitMax${above}`;
 }
 
 /** The cause comes first, where it survives the cut for the member. */

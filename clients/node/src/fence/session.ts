@@ -1,7 +1,6 @@
 // The use of one pg connection by a fenced call: borrowing it, taking turns, and losing it.
 
-import { AsyncLocalStorage } from "node:async_hooks";
-
+import { AsyncLocalStorage, inspect } from "../builtins.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -32,6 +31,8 @@ const enclosing = new AsyncLocalStorage<Session[]>();
 const lenders = new WeakMap<object, Session>();
 /** The end of the last call on a client, or of the last one nested in a session's block. */
 const turns = new WeakMap<object, Promise<unknown>>();
+/** The number of calls that have or await a connection of each pool. */
+const borrowers = new WeakMap<Pool, number>();
 
 const ENDS_TRANSACTION = /^\s*(commit|end|abort|rollback(?!(\s+\w+)?\s+to\b))\b/i;
 
@@ -43,20 +44,29 @@ export class Session {
 
   constructor(
     readonly client: Client,
-    readonly isBorrowed: boolean,
+    readonly resource: string,
+    /** The pool that the client was borrowed from. */
+    readonly pool: Pool | undefined,
     readonly outer: Session | undefined,
   ) {}
 
   /** Resolves to whether the statement has changed or selected one row. */
-  async run(statement: string, ...values: string[]): Promise<boolean> {
+  async run(statement: string): Promise<boolean> {
     if (this.lostBy !== undefined) throw this.lostBy;
-    const { rowCount } = await this.client.query(statement, values);
+    const { rowCount } = await this.client.query(statement);
     return rowCount === 1;
+  }
+
+  /** Resolves to the first column of the first row. */
+  async fetch(statement: string): Promise<string | undefined> {
+    if (this.lostBy !== undefined) throw this.lostBy;
+    const { rows } = await this.client.query(statement);
+    return Object.values(rows[0] ?? {})[0] as string | undefined;
   }
 
   async isInCallersTransaction(): Promise<boolean> {
     if (this.outer !== undefined) return true;
-    return !this.isBorrowed && (await this.run(sql.IS_IN_TRANSACTION));
+    return this.pool === undefined && (await this.run(sql.IS_IN_TRANSACTION));
   }
 
   async commit(): Promise<void> {
@@ -111,21 +121,20 @@ export class Session {
 /** Calls `use` with a connection of `db` that no other fenced call is using. */
 export async function withSession<T>(
   db: Client | Pool,
+  resource: string,
   use: (session: Session) => Promise<T>,
 ): Promise<T> {
   const given = db as Partial<Client> | null | undefined;
   if (typeof given?.query !== "function" || typeof given.on !== "function") {
-    throw new TypeError("db is no connection: pass a Pool, a PoolClient or a Client of pg");
+    throw new TypeError(
+      "db is no connection: pass a Pool, a PoolClient or a Client of pg. In the block, " +
+        "use drizzle(client), or Knex's .connection(client)",
+    );
   }
 
   if ("totalCount" in db) {
-    const client = (await db.connect()) as PoolClient;
-    const session = new Session(client, true, undefined);
-    try {
-      return await listening(session, use);
-    } finally {
-      client.release(session.lostBy !== undefined);
-    }
+    const joined = blockToJoin(db, resource);
+    return joined ? withSession(joined.client, resource, use) : borrowing(db, resource, use);
   }
 
   const lender = lenders.get(db);
@@ -133,11 +142,46 @@ export async function withSession<T>(
   const client = lender?.client ?? db;
   const outer = openBlocks().find((session) => session.client === client) ?? lender;
 
+  if (outer === undefined) warnIfNested(resource);
+
   // Without turns, a concurrent job would join this one's transaction, and share its rollback.
   const previous = turns.get(outer ?? client) ?? Promise.resolve();
-  const result = previous.then(() => listening(new Session(client, false, outer), use));
+  const result = previous.then(() => listening(new Session(client, resource, outer?.pool, outer), use));
   turns.set(outer ?? client, Promise.allSettled([result]));
   return result;
+}
+
+/** Returns the enclosing block whose lock or connection a new one would wait for in vain. */
+function blockToJoin(pool: Pool, resource: string): Session | undefined {
+  const size = (pool as { options?: { max?: number } }).options?.max ?? Infinity;
+  const isExhausted = (borrowers.get(pool) ?? 0) >= size;
+
+  const blocks = openBlocks().filter((block) => block.pool === pool);
+  return blocks.find((block) => block.resource === resource) ?? (isExhausted ? blocks[0] : undefined);
+}
+
+/** Refusing it would be wrong if the connections lead to different databases. */
+function warnIfNested(resource: string): void {
+  if (!openBlocks().some((block) => block.resource === resource)) return;
+  console.warn(
+    `hustings: a block inside the fenced block of ${inspect(resource)} uses another connection, ` +
+      "and can wait for it in vain. Pass the outer block's client",
+  );
+}
+
+async function borrowing<T>(pool: Pool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+  warnIfNested(resource);
+
+  borrowers.set(pool, (borrowers.get(pool) ?? 0) + 1);
+  try {
+    const client = (await pool.connect()) as PoolClient;
+    const session = new Session(client, resource, pool, undefined);
+    return await listening(session, use).finally(() => {
+      client.release(session.lostBy !== undefined);
+    });
+  } finally {
+    borrowers.set(pool, (borrowers.get(pool) ?? 1) - 1);
+  }
 }
 
 /** pg emits a lost connection as an event, which ends the process if nobody listens. */

@@ -365,7 +365,7 @@ class Connection(asyncio.Protocol):
         # Stop first, so that a thread which sees the new lease sees that too.
         if answer["stop"] and not lease.is_stopping:
             lease.take_stop()
-        lease.valid_until = max(lease.valid_until, valid_until)
+        lease.extend(valid_until)
         self._renew()
 
         # Only a blocked process reads an answer after the work was due to be cancelled.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import builtins
 import logging
+import re
 from collections.abc import Iterator
 
 log = logging.getLogger("hustings")
@@ -12,6 +13,8 @@ log = logging.getLogger("hustings")
 REMINDER_INTERVAL = 60.0
 # The member keeps this much of an error.
 ERROR_BYTES_MAX = 256
+# SQLAlchemy appends a query's values, and PostgreSQL the row that has violated a constraint.
+_QUERY_VALUES = re.compile(r"\n(\[parameters: |DETAIL:  (Key \(|Failing row )).*", re.DOTALL)
 STAY_IN_WORK = (
     "Any timer, task or thread that it started runs on without leadership. Stay in the work "
     "until lead.stopping and then stop them, or use hustings.Job with a schedule"
@@ -87,7 +90,7 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
 
 def _message(error: BaseException) -> str | None:
     try:
-        return str(error)
+        return _QUERY_VALUES.sub("", str(error))
     except Exception:  # noqa: BLE001 - a broken __str__ must not lose the report
         return None
 

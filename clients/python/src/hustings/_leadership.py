@@ -22,6 +22,8 @@ STOP_TIME = 10.0
 SLEEP_UNREPORTED = 2.0
 # A longer sleep, in seconds, only waits for the stop.
 SLEEP_ENDLESS = 1e9
+# Only a test double grants a lease of more seconds.
+_LEASE_MAX = 3600
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 # The jobs whose long sleep has been logged. None stands for plain work.
 _warned_of_sleep: set[str | None] = set()
@@ -53,6 +55,8 @@ class Lease:
         self.grant = grant
         self.work_timeout_ms: int | None = grant.get("work_timeout_ms")
         self.valid_until = 0.0
+        # The whole seconds of the longest lease so far, which follows `tolerate_pauses`.
+        self.tolerated_pause = 0
         self.is_lost = False
         self.is_stopping = False
         # The caller waits for the work to end. Continuous jobs may not have been asked to stop yet.
@@ -82,6 +86,11 @@ class Lease:
 
     def holds(self) -> bool:
         return not self.is_lost and now() < self.valid_until
+
+    def extend(self, valid_until: float) -> None:
+        self.valid_until = max(self.valid_until, valid_until)
+        if (left := valid_until - now()) < _LEASE_MAX:
+            self.tolerated_pause = max(self.tolerated_pause, int(left))
 
     def member_supports(self, feature: str) -> bool:
         return feature in self.grant.get("features", ())

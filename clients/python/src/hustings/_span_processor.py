@@ -5,7 +5,6 @@ Each span gets its own attributes, because a kill loses all its open ancestors.
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import os
 import re
@@ -101,7 +100,7 @@ class ElectionProcessor:
     def __init__(self, provider: Any) -> None:
         # Under a plain `hustings run`, the whole process is the work.
         self.command: Work | None = None
-        self._flusher = _Flusher(provider)
+        self.flusher = _Flusher(provider)
         self._may_drop = _may_drop(provider)
 
     def on_start(self, span: Any, parent_context: Context | None = None) -> None:
@@ -150,14 +149,16 @@ class ElectionProcessor:
         except AttributeError:
             attributes = span.attributes or {}
 
-        if "raft.fence" in attributes and not attributes.keys().isdisjoint(_USAGE_KEYS):
-            self._flusher.request()
+        if "raft.fence" in attributes:
+            self.flusher.has_new_spans = True
+            if not attributes.keys().isdisjoint(_USAGE_KEYS):
+                self.flusher.request()
 
     def force_flush(self, timeout_millis: int = 0) -> bool:
         return True
 
     def shutdown(self) -> None:
-        self._flusher.stop()
+        self.flusher.stop()
 
 
 def _may_drop(provider: Any) -> bool:
@@ -206,17 +207,29 @@ class _Flusher:
     def __init__(self, provider: Any) -> None:
         self._provider = provider
         self._is_stopped = False
+        # A span of the work has ended since the last flush began.
+        self.has_new_spans = False
+        self._is_flushing = False
         self._requested = threading.Event()
         # A forked child has no thread, and starts its own.
         self._thread_pid: int | None = None
 
+    def is_busy(self) -> bool:
+        is_due = self._requested.is_set() or self._is_flushing
+        return is_due and self._thread_pid == os.getpid() and not self._is_stopped
+
     def request(self) -> None:
+        if not self.has_new_spans:
+            return
+
         if self._thread_pid != os.getpid():
             self._thread_pid = os.getpid()
             self._requested = threading.Event()
             # An exiting interpreter starts no thread, and the provider then flushes by itself.
-            with contextlib.suppress(RuntimeError):
+            try:
                 threading.Thread(target=self._run, name="hustings.flush", daemon=True).start()
+            except RuntimeError:
+                self._thread_pid = None
 
         if not self._requested.is_set():
             self._requested.set()
@@ -228,11 +241,14 @@ class _Flusher:
     def _run(self) -> None:
         while self._requested.wait():
             time.sleep(FLUSH_DELAY)
+            self._is_flushing = True
             self._requested.clear()
+            self.has_new_spans = False
             if self._is_stopped:
                 return
 
             try:
                 self._provider.force_flush()
             except Exception:  # noqa: BLE001 - later spans still need this thread
-                log.debug("cannot flush the spans with token usage", exc_info=True)
+                log.debug("cannot flush the spans of the work", exc_info=True)
+            self._is_flushing = False

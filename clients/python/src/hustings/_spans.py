@@ -38,3 +38,12 @@ def traced(lease: Lease) -> contextlib.AbstractContextManager[object]:
     except ImportError:
         return contextlib.nullcontext()
     return work_scope(lease)
+
+
+async def flush_spans() -> None:
+    """Exports the work's spans, within a bound. A server's worker exits without the SDK's hook."""
+    try:
+        from ._tracing import flush
+    except ImportError:
+        return
+    await flush()

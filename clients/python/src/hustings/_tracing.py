@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import sys
+import time
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -22,6 +24,9 @@ from ._span_processor import (
 )
 
 _SDK = "opentelemetry.sdk.trace"
+# The seconds for which a call that ends waits for the export of its spans.
+FLUSH_WAIT = 2.0
+_FLUSH_POLL = 0.01
 
 # By the provider's id. Each processor keeps its provider alive, so no id is used again.
 _processors: dict[int, ElectionProcessor] = {}
@@ -36,6 +41,7 @@ def work_scope(lease: Lease) -> Iterator[None]:
     works[lease] = work
 
     with contextlib.ExitStack() as scope:
+        scope.callback(_request_flush)
         # Under the span that was current when the client started, all work would be one trace.
         scope.enter_context(_activated(work, trace.set_span_in_context(trace.INVALID_SPAN)))
         if isinstance(lease, Attempt):
@@ -55,6 +61,22 @@ def work_scope(lease: Lease) -> Iterator[None]:
             if not lease.is_lost:
                 lease.has_work_ended = True
             _link_late_provider()
+
+
+def _request_flush() -> None:
+    for processor in _processors.copy().values():
+        processor.flusher.request()
+
+
+async def flush() -> None:
+    _request_flush()
+
+    deadline = time.monotonic() + FLUSH_WAIT
+    while any(processor.flusher.is_busy() for processor in _processors.copy().values()):
+        if time.monotonic() >= deadline:
+            log.warning("the last spans were not exported in %g s. Check the collector", FLUSH_WAIT)
+            return
+        await asyncio.sleep(_FLUSH_POLL)
 
 
 @contextlib.contextmanager

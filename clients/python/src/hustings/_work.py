@@ -15,7 +15,7 @@ from ._errors import log
 from ._job import Job, jobs_of
 from ._leadership import Leadership, Lease
 from ._single_loop import SingleLoop
-from ._spans import preload
+from ._spans import flush_spans, preload
 
 T = TypeVar("T")
 
@@ -90,6 +90,23 @@ async def contend(
     endpoint: Endpoint,
     link: Link,
     call: Call = call_in_task,
+) -> T:
+    try:
+        result = await _lead_each_time(work, endpoint, link, call)
+    except (Exception, asyncio.CancelledError):
+        # Unlike `finally`, this leaves out a coroutine that is being closed, which cannot wait.
+        await flush_spans()
+        raise
+
+    await flush_spans()
+    return result
+
+
+async def _lead_each_time(
+    work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
+    endpoint: Endpoint,
+    link: Link,
+    call: Call,
 ) -> T:
     pause = _connection.RETRY_MIN
     with endpoint.in_use():

@@ -21,7 +21,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 from ._fence import block, lookup
-from ._fence.claim import Claim, FenceRefused
+from ._fence.claim import DEFAULT_WAIT_MAX, Claim, FenceRefused
 from ._fence.driver import Blocking, finish
 from ._leadership import BaseLeadership
 
@@ -33,7 +33,11 @@ _AsyncConnection = Any
 
 
 def enter(
-    db: _Connection, resource: str, lead: BaseLeadership | None = None, *, wait_max: float = 2.0
+    db: _Connection,
+    resource: str,
+    lead: BaseLeadership | None = None,
+    *,
+    wait_max: float = DEFAULT_WAIT_MAX,
 ) -> None:
     """Creates the fence's tables if they are missing, and commits an empty `transaction`.
 
@@ -49,7 +53,12 @@ def enter(
 
 @contextlib.contextmanager
 def transaction(
-    db: _Connection, resource: str, lead: BaseLeadership | None = None, *, wait_max: float = 2.0
+    db: _Connection,
+    resource: str,
+    lead: BaseLeadership | None = None,
+    *,
+    wait_max: float = DEFAULT_WAIT_MAX,
+    shared: bool = False,
 ) -> Iterator[None]:
     """Runs the block in a transaction, unless a newer leader has written to the resource.
 
@@ -62,13 +71,16 @@ def transaction(
         resource: A name that you choose for the data to protect.
         lead: The work's argument. Leave it out under plain `hustings run`.
         wait_max: In PostgreSQL, the seconds that a statement may take. The transaction may be idle
-            for half of that. SQLite waits for the `timeout` of the connection instead.
+            for half of that. If you leave it out, the member's `tolerate_pauses` is added to both.
+            SQLite waits for the `timeout` of the connection instead.
+        shared: Lets the block run beside other shared ones. Use it for writes that do not depend on
+            what the block reads. SQLite always has one writer.
 
     Raises:
         FenceRefused: Nothing of the transaction commits, and the work must end. A job's attempt
             that was cancelled or has ended is refused too, also at the end of the block.
     """
-    fenced = block.transaction(lookup.blocking_driver(db), Claim(resource, lead, wait_max))
+    fenced = block.transaction(lookup.blocking_driver(db), Claim(resource, lead, wait_max, shared))
     with lookup.scope_guard(db), Blocking(fenced):
         yield
 
@@ -78,7 +90,7 @@ async def enter_async(
     resource: str,
     lead: BaseLeadership | None = None,
     *,
-    wait_max: float = 2.0,
+    wait_max: float = DEFAULT_WAIT_MAX,
 ) -> None:
     """`enter` for asyncpg, and for the async classes of psycopg and SQLAlchemy."""
     if (proxy := lookup.async_sqlalchemy(db)) is not None:
@@ -93,10 +105,11 @@ async def transaction_async(
     resource: str,
     lead: BaseLeadership | None = None,
     *,
-    wait_max: float = 2.0,
+    wait_max: float = DEFAULT_WAIT_MAX,
+    shared: bool = False,
 ) -> AsyncIterator[None]:
     """`transaction` for asyncpg, and for the async classes of psycopg and SQLAlchemy."""
-    claim = Claim(resource, lead, wait_max)
+    claim = Claim(resource, lead, wait_max, shared)
     if (proxy := lookup.async_sqlalchemy(db)) is not None:
         from ._fence.sqlalchemy import InGreenlet
 

@@ -15,10 +15,14 @@ import contextlib
 import copy
 import dataclasses
 import enum
-from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
 from typing import Any, TypeVar
 
 from . import fence
+from ._fence.block import enter
+from ._fence.claim import DEFAULT_WAIT_MAX, Claim
+from ._fence.driver import Driver, finish
+from ._fence.lookup import async_driver, blocking_driver
 from ._leadership import BaseLeadership
 
 try:
@@ -39,12 +43,15 @@ __all__ = ["AsyncFencedPostgresSaver", "FencedPostgresSaver"]
 if not (hasattr(PostgresSaver, "_cursor") and hasattr(AsyncPostgresSaver, "_cursor")):
     raise ImportError("hustings cannot fence this langgraph-checkpoint-postgres: install version 3")
 
+_Block = TypeVar("_Block")
 _Saver = TypeVar("_Saver", "FencedPostgresSaver", "AsyncFencedPostgresSaver")
 
 
 class _Access(enum.Enum):
     # The default, so that a method which LangGraph adds later is fenced.
     WRITE = enum.auto()
+    # Adds a checkpoint or its writes, and reads nothing.
+    APPEND = enum.auto()
     # LangGraph prunes under REPEATABLE READ, which must be set before the fence's first statement.
     PRUNE = enum.auto()
     # Reads, and migrations, which may take longer than `wait_max`.
@@ -59,6 +66,15 @@ class _Fence:
     lead: BaseLeadership | None
     wait_max: float
     has_entered: bool = False
+
+    async def enter(self, driver: Driver) -> None:
+        """Unlike `fence.enter`, this is exclusive only for the attempt's first saver."""
+        await enter(driver, Claim(self.resource, self.lead, self.wait_max, shared=True))
+        self.has_entered = True
+
+    def block(self, transaction: Callable[..., _Block], db: object, access: _Access) -> _Block:
+        shared = access is _Access.APPEND
+        return transaction(db, self.resource, self.lead, wait_max=self.wait_max, shared=shared)
 
 
 class FencedPostgresSaver(PostgresSaver):
@@ -79,7 +95,7 @@ class FencedPostgresSaver(PostgresSaver):
         *,
         pipe: Pipeline | None = None,
         serde: SerializerProtocol | None = None,
-        wait_max: float = 2.0,
+        wait_max: float = DEFAULT_WAIT_MAX,
     ) -> None:
         super().__init__(conn, pipe, serde)
         self._fence = _Fence(resource, lead, wait_max)
@@ -94,7 +110,7 @@ class FencedPostgresSaver(PostgresSaver):
         *,
         pipeline: bool = False,
         serde: SerializerProtocol | None = None,
-        wait_max: float = 2.0,
+        wait_max: float = DEFAULT_WAIT_MAX,
     ) -> Iterator[FencedPostgresSaver]:
         """Returns a saver on a new connection, which is closed at the end of the block."""
         with PostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
@@ -113,6 +129,13 @@ class FencedPostgresSaver(PostgresSaver):
         reader = _with(self, _Access.UNFENCED)
         return PostgresSaver.get_delta_channel_history(reader, **kwargs)
 
+    def put(self, *args: Any, **kwargs: Any) -> Any:
+        return PostgresSaver.put(_with(self, _Access.APPEND), *args, **kwargs)
+
+    # LangGraph passes `task_path` only if the signature names it.
+    def put_writes(self, config: Any, writes: Any, task_id: str, task_path: str = "") -> None:
+        PostgresSaver.put_writes(_with(self, _Access.APPEND), config, writes, task_id, task_path)
+
     def prune(self, *args: Any, **kwargs: Any) -> None:
         PostgresSaver.prune(_with(self, _Access.PRUNE), *args, **kwargs)
 
@@ -122,8 +145,7 @@ class FencedPostgresSaver(PostgresSaver):
         with super()._cursor() as cursor, contextlib.ExitStack() as stack:
             db = cursor.connection
             if not own.has_entered:
-                fence.enter(db, own.resource, own.lead, wait_max=own.wait_max)
-                own.has_entered = True
+                finish(own.enter(blocking_driver(db)))
 
             if self._access is _Access.PRUNE:
                 if self.pipe:
@@ -132,7 +154,7 @@ class FencedPostgresSaver(PostgresSaver):
                 db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
 
             if self._access is not _Access.UNFENCED:
-                block = fence.transaction(db, own.resource, own.lead, wait_max=own.wait_max)
+                block = own.block(fence.transaction, db, self._access)
                 stack.enter_context(block)
             yield cursor
 
@@ -155,7 +177,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
         *,
         pipe: AsyncPipeline | None = None,
         serde: SerializerProtocol | None = None,
-        wait_max: float = 2.0,
+        wait_max: float = DEFAULT_WAIT_MAX,
     ) -> None:
         super().__init__(conn, pipe, serde)
         self._fence = _Fence(resource, lead, wait_max)
@@ -170,7 +192,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
         *,
         pipeline: bool = False,
         serde: SerializerProtocol | None = None,
-        wait_max: float = 2.0,
+        wait_max: float = DEFAULT_WAIT_MAX,
     ) -> AsyncIterator[AsyncFencedPostgresSaver]:
         """Returns a saver on a new connection, which is closed at the end of the block."""
         async with AsyncPostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
@@ -189,6 +211,15 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
         reader = _with(self, _Access.UNFENCED)
         return await AsyncPostgresSaver.aget_delta_channel_history(reader, **kwargs)
 
+    async def aput(self, *args: Any, **kwargs: Any) -> Any:
+        return await AsyncPostgresSaver.aput(_with(self, _Access.APPEND), *args, **kwargs)
+
+    async def aput_writes(
+        self, config: Any, writes: Any, task_id: str, task_path: str = ""
+    ) -> None:
+        writer = _with(self, _Access.APPEND)
+        await AsyncPostgresSaver.aput_writes(writer, config, writes, task_id, task_path)
+
     async def aprune(self, *args: Any, **kwargs: Any) -> None:
         await AsyncPostgresSaver.aprune(_with(self, _Access.PRUNE), *args, **kwargs)
 
@@ -198,8 +229,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
         async with super()._cursor() as cursor, contextlib.AsyncExitStack() as stack:
             db = cursor.connection
             if not own.has_entered:
-                await fence.enter_async(db, own.resource, own.lead, wait_max=own.wait_max)
-                own.has_entered = True
+                await own.enter(async_driver(db))
 
             if self._access is _Access.PRUNE:
                 if self.pipe:
@@ -208,7 +238,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
                 await db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
 
             if self._access is not _Access.UNFENCED:
-                block = fence.transaction_async(db, own.resource, own.lead, wait_max=own.wait_max)
+                block = own.block(fence.transaction_async, db, self._access)
                 await stack.enter_async_context(block)
             yield cursor
 

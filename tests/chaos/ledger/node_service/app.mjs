@@ -40,7 +40,6 @@ const server = createServer((_, response) =>
 ).listen(process.env.PORT, "127.0.0.1");
 
 const shutdown = new AbortController();
-process.once("SIGTERM", () => shutdown.abort());
+process.on("SIGTERM", () => shutdown.abort());
 await whileLeader(process.env.WORK === "loop" ? repeat : jobs, { signal: shutdown.signal });
 server.close();
-await provider.shutdown();

@@ -34,7 +34,7 @@ app.get("/", (request, response) => response.json({ release: RELEASE }));
 const server = app.listen(Number(process.argv[2]), "127.0.0.1");
 
 const shutdown = new AbortController();
-process.once("SIGTERM", () => shutdown.abort());
+process.on("SIGTERM", () => shutdown.abort());
 await whileLeader(jobs, { signal: shutdown.signal });
 
 server.close();

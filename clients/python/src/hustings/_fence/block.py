@@ -7,15 +7,16 @@ import contextlib
 import dataclasses
 import threading
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 
-from .._errors import HustingsError
+from .._errors import HustingsError, log
 from . import sql
-from .claim import WAITS, Claim, FenceRefused
+from .claim import NO_TABLE, WAITS, Claim, FenceRefused
 from .driver import Driver, State, broken_error, sqlstate
-from .limits import TIMED_OUT, explaining_disconnects, explaining_timeouts
+from .limits import TIMED_OUT, explaining_disconnects, explaining_timeouts, is_disconnect
 
-_NOT_SERIALIZABLE = "40001"
+# A failure to serialize, and a deadlock.
+_CONFLICTS = ("40001", "40P01")
 # No transaction, a failed transaction, and no such savepoint.
 _MARK_IS_GONE = ("25P01", "25P02", "3B001")
 
@@ -25,6 +26,7 @@ class _Use:
     """The fenced calls in progress on one connection."""
 
     owner: object
+    claim: Claim
     open_blocks: int = 0
     # The failure of a nested block's fence. The outer block raises it, even if it was caught.
     failure: BaseException | None = None
@@ -35,7 +37,7 @@ _uses: dict[int, _Use] = {}
 
 
 async def enter(driver: Driver, claim: Claim) -> None:
-    with _using(driver) as use, explaining_timeouts(driver, claim):
+    async with _using(driver, claim) as use, explaining_timeouts(driver, claim):
         state = await driver.state()
         if use.open_blocks or state is State.EXPLICIT:
             raise HustingsError(
@@ -43,66 +45,94 @@ async def enter(driver: Driver, claim: Claim) -> None:
                 "Call it before you begin the transaction"
             )
 
-        async with driver.transaction():
-            may_have_written = state is State.IMPLICIT and await _may_have_written(driver)
-            await claim.create_tables(driver)
-            if may_have_written:
-                await claim.lock(driver, can_retry=False)
-                await claim.check(driver)
-
-        # A transaction of its own can be retried, which it takes to end a frozen leader's session.
-        if not may_have_written:
-            async with await _begin(driver, claim, State.IDLE, is_empty=True):
-                pass
+        if not driver.has_advisory_locks():
+            async with driver.transaction():
+                await driver.execute(sql.TABLE)
+                await driver.execute(sql.GROUP_TABLE)
+                await claim.open(driver, is_new=False)
+        elif state is State.IDLE or not await _commit_implicit(driver, claim):
+            await _enter_with_retries(driver, claim)
         driver.forget_reads()
 
 
 @contextlib.asynccontextmanager
 async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
-    with _using(driver) as use, explaining_timeouts(driver, claim):
+    async with _using(driver, claim) as use, explaining_timeouts(driver, claim):
         state = State.EXPLICIT if use.open_blocks else await driver.state()
         if state is State.EXPLICIT:
             async with _join(driver, claim, use):
                 yield
             return
 
+        # A shared block's last statement notices a lost fence without a savepoint.
+        has_mark = state is not State.IDLE or not _is_deferred(driver, claim)
         async with await _begin(driver, claim, state), explaining_disconnects(driver, claim):
-            async with _body(driver, state, use):
+            async with _body(driver, state, use, has_mark):
                 yield
-            await _verify(driver, claim, use)
+            await _verify(driver, claim, use, has_mark)
 
 
-async def _may_have_written(driver: Driver) -> bool:
-    if driver.has_unsent_writes() or not driver.is_postgres:
-        return True
-    return await driver.execute(sql.HAS_WRITTEN) == 1
+def _is_deferred(driver: Driver, claim: Claim) -> bool:
+    return claim.is_shared and driver.has_advisory_locks()
 
 
-async def _begin(
-    driver: Driver, claim: Claim, state: State, *, is_empty: bool = False
-) -> contextlib.AsyncExitStack:
+async def _commit_implicit(driver: Driver, claim: Claim) -> bool:
+    """Commits the open transaction. Returns whether it had writes, and so was fenced."""
+    async with driver.transaction():
+        has_written = driver.has_unsent_writes() or await driver.execute(sql.HAS_WRITTEN) == 1
+        if has_written:
+            await claim.open(driver, is_new=False)
+    return has_written
+
+
+async def _enter_with_retries(driver: Driver, claim: Claim) -> None:
+    retries = _Retries(claim, after_disconnect=driver.reconnects)
+    while True:
+        try:
+            return await claim.enter(driver)
+        except Exception as error:
+            if not retries.allows(error):
+                raise
+
+
+async def _begin(driver: Driver, claim: Claim, state: State) -> contextlib.AsyncExitStack:
     """Returns a fenced transaction, which commits when the result is exited."""
     # A retry would drop the earlier reads and writes of an implicit transaction.
-    can_retry = state is State.IDLE and not driver.is_in_test_case()
-    fresh_until = time.monotonic() + WAITS * claim.wait_max
-    tries_left = WAITS
+    is_new = state is State.IDLE and not driver.is_in_test_case()
+    retries = _Retries(claim, after_disconnect=False)
 
     while True:
-        # A busy job could outdate each new snapshot, so in the end an older one has to do.
-        is_early = time.monotonic() < fresh_until
-        wants_fresh_snapshot = can_retry and is_early and not is_empty
         try:
             async with contextlib.AsyncExitStack() as stack:
                 await stack.enter_async_context(driver.transaction())
-                await claim.lock(driver, can_retry=can_retry)
-                await claim.check(driver, wants_fresh_snapshot=wants_fresh_snapshot)
+                # A busy job could outdate each new snapshot, so in the end an older one has to do.
+                await claim.open(driver, is_new=is_new, rewrites=is_new and retries.is_early())
                 return stack.pop_all()
         except Exception as error:
-            code = sqlstate(error)
-            if code == TIMED_OUT or not is_early:
-                tries_left -= 1
-            if not can_retry or not tries_left or code not in (TIMED_OUT, _NOT_SERIALIZABLE):
+            if not is_new or not retries.allows(error):
                 raise
+
+
+class _Retries:
+    """Decides whether to take the fence again, in a transaction without the user's statements."""
+
+    def __init__(self, claim: Claim, *, after_disconnect: bool) -> None:
+        self._deadline = time.monotonic() + WAITS * claim.statement_max
+        self._after_disconnect = after_disconnect
+        self._tries_left = WAITS
+
+    def is_early(self) -> bool:
+        return time.monotonic() < self._deadline
+
+    def allows(self, error: Exception) -> bool:
+        # An early timeout is the session's own.
+        code = sqlstate(error)
+        if self.is_early() and code in (TIMED_OUT, *_CONFLICTS):
+            return True
+
+        self._tries_left -= 1
+        may_reconnect = self._after_disconnect and is_disconnect(error)
+        return (code in (NO_TABLE, *_CONFLICTS) or may_reconnect) and self._tries_left > 0
 
 
 @contextlib.asynccontextmanager
@@ -112,10 +142,9 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
         driver.refuse_savepoint()
 
     async with _failing_transaction(driver, use):
-        await claim.lock(driver, can_retry=False)
-        await claim.check(driver)
-    if is_outermost:
-        await driver.verify_no_savepoint(claim.resource)
+        await claim.open(driver, is_new=False)
+    if is_outermost and not claim.is_shared:
+        await claim.verify_no_savepoint(driver)
 
     async with explaining_disconnects(driver, claim):
         try:
@@ -130,6 +159,8 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
 
         async with _failing_transaction(driver, use):
             await _verify(driver, claim, use)
+    if is_outermost and claim.is_shared:
+        await claim.verify_no_savepoint(driver)
 
 
 @contextlib.asynccontextmanager
@@ -148,8 +179,11 @@ async def _failing_transaction(driver: Driver, use: _Use) -> AsyncIterator[None]
 
 
 @contextlib.asynccontextmanager
-async def _body(driver: Driver, state: State, use: _Use) -> AsyncIterator[None]:
-    await driver.execute(sql.MARK)
+async def _body(
+    driver: Driver, state: State, use: _Use, has_mark: bool = True
+) -> AsyncIterator[None]:
+    if has_mark:
+        await driver.execute(sql.MARK)
     use.open_blocks += 1
     try:
         async with driver.guard(state):
@@ -167,13 +201,16 @@ async def _undo(driver: Driver, claim: Claim, use: _Use) -> bool:
     return False
 
 
-async def _verify(driver: Driver, claim: Claim, use: _Use) -> None:
+async def _verify(driver: Driver, claim: Claim, use: _Use, has_mark: bool = True) -> None:
     """Raises unless the fence has held throughout the block, and the transaction can commit."""
     if use.failure is not None:
         raise use.failure if isinstance(use.failure, Exception) else broken_error()
 
     try:
-        await driver.execute(sql.RELEASE)
+        if has_mark:
+            await driver.execute(sql.RELEASE)
+        if _is_deferred(driver, claim):
+            await claim.close(driver)
     except Exception as error:
         if sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
             raise broken_error() from error
@@ -181,10 +218,13 @@ async def _verify(driver: Driver, claim: Claim, use: _Use) -> None:
     claim.refuse_ended_attempt()
 
 
-@contextlib.contextmanager
-def _using(driver: Driver) -> Iterator[_Use]:
+@contextlib.asynccontextmanager
+async def _using(driver: Driver, claim: Claim) -> AsyncIterator[_Use]:
     """Keeps a concurrent job from joining this one's transaction, and sharing its rollback."""
-    new = _Use(_current_task_or_thread())
+    new = _Use(_current_task_or_thread(), claim)
+    if id(driver.db) not in _uses:
+        _warn_if_nested(new)
+
     use = _uses.setdefault(id(driver.db), new)
     if use.owner is not new.owner:
         raise HustingsError(
@@ -199,6 +239,17 @@ def _using(driver: Driver) -> Iterator[_Use]:
             use.failure = None
         if use is new:
             del _uses[id(driver.db)]
+
+
+def _warn_if_nested(inner: _Use) -> None:
+    """Refusing it would be wrong if the connections lead to different databases."""
+    for outer in _uses.copy().values():
+        if outer.owner is inner.owner and outer.claim.resource == inner.claim.resource:
+            log.warning(
+                "a block inside the fenced block of %r uses another connection, and can wait for "
+                "it in vain. Pass the outer block's connection or session",
+                inner.claim.resource,
+            )
 
 
 def _current_task_or_thread() -> object:

@@ -14,10 +14,13 @@ from django.utils.connection import ConnectionProxy  # type: ignore[import-untyp
 
 from .._errors import HustingsError
 from . import sql
-from .driver import Driver, State, broken_error, savepoint_error
+from .driver import Driver, State, broken_error, first_text, savepoint_error
 
 
 class Django(Driver):
+    reconnects = True
+    undoes_blocks = True
+
     def __init__(self, db: Any) -> None:
         super().__init__(connections[db.alias])
         if not isinstance(db, ConnectionProxy) and db is not self.db:
@@ -40,6 +43,11 @@ class Django(Driver):
         with self.db.cursor() as cursor:
             cursor.execute(re.sub(r"\$\d", "(%s)", statement), parameters or None)
             return int(cursor.rowcount)
+
+    async def fetch(self, statement: str) -> str | None:
+        with self.db.cursor() as cursor:
+            cursor.execute(statement)
+            return first_text(cursor.fetchone())
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:

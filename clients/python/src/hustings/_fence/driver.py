@@ -31,6 +31,11 @@ class State(enum.Enum):
 class Driver(abc.ABC):
     is_postgres = True
     is_async = False
+    knows_savepoints = True
+    # Whether a new transaction gets a new connection after the loss of the last.
+    reconnects = False
+    # Whether `guard` may roll back to the block's savepoint.
+    undoes_blocks = False
 
     def __init__(self, db: Any) -> None:
         self.db = db
@@ -41,6 +46,10 @@ class Driver(abc.ABC):
     @abc.abstractmethod
     async def execute(self, statement: str, *parameters: object) -> int:
         """Returns the number of rows that were changed or, in PostgreSQL, selected."""
+
+    @abc.abstractmethod
+    async def fetch(self, statement: str) -> str | None:
+        """Returns the first column of the first row."""
 
     @abc.abstractmethod
     def transaction(self) -> AbstractAsyncContextManager[object]:
@@ -63,9 +72,15 @@ class Driver(abc.ABC):
         """Raises if the library knows of an open savepoint."""
         return
 
-    async def verify_no_savepoint(self, resource: str) -> None:
-        """Raises if the server says that the fence was taken in a savepoint."""
-        return
+    async def commit_at_once(self, *statements: str) -> None:
+        """Runs a transaction. If the library can send it whole, no pause can leave it idle."""
+        async with self.transaction():
+            for statement in statements:
+                await self.execute(statement)
+
+    def has_advisory_locks(self) -> bool:
+        # In a test case, the limits would outlast the block, and end the connection of a slow test.
+        return self.is_postgres and not self.is_in_test_case()
 
     def has_unsent_writes(self) -> bool:
         return False
@@ -76,6 +91,13 @@ class Driver(abc.ABC):
     def is_in_test_case(self) -> bool:
         """Whether a test framework holds a transaction open, and will roll it back."""
         return False
+
+
+def first_text(row: Any) -> str | None:
+    if row is None:
+        return None
+    # psycopg does not decode the text of a database in SQL_ASCII.
+    return row[0].decode(errors="replace") if isinstance(row[0], bytes) else str(row[0])
 
 
 def savepoint_error() -> HustingsError:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, explain
 from .claim import Claim
-from .driver import Driver, sqlstate
+from .driver import Driver, State, sqlstate
 
 TIMED_OUT = "57014"
 _IDLE_TIMED_OUT = "25P03"
-_TRANSACTION_TIMED_OUT = "25P04"
+_TERMINATED = "57P01"
 _LAG_INTERVAL = 0.02
 # asyncpg makes this code up when the socket closes.
 _NO_CONNECTION = "08003"
@@ -26,10 +26,10 @@ _CLOSED_ERRORS = (
 )
 
 
-@contextlib.contextmanager
-def explaining_timeouts(driver: Driver, claim: Claim) -> Iterator[None]:
+@contextlib.asynccontextmanager
+async def explaining_timeouts(driver: Driver, claim: Claim) -> AsyncIterator[None]:
     """Handles the errors in which the server has named a timeout, and a blocked event loop."""
-    lag = _LoopLag(_idle_max(claim)) if driver.is_async and driver.is_postgres else None
+    lag = _LoopLag(claim.idle_max) if driver.is_async and driver.is_postgres else None
     started = time.monotonic()
     try:
         yield
@@ -37,13 +37,10 @@ def explaining_timeouts(driver: Driver, claim: Claim) -> Iterator[None]:
         code = sqlstate(error)
         # A timeout that comes before the fence's is the application's own.
         elapsed = time.monotonic() - started
-        if code == _IDLE_TIMED_OUT and elapsed >= _idle_max(claim):
+        if code == _IDLE_TIMED_OUT and elapsed >= claim.idle_max:
             _blame_idling(error, claim)
-        elif code == _TRANSACTION_TIMED_OUT and elapsed >= claim.wait_max:
-            _blame(error, claim, "the transaction took too long. Split it")
-        elif code == TIMED_OUT and elapsed >= claim.wait_max and "user request" not in str(error):
-            cause = "a statement ran or waited for a lock too long"
-            _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+        elif code == TIMED_OUT and elapsed >= claim.statement_max:
+            await _explain_timeout(error, driver, claim)
         elif lag and lag.has_exceeded_limit() and _is_unexplained_disconnect(error):
             _blame_idling(error, claim, "Do not block the event loop")
         raise
@@ -56,8 +53,7 @@ def explaining_timeouts(driver: Driver, claim: Claim) -> Iterator[None]:
 async def explaining_disconnects(driver: Driver, claim: Claim) -> AsyncIterator[None]:
     """psycopg2 and asyncpg drop the server's reason, so only the idle time rules out an outage."""
     idle = _IdleTime()
-    has_limits = driver.is_postgres and not driver.is_in_test_case()
-    timing = driver.timing(idle.record_statement) if has_limits else None
+    timing = driver.timing(idle.record_statement) if driver.has_advisory_locks() else None
     if timing is None:
         yield
         return
@@ -72,7 +68,7 @@ async def explaining_disconnects(driver: Driver, claim: Claim) -> AsyncIterator[
 
         # If the driver's error was caught, the block raises its own.
         has_ended = _is_unexplained_disconnect(error) or type(error) is HustingsError
-        if has_ended and idle.longest >= _idle_max(claim):
+        if has_ended and idle.longest >= claim.idle_max:
             _blame_idling(error, claim)
         raise
 
@@ -114,17 +110,38 @@ def _is_unexplained_disconnect(error: Exception) -> bool:
     return code == _NO_CONNECTION or (code is None and type(error).__name__ in _CLOSED_ERRORS)
 
 
-def _idle_max(claim: Claim) -> float:
-    return claim.wait_max / 2
+def is_disconnect(error: Exception) -> bool:
+    return sqlstate(error) in (_IDLE_TIMED_OUT, _TERMINATED) or _is_unexplained_disconnect(error)
+
+
+async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> None:
+    # The fence's own wait names its cause, and a cancellation is the application's.
+    headline = str(error).partition("\n")[0]
+    if "the fence of" in headline or "user request" in headline:
+        return
+
+    blocker = None
+    with contextlib.suppress(Exception):
+        in_transaction = await driver.state() is not State.IDLE
+        blocker = await claim.find_blocker(driver, in_transaction=in_transaction)
+
+    if blocker:
+        explain(error, f"a statement outlasted wait_max, and {blocker}")
+    else:
+        cause = "a statement ran or waited for a lock too long"
+        _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
 
 
 def _blame_idling(
     error: Exception, claim: Claim, remedy: str = "Do slow work outside the block"
 ) -> None:
-    cause = f"the transaction was idle for over {_idle_max(claim):g} s, which closes its connection"
+    cause = f"the transaction was idle for over {claim.idle_max:g} s, which closes its connection"
     _blame(error, claim, f"{cause}. {remedy}")
 
 
 def _blame(error: Exception, claim: Claim, advice: str) -> None:
-    limit = f"the fence of {claim.resource!r} has wait_max={claim.wait_max:g}"
-    explain(error, f"{limit}, and {advice}, or raise wait_max")
+    if claim.has_default_limits:
+        limit, remedy = "its default limits", f"raise wait_max above {2 * claim.idle_max:g}"
+    else:
+        limit, remedy = f"wait_max={claim.wait_max:g}", "raise wait_max"
+    explain(error, f"the fence of {claim.resource!r} has {limit}, and {advice}, or {remedy}")

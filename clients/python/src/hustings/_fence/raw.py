@@ -11,7 +11,7 @@ from typing import Any
 
 from .._errors import HustingsError
 from . import sql
-from .driver import Driver, State, savepoint_error
+from .driver import Driver, State, first_text
 
 # The ids of the sqlite3 connections that a failed fence has made read-only.
 _read_only: set[int] = set()
@@ -38,6 +38,9 @@ class Sqlite(Driver):
     async def execute(self, statement: str, *parameters: object) -> int:
         named = {str(number): value for number, value in enumerate(parameters, 1)}
         return int(self.db.execute(statement, named).rowcount)
+
+    async def fetch(self, statement: str) -> str | None:
+        return first_text(self.db.execute(statement).fetchone())
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
@@ -73,9 +76,7 @@ class Sqlite(Driver):
 
 
 class _Postgres(Driver):
-    async def verify_no_savepoint(self, resource: str) -> None:
-        if not await self.execute(sql.IS_OUTSIDE_SAVEPOINT, resource):
-            raise savepoint_error()
+    knows_savepoints = False
 
     async def fail_transaction(self) -> None:
         # A new transaction has no savepoint through which the caller could recover.
@@ -96,6 +97,12 @@ class Asyncpg(_Postgres):
         tag = await self.db.execute(statement, *parameters)
         rows = tag.rpartition(" ")[2]
         return int(rows) if rows.isdecimal() else 0
+
+    async def fetch(self, statement: str) -> str | None:
+        return first_text(await self.db.fetchrow(statement))
+
+    async def commit_at_once(self, *statements: str) -> None:
+        await self.execute("; ".join(statements))
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
@@ -155,12 +162,26 @@ class Psycopg(_Postgres):
         return State.IMPLICIT
 
     async def execute(self, statement: str, *parameters: object) -> int:
-        async with _entered(self._cursor(self.db)) as cursor:
-            try:
-                await _result(cursor.execute(statement, parameters))
-            finally:
-                await self._sync_pipeline()
-            return int(cursor.rowcount)
+        return int((await self._send(statement, parameters)).rowcount)
+
+    async def fetch(self, statement: str) -> str | None:
+        cursor = await self._send(statement, ())
+        return first_text(await _result(cursor.fetchone()))
+
+    async def commit_at_once(self, *statements: str) -> None:
+        if self.db.autocommit and not self.db.pgconn.pipeline_status:
+            await self.execute("; ".join(statements))
+        else:
+            await super().commit_at_once(*statements)
+
+    async def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
+        cursor = self._cursor(self.db, row_factory=sys.modules["psycopg"].rows.tuple_row)
+        try:
+            # Preparing takes a round trip, and the text changes with each token and resource.
+            await _result(cursor.execute(statement, parameters, prepare=False))
+        finally:
+            await self._sync_pipeline()
+        return cursor
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:

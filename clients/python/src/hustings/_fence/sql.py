@@ -1,4 +1,4 @@
-"""The fence's statements. A test compares them with those of Node and Rust.
+"""The fence's other statements. A test compares the first four with those of Rust.
 
 Each parameter occurs once, and in order, so that `%s` can replace it.
 """
@@ -6,33 +6,6 @@ Each parameter occurs once, and in order, so that `%s` can replace it.
 TABLE = "CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)"
 GROUP_TABLE = """CREATE TABLE IF NOT EXISTS raft_fence_group
 (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)"""
-POSTGRES_TABLES = """DO $$ DECLARE home text; BEGIN
-  IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
-    PERFORM pg_advisory_xact_lock(7527049296041895795);
-    SELECT relnamespace::regnamespace || '.' INTO home FROM pg_class
-      WHERE oid IN (to_regclass('raft_fence'), to_regclass('raft_fence_group'));
-    EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home,
-      'raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)');
-    EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home,
-      'raft_fence_group (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)');
-  END IF;
-END $$"""
-LIMITS = """SELECT set_config('statement_timeout', '{statement_ms}ms', true),
-set_config('idle_in_transaction_session_timeout', '{idle_ms}ms', true)"""
-LOCK = """SELECT
-  CASE WHEN current_setting('transaction_timeout', true) IS NOT NULL
-    THEN set_config('transaction_timeout', '{transaction_ms}ms', true) END,
-  CASE WHEN NOT pg_try_advisory_xact_lock(key) THEN (
-    SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid),
-      LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # key AS held) AS decoded
-    WHERE locktype = 'advisory' AND objsubid = 1 AND granted
-      AND datname = current_database() AND xact_start < now() - interval '{idle_ms}ms'
-    GROUP BY pid HAVING bool_or(held = 0)
-      AND bool_or(held BETWEEN greatest(1, token - 274877906944) AND token - 1)
-  ) END,
-  pg_advisory_xact_lock(key), pg_advisory_xact_lock(key # token)
-FROM (SELECT hashtextextended($1::text, $2::bigint # 'raft_fence'::regclass::bigint) AS key,
-  $3::bigint AS token) AS given"""
 BIND = """INSERT INTO raft_fence_group (resource, group_key) VALUES ($1, $2)
 ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key
 WHERE raft_fence_group.group_key = excluded.group_key"""
@@ -43,14 +16,8 @@ WHERE fence - COALESCE((SELECT newest FROM raft_fence WHERE resource = given.res
 ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest
 WHERE raft_fence.newest <= excluded.newest"""
 
-# BIND and ENTER for a row that is already right. They change nothing, so they do not conflict with
-# the snapshot of another job. The row lock still fails on a snapshot that misses a newer token.
-IS_BOUND = "SELECT 1 FROM raft_fence_group WHERE resource = $1 AND group_key = $2"
-HOLD = "SELECT 1 FROM raft_fence WHERE resource = $1 AND newest = $2 FOR NO KEY UPDATE"
-
-# A savepoint writes and locks rows under a transaction id of its own.
-IS_OUTSIDE_SAVEPOINT = """SELECT 1 FROM raft_fence WHERE resource = $1
-AND (txid_current() & 4294967295)::text IN (xmin::text, xmax::text)"""
+# Waits on the server, which works alike in a thread, a task and a greenlet.
+NAP = "SELECT pg_sleep(0.01)::text"
 HAS_WRITTEN = "SELECT 1 WHERE txid_current_if_assigned() IS NOT NULL"
 FAIL = "DO $$ BEGIN RAISE 'hustings: the fence failed, so this transaction must not commit'; END $$"
 
@@ -58,3 +25,14 @@ FAIL = "DO $$ BEGIN RAISE 'hustings: the fence failed, so this transaction must 
 MARK = "SAVEPOINT hustings_fence"
 UNDO = "ROLLBACK TO SAVEPOINT hustings_fence"
 RELEASE = "RELEASE SAVEPOINT hustings_fence"
+
+# The opening statement of a new shared transaction that need not wait or store anything, at a
+# fraction of its cost. If this returns no row, that statement must follow.
+SHARE = """SELECT set_config('statement_timeout', '{statement_ms}', true),
+  set_config('idle_in_transaction_session_timeout', '{idle_ms}', true),
+  set_config('hustings.fences', key || '=shared', true), pg_advisory_xact_lock_shared((~key) # {token})::text
+FROM (SELECT hashtextextended(resource, (ARRAY[{group_keys}]::bigint[])[1] # 'raft_fence'::regclass::bigint) AS key
+  FROM raft_fence JOIN raft_fence_group USING (resource)
+  WHERE resource = convert_from(decode('{resource_hex}', 'hex'), 'UTF8') COLLATE "default"
+    AND newest = {token} AND group_key = ANY (ARRAY[{group_keys}]::bigint[]) OFFSET 0) AS entered
+WHERE pg_try_advisory_xact_lock_shared(~key)"""

@@ -14,7 +14,7 @@ from sqlalchemy.exc import UnboundExecutionError
 from sqlalchemy.orm import SessionTransactionOrigin
 
 from .._errors import HustingsError
-from .driver import Driver, State, broken_error, finish, savepoint_error
+from .driver import Driver, State, broken_error, finish, first_text, savepoint_error
 
 _ONE_ENGINE = (
     "a fence protects one database, and this session has several binds or no default one. "
@@ -23,6 +23,8 @@ _ONE_ENGINE = (
 
 
 class ConnectionDriver(Driver):
+    reconnects = True
+
     def __init__(self, db: Any) -> None:
         super().__init__(db)
         dialect = self._bind().dialect.name
@@ -40,16 +42,22 @@ class ConnectionDriver(Driver):
         return State.IMPLICIT
 
     async def execute(self, statement: str, *parameters: object) -> int:
+        result = self._send(statement, parameters)
+        return len(result.all()) if result.returns_rows else int(result.rowcount)
+
+    async def fetch(self, statement: str) -> str | None:
+        return first_text(self._send(statement, ()).first())
+
+    def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
         connection = self._connection()
         self._require_transaction(connection)
 
         named = {f"p{number}": value for number, value in enumerate(parameters, 1)}
-        result = connection.execute(
+        return connection.execute(
             text(re.sub(r"\$(\d)", r"(:p\1)", statement)),
             named,
             execution_options={"stream_results": False, "yield_per": None},
         )
-        return len(result.all()) if result.returns_rows else int(result.rowcount)
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:

@@ -45,7 +45,6 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
     let mut expected = vec![
         ("TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
         ("GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
-        ("POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
         ("BIND".to_owned(), Fence::BIND_SQL.to_owned()),
         ("ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
         (
@@ -53,11 +52,6 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
             format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),
         ),
     ];
-    for wait_max in [FENCE_WAIT_MAX, Duration::from_millis(7501)] {
-        let claim = format!("Claim('orders', None, {})", wait_max.as_secs_f64());
-        expected.push((format!("{claim}._timed(LIMITS, 1)"), Fence::postgres_limits_sql(wait_max)));
-        expected.push((format!("{claim}._timed(LOCK, 1)"), Fence::postgres_lock_sql(wait_max)));
-    }
     let keys = ["main", "search", "a", "b"].map(|group| (group, fence_of(group, 1).group_key()));
     assert!(keys.iter().any(|(_, key)| *key < 0) && keys.iter().any(|(_, key)| *key > 0));
     for (group, key) in keys {
@@ -66,7 +60,7 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
 
     let script = "import sys\n\
         from hustings.fence import transaction\n\
-        from hustings._fence.claim import Claim, group_key\n\
+        from hustings._fence.claim import group_key\n\
         from hustings._fence.sql import *\n\
         for expression in sys.argv[1:]: print(eval(expression), end='\\0')";
     let output = python(script)

@@ -1,0 +1,37 @@
+// Lets each attempt enter a resource exclusively once, before any of its blocks shares the lock.
+
+import type { Lease } from "../lease.js";
+
+/** Forgetting a resource only costs another entry. */
+const ENTERED_MAX = 10_000;
+
+export class Entries {
+  readonly #entered = new Set<string>();
+  readonly #entering = new Map<string, Promise<unknown>>();
+
+  hasEntered(resource: string): boolean {
+    return this.#entered.has(resource);
+  }
+
+  /** Calls `lock`. A shared block first waits for an entry that is in progress. */
+  async entering(resource: string, isShared: boolean, lock: () => Promise<void>): Promise<void> {
+    if (isShared && this.#entering.has(resource)) await this.#entering.get(resource);
+    if (this.hasEntered(resource)) return lock();
+
+    const entry = lock().then(() => {
+      if (this.#entered.size >= ENTERED_MAX) this.#entered.clear();
+      this.#entered.add(resource);
+    });
+    this.#entering.set(resource, Promise.allSettled([entry]));
+    await entry.finally(() => this.#entering.delete(resource));
+  }
+}
+
+const all = new WeakMap<object, Entries>();
+
+export function entriesOf(lease: Lease | undefined): Entries {
+  // Under plain `hustings run`, the process is the attempt.
+  const entries = all.get(lease ?? process) ?? new Entries();
+  all.set(lease ?? process, entries);
+  return entries;
+}

@@ -1,0 +1,127 @@
+// The templates of the fence, which docs/internals/fence.md explains. A test compares them with
+// those of Python, and with the commented ones in src/elector/fence/postgres.
+
+/** Allows the fence its wait. Returns 'true' if the transaction has locked rows before its fence. */
+export const PREPARE = `SELECT (txid_current_if_assigned() IS NOT NULL AND coalesce(current_setting('hustings.fences', true), '') = '')::text,
+  set_config('statement_timeout', (3 * {statement_ms} + 500)::text, true) AS timeout,
+  set_config('hustings.prepared', 'on', true) AS prepared`;
+
+/** Locks the resource and checks the token, or raises. */
+export const OPEN = `DO $$ DECLARE
+  fenced text := convert_from(decode('{resource_hex}', 'hex'), 'UTF8');
+  groups bigint[] := ARRAY[{group_keys}]::bigint[];
+  fences text := coalesce(current_setting('hustings.fences', true), '');
+  lock_timeout text := current_setting('lock_timeout');
+  key bigint;
+  wanted bigint;
+  left_ms bigint;
+  formers bigint;
+  home text;
+BEGIN
+  IF {is_prepared} AND current_setting('hustings.prepared', true) IS DISTINCT FROM 'on' THEN
+    RAISE USING MESSAGE = 'hustings.fence=' || 'no_transaction';
+  END IF;
+  PERFORM set_config('statement_timeout', '{statement_ms}', true),
+    set_config('idle_in_transaction_session_timeout', '{idle_ms}', true),
+    set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+
+  IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
+    PERFORM pg_advisory_xact_lock(7527049296041895795);
+    SELECT relnamespace::regnamespace || '.' INTO home FROM pg_class
+      WHERE oid IN (to_regclass('raft_fence'), to_regclass('raft_fence_group'));
+    EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home,
+      'raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)');
+    EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home,
+      'raft_fence_group (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)');
+  END IF;
+
+  key := hashtextextended(fenced, coalesce(groups[1], 0) # 'raft_fence'::regclass::bigint);
+  IF '{mode}' = 'exclusive' AND substring(fences FROM key || '=([a-z]+)') = 'shared' THEN
+    RAISE USING MESSAGE = 'hustings.fence=' || 'upgrade';
+  END IF;
+
+  PERFORM pg_advisory_xact_lock_shared((~key) # {token});
+  FOREACH wanted IN ARRAY CASE WHEN {is_deferred} THEN ARRAY[~key] ELSE ARRAY[~key, key] END LOOP
+    WHILE NOT pg_try_advisory_xact_lock{lock_suffix}(wanted) LOOP
+      PERFORM pg_stat_clear_snapshot();
+      SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
+      INTO formers FROM pg_stat_activity
+      WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid() AND pid IN (
+        SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
+        WHERE locktype = 'advisory' AND objsubid = 1 GROUP BY pid
+        HAVING bool_or(held = 0) AND bool_or(held BETWEEN greatest(1, {token} - 274877906944) AND {token} - 1));
+
+      left_ms := 3 * {statement_ms} - 1000 * extract(epoch FROM clock_timestamp() - statement_timestamp());
+      IF left_ms < 1 THEN
+        RAISE query_canceled USING MESSAGE = concat('the fence of ', quote_literal(fenced), ' is held by ', coalesce((
+          SELECT concat('session ', pid, ' (' || state || ')', '. If that is stuck, run SELECT pg_terminate_backend(', pid, ')')
+          FROM pg_locks JOIN pg_stat_activity USING (pid)
+          WHERE locktype = 'advisory' AND objsubid = 1 AND granted AND datname = current_database()
+            AND pid <> pg_backend_pid() AND (classid::bigint << 32 | objid::bigint) = wanted
+          ORDER BY xact_start LIMIT 1), 'others'), '. Keep blocks short, make them shared, or raise {wait_max_name}');
+      END IF;
+
+      BEGIN
+        PERFORM set_config('lock_timeout', least(left_ms, CASE WHEN formers > 0 OR wanted = key THEN 250 END)::text, true);
+        PERFORM pg_advisory_xact_lock{lock_suffix}(wanted);
+        PERFORM set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+      EXCEPTION WHEN lock_not_available THEN
+      END;
+    END LOOP;
+  END LOOP;
+
+  IF '{lock_suffix}' = '' THEN
+    PERFORM pg_advisory_xact_lock(key # {token});
+  END IF;
+
+  PERFORM FROM raft_fence_group WHERE resource = fenced AND group_key = ANY (groups);
+  IF cardinality(groups) > 0 AND ({rewrites} OR NOT FOUND) THEN
+    INSERT INTO raft_fence_group AS bound (resource, group_key) VALUES (fenced, groups[1])
+    ON CONFLICT (resource) DO UPDATE SET group_key = bound.group_key WHERE bound.group_key = ANY (groups);
+    IF NOT FOUND THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'wrong_group';
+    END IF;
+  END IF;
+
+  PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
+  IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
+    IF {token} - coalesce((SELECT newest FROM raft_fence WHERE resource = fenced), 0) > 274877906944 THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'implausible';
+    END IF;
+    INSERT INTO raft_fence AS stored (resource, newest) VALUES (fenced, {token})
+    ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest WHERE stored.newest <= excluded.newest;
+    IF NOT FOUND THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'outdated';
+    END IF;
+  END IF;
+
+  PERFORM set_config('lock_timeout', lock_timeout, true), pg_stat_clear_snapshot(),
+    set_config('hustings.fences', concat(fences, CASE WHEN strpos(fences, key::text) = 0 THEN ' ' || key || '={mode}' END), true);
+END $$`;
+
+/** Ends a shared block. From here to the commit, a successor of release 0.1.2 waits too. */
+export const CLOSE = `SELECT CASE
+  WHEN strpos(coalesce(current_setting('hustings.fences', true), ''), key::text) = 0 THEN 'broken'
+  WHEN NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced AND newest = {token}) THEN 'outdated'
+  WHEN pg_advisory_xact_lock_shared(key) IS NULL THEN 'broken'
+  WHEN EXISTS (SELECT FROM raft_fence WHERE resource = fenced AND newest = {token} FOR SHARE) THEN 'held'
+  ELSE 'outdated' END
+FROM (SELECT convert_from(decode('{resource_hex}', 'hex'), 'UTF8') COLLATE "default" AS fenced) AS given,
+  hashtextextended(fenced, coalesce((ARRAY[{group_keys}]::bigint[])[1], 0) # 'raft_fence'::regclass::bigint) AS key`;
+
+/** Describes the session that has held row locks the longest. */
+export const BLOCKER = `SELECT concat('session ', pid, ' (', state, ', ', extract(epoch FROM clock_timestamp() - xact_start)::bigint,
+  ' s) may block writes to ', tables, '. If its leader is gone, run SELECT pg_terminate_backend(', pid,
+  '). Lock rows only after the fence')
+FROM pg_stat_activity AS other, LATERAL (
+  SELECT left(string_agg(DISTINCT relname, ', '), 40) AS tables FROM pg_locks JOIN pg_class ON oid = relation
+  WHERE pid = other.pid AND relkind = 'r' AND mode <> 'AccessShareLock') AS locked
+WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_xid IS NOT NULL AND tables IS NOT NULL
+  AND wait_event_type IS DISTINCT FROM 'Lock' AND xact_start < clock_timestamp() - 2 * interval '{grace_ms}ms'
+ORDER BY state = 'active', xact_start LIMIT 1`;
+
+/** A savepoint writes and locks rows under a transaction id of its own. */
+export const IS_OUTSIDE_SAVEPOINT = `SELECT (
+  EXISTS (SELECT FROM raft_fence WHERE resource = convert_from(decode('{resource_hex}', 'hex'), 'UTF8') COLLATE "default"
+    AND (txid_current() & 4294967295)::text IN (xmin::text, xmax::text))
+  OR (SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'transactionid') = 1)::text`;

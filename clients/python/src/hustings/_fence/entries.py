@@ -1,0 +1,56 @@
+"""Lets each attempt enter a resource exclusively once, before any of its blocks shares the lock."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+import weakref
+from collections.abc import AsyncIterator
+
+from .._leadership import Lease
+from . import sql
+from .driver import Driver
+
+# Forgetting a resource only costs another entry.
+_ENTERED_MAX = 10_000
+
+
+class Entries:
+    def __init__(self) -> None:
+        self._entered: set[str] = set()
+        self._entering: dict[str, Driver] = {}
+
+    def has_entered(self, resource: str) -> bool:
+        return resource in self._entered
+
+    def forget(self, resource: str) -> None:
+        self._entered.discard(resource)
+
+    @contextlib.asynccontextmanager
+    async def entering(self, resource: str, driver: Driver, patience: float) -> AsyncIterator[None]:
+        """Surrounds the taking of the lock. Waits up to `patience` for an entry in progress."""
+        deadline = time.monotonic() + patience
+        try:
+            while not self.has_entered(resource):
+                is_first = self._entering.setdefault(resource, driver) is driver
+                if is_first or time.monotonic() >= deadline:
+                    break
+                await driver.execute(sql.NAP)
+
+            yield
+
+            if len(self._entered) >= _ENTERED_MAX:
+                self._entered.clear()
+            self._entered.add(resource)
+        finally:
+            if self._entering.get(resource) is driver:
+                del self._entering[resource]
+
+
+_of_leases: weakref.WeakKeyDictionary[Lease, Entries] = weakref.WeakKeyDictionary()
+# Under plain `hustings run`, the process is the attempt.
+_of_process = Entries()
+
+
+def entries_of(lease: Lease | None) -> Entries:
+    return _of_process if lease is None else _of_leases.setdefault(lease, Entries())
