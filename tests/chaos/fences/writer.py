@@ -1,0 +1,124 @@
+"""Drives a process that writes under one token, in any language.
+
+The process gets its driver, a URL and its token as arguments, and one JSON request on each line of
+its input. It serves them concurrently, each on a new connection, and prints `[id, state]`.
+
+| op | meaning | states |
+|---|---|---|
+| `enter` | Enters `resource` for `attempt`. | `done`, `refused`, or the error's text |
+| `write` | Runs `before`, the fence if there is a `resource`, and `steps` in a transaction. | `inside`, and then as `enter` |
+| `retry` | Ends the newest attempt, and begins the next. The first is 0. | `done` |
+| `go` | Ends every step `hold`. | `done` |
+
+A step is SQL, a sleep in seconds, or `hold`. With asyncpg, `stall` leaves an exchange unfinished.
+With `fails_attempt`, Rust returns the error from its work, and prints what the member has recorded.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import queue
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+from pathlib import Path
+from typing import Any
+
+from database import PATIENCE
+
+HERE = Path(__file__).parent
+RUST = ["sqlx", "tokio-postgres"]
+DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
+# The Python package of the last release, with psycopg.
+RELEASED = "released"
+
+
+class Call:
+    def __init__(self) -> None:
+        self.states: queue.SimpleQueue[str] = queue.SimpleQueue()
+
+    def inside(self) -> Call:
+        state = self.states.get(timeout=PATIENCE)
+        assert state == "inside", state
+        return self
+
+    def result(self) -> str:
+        state = self.states.get(timeout=PATIENCE)
+        return self.result() if state == "inside" else state
+
+
+class Writer:
+    def __init__(self, driver: str, url: str, token: int) -> None:
+        self.driver = driver
+        self.token = token
+        self.attempt = -1
+        self._ids = itertools.count()
+        self._calls: dict[int, Call] = {}
+        self._log = tempfile.TemporaryFile("a+")  # noqa: SIM115 - `close` closes it
+
+        root = Path(os.environ["RELEASED_CHECKOUT"]) if driver == RELEASED else HERE.parents[2]
+        self._process: Any = subprocess.Popen(
+            [*_program(driver), driver, url, str(token)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log,
+            bufsize=0,
+            env={**os.environ, "PYTHONPATH": str(root / "clients/python/src")},
+        )
+        threading.Thread(target=self._read, daemon=True).start()
+        self.retry()
+
+    def enter(self, **options: object) -> Call:
+        return self._send("enter", **options)
+
+    def write(self, *steps: str | float, attempt: int | None = None, **options: object) -> Call:
+        attempt = self.attempt if attempt is None else attempt
+        insert = f"INSERT INTO writes VALUES ({self.token}, {attempt})"
+        return self._send("write", steps=[insert, *steps], attempt=attempt, **options)
+
+    def retry(self) -> None:
+        self._send("retry").result()
+        self.attempt += 1
+
+    def go(self) -> None:
+        self._send("go").result()
+
+    def freeze(self) -> None:
+        self._process.send_signal(signal.SIGSTOP)
+
+    def resume(self) -> None:
+        self._process.send_signal(signal.SIGCONT)
+
+    def log(self) -> str:
+        self._log.seek(0)
+        return self._log.read()
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        print(self.log())
+        self._log.close()
+
+    def _send(self, op: str, **fields: object) -> Call:
+        number = next(self._ids)
+        call = self._calls[number] = Call()
+        request = {"id": number, "op": op, "resource": "orders", "attempt": self.attempt, **fields}
+        self._process.stdin.write(json.dumps(request).encode() + b"\n")
+        return call
+
+    def _read(self) -> None:
+        for line in self._process.stdout:
+            number, state = json.loads(line)
+            self._calls[number].states.put(state)
+
+
+def _program(driver: str) -> list[str]:
+    if driver in RUST:
+        return [os.environ["RUST_WRITER"]]
+    if driver == "pg":
+        return ["node", str(HERE / "node_writer.mjs")]
+    return [sys.executable, str(HERE / "python_writer.py")]
