@@ -1,5 +1,5 @@
-//! Analyses the exported spans of agents: request timelines, costs and the call graph. An *act* is
-//! one operation of an agent, such as a model call. A *request* is the acts of one job.
+//! Analyses the exported spans of agents: request timelines, costs and the call graph. It reads the
+//! spans as [`Act`]s, and groups those into [`Request`]s.
 //!
 //! ```
 //! use hustings::trace::Reader;

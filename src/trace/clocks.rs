@@ -1,7 +1,6 @@
 //! Puts the records of all members on one clock, whatever their wall clocks did.
 //!
-//! 1. `steps`: a process's monotonic clock shows where its wall clock was set. Its *steady time* is
-//!    its wall time without those steps.
+//! 1. `steps`: a process's monotonic clock shows where its wall clock was set.
 //! 2. `exchanges` and `hints` compare the clocks of two processes.
 //! 3. `solve` turns the comparisons into a `track` of corrections for each process, and `reference`
 //!    decides which clocks are right.

@@ -1,5 +1,4 @@
-//! Explains incidents: merges the records of all members, finds the cause, and gives advice. *The
-//! evidence* is all records that were read. An *era* is a term that had a leader.
+//! Explains incidents: merges the records of all members, finds the cause, and gives advice.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -22,14 +21,6 @@
 //! A [`History`] is the one model under every command: its [eras](History::eras),
 //! [intervals](History::intervals) and [incidents](History::incidents). A cause is named only where
 //! the evidence excludes its rivals; otherwise it is [unknown](Cause::Unknown), with the candidates.
-
-// The terms of all three stages:
-// - The *work* is the application code that runs only on the leader. A *run* is one execution of
-//   it, or a failed attempt of a job. A *holder* is a socket client that runs it.
-// - A *gap* is a time without work, and a *stretch* a part of it in which nothing changed.
-// - An *incident* is a leader change or a member's fault. An *episode* is what a report explains.
-// - A *sign of life* is a member's periodic status report, and a *miss* its failure to reach a peer.
-// - A *stall* is a time in which a process did not run, and a *cut* is a network partition.
 
 mod diagnosis;
 mod report;

@@ -233,7 +233,7 @@ pub enum Fact {
         /// The new leader.
         leader: Name,
     },
-    /// The application's leader-only work began in the node's current term.
+    /// The work began in the node's current term.
     WorkStarted,
     /// The user's work ended.
     WorkEnded {
@@ -387,7 +387,7 @@ pub enum Fact {
         /// The peer.
         peer: Name,
     },
-    /// A condition (a lasting problem) began, changed or ended.
+    /// A condition began, changed or ended.
     Condition {
         /// Its code: `no_quorum`, `other_cluster`.
         condition: Name,

@@ -1,8 +1,6 @@
 //! The figures and the timeline of each job, for `hustings stats` and `render`. Not public API.
 //!
-//! A *run* is one due time, and may take several *attempts*. It is *lost* if it started and did not
-//! succeed, and *missed* if it never started. Each counts at the time of its record, which is
-//! written when it has ended.
+//! A run counts at the time of its record, which is written when it has ended.
 
 mod conditions;
 mod tally;
@@ -16,7 +14,7 @@ use super::time::{Band, clock, date};
 use super::{Fact, Name, Source};
 use tally::Tally;
 
-/// The recorded runs of one job.
+/// The recorded runs of one job. A run is one due time, and may take several attempts.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct JobHistory {
@@ -24,9 +22,9 @@ pub struct JobHistory {
     pub is_continuous: bool,
     /// The runs that succeeded, without repeats.
     pub succeeded: u64,
-    /// The lost runs, by reason.
+    /// The runs that started and did not succeed, by reason.
     pub lost: BTreeMap<Name, u64>,
-    /// The missed due times, by reason.
+    /// The due times whose run never started, by reason.
     pub missed: BTreeMap<Name, u64>,
     /// The due times that passed during a pause.
     pub paused: u64,

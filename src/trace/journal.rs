@@ -1,9 +1,7 @@
-//! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields. A
-//! journal is a member's event file. Its `run` lines name a process and give its wall-clock time.
+//! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields. The
+//! `run` lines name a process and give its wall-clock time.
 //!
-//! Each line becomes a `Record` with a `Fact`, the typed event. The parser first *selects* the
-//! line's process (a `Who`) in `Processes` (trace/processes.rs). `emit` there passes the record to
-//! the callback `each`, or buffers it until its cluster and wall-clock time are known.
+//! The parser selects each line's process in `Processes`, and emits the record there.
 
 mod kind;
 mod scan;

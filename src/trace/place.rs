@@ -1,4 +1,4 @@
-//! The file and line being read, for the sources of records and for flaws (read errors).
+//! The file and line being read, for the sources of records and for flaws.
 
 use super::{Flaw, Name, Source, printable};
 

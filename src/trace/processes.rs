@@ -1,12 +1,10 @@
-//! Assigns records (events read from a trace) to processes, and processes to clusters.
+//! Assigns records to processes, and processes to clusters.
 //!
 //! Clusters with the same name differ in their bootstrap hash. A node lacks it at its first start,
 //! so its records are buffered until a later one has the hash, or the input ends.
 //!
 //! The readers of journals and spans call `select` with the writer's identity, build a record with
-//! `record`, and pass it to `emit`. `each` is the callback that gets the records and warnings. A
-//! `Who` names a cluster, group and node, and its `start` is a random process id, which older spans
-//! lack. In a record, `local` is monotonic time and `wall` is wall-clock time.
+//! `record`, and pass it to `emit`.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Parses spans from OTLP JSON and from the responses of Jaeger and Tempo.
 //!
-//! `Spans` walks a JSON document and yields each span's raw `Fields` (a JSON object, `value.rs`).
-//! `Span::of` then converts those to one form for all formats.
+//! `Spans` walks a JSON document and yields each span's raw `Fields`. `Span::of` then converts
+//! those to one form for all formats.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -127,6 +127,7 @@ pub(super) struct Span<'a> {
     pub(super) parent: u64,
     pub(super) start: u64,
     pub(super) end: u64,
+    /// Whether the receiver of a request recorded it.
     pub(super) is_server: bool,
     pub(super) is_client: bool,
     pub(super) attributes: Attributes<'a>,

@@ -1,10 +1,5 @@
-//! Converts exported `raft.*` spans to records. A span gives a fact (a typed event) for its start,
-//! for its end, and for each of its events, where those apply.
-//!
-//! A `Record` is a fact with its process, time, term and the sequence number of the node's event.
-//! Journals give the same records. `Processes` (trace/processes.rs) assigns them to the process
-//! that was last *selected*, and passes them to the callback `each`. A span that `is_server` was
-//! recorded by the receiver of a request.
+//! Converts exported `raft.*` spans to the same records that journals give. A span gives a fact for
+//! its start, for its end, and for each of its events, where those apply.
 
 use std::time::Duration;
 

@@ -1,10 +1,4 @@
 //! Follows the parents and links of all spans, to find each act's election, leader and job.
-//! An *act* is an agent's operation, read from a span. A *mark* is a derived fact stored on an act,
-//! and an *orphan* an act with an ancestor span that was not exported.
-//!
-//! The caller of an orphan is unknown, since it may have been the lost span. A *task* is a piece
-//! of work with an id, which is *announced* once and may continue under later leaders. A *job* is a
-//! named job of the scheduler; a *client* runs one in another process than the member.
 
 use std::collections::{HashMap, HashSet};
 use std::iter::successors;
@@ -18,8 +12,7 @@ use crate::trace::value::Fields;
 /// A trace id and a span id.
 type Key = (u128, u64);
 
-/// The leadership that a span names. A mark is a string with a prefix for its kind (marks.rs), and
-/// `leader` and `job` are stored in that form.
+/// The leadership that a span names. `leader` and `job` are stored as marks, with their prefixes.
 #[derive(Debug, Clone, Default)]
 struct Authority {
     election: Option<Name>,

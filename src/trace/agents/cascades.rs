@@ -1,5 +1,5 @@
-//! Finds the agents in which chains of errors and slowdowns began. An agent's *own time* is its
-//! duration less its waits and its calls to other agents.
+//! Finds the agents in which chains of errors and slowdowns began. An agent's waits and its calls
+//! to other agents do not count towards its own time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;

@@ -1,10 +1,6 @@
-//! Collects acts (agent operations, read from spans), links them, and keeps one per real call.
+//! Collects acts, links them, and keeps one per real call.
 //!
-//! `add` takes spans in any order, and `take` does the linking. In an `Act` (`trace/agents.rs`),
-//! `by` is the performer, `about` the model, tool or worker, and `tokens` is `[input, output]`. For
-//! a model call, `detail` is the span's name. `Worked` is an agent's own work, and `Asked` its call
-//! to another agent. An *orphan* has an ancestor span that was not exported. A *request* is the
-//! acts that served one task.
+//! `add` takes spans in any order, and `take` does the linking.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -105,7 +101,7 @@ impl Collector {
         warning
     }
 
-    /// Returns the finished acts and notes (agents' events), and resets the collector.
+    /// Returns the finished acts and notes, and resets the collector.
     pub(in crate::trace) fn take(&mut self) -> (Vec<Act>, Notes) {
         let Collector {
             mut acts,

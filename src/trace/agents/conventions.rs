@@ -1,8 +1,5 @@
-//! Converts a span to an act (one operation of an agent), by the attribute conventions of
-//! OpenTelemetry GenAI, OpenLLMetry, OpenInference, the Vercel AI SDK, or the task spans of hustings.
-//!
-//! An act's `Kind` (`trace/agents.rs`) is `Worked` if an agent did the work, `Asked` if it called
-//! another agent, or a call of a `Model` or `Tool`. The other kinds are the stages of a task.
+//! Converts a span to an act, by the attribute conventions of OpenTelemetry GenAI, OpenLLMetry,
+//! OpenInference, the Vercel AI SDK, or the task spans of hustings.
 
 use super::losses::is_cancellation;
 use super::{Act, Kind, Link};

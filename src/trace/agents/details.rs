@@ -1,4 +1,4 @@
-//! Adds events and triggered work to a request: the acts (agent operations) done for one job.
+//! Adds events and triggered work to a request.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Builds the call graph of agents, models and tools from acts (their recorded operations).
+//! Builds the call graph of agents, models and tools from acts.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

@@ -1,10 +1,7 @@
-//! Groups acts (agent operations, read from spans) into requests: one per task, and one for the
-//! rest of each trace. A task is announced, its steps are awarded, and its outcome is reported.
-//! An *award* assigns a step to a worker: `by` is the leader, and `about` the worker. An *orphan*
-//! is an act with an ancestor span that was not exported.
+//! Groups acts into requests: one per task, and one for the rest of each trace.
 //!
 //! `split` divides each trace into parts, one per task, and `join` merges a task's parts from
-//! several traces. A *position* is an index into `acts`. `Act` is defined in `trace/agents.rs`.
+//! several traces. Both refer to acts by their positions in `acts`.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;

@@ -1,13 +1,8 @@
 //! Finds the attempts at a task's steps whose spans are missing.
-//! An *act* is an agent's operation, read from a span. An attempt has up to three: the *award*, in
-//! which the leader (`by`) assigns the step (`detail`) to a worker (`about`), the leader's span of
-//! the step, and the worker's own span. An *orphan* is an act with an ancestor span that was not
-//! exported.
 //!
-//! `mark` infers lost attempts from the acts that are missing. `mark_reported` uses the reports of
-//! a new leader, whose *takeover* of a task is a `Resumed` act. `Act::step` is `Some` for the
-//! leader's span, and a `Worked` act without it is the worker's. An act's `election` identifies the
-//! leadership under which it ran.
+//! An attempt leaves up to three acts: the leader's `Awarded`, the leader's span of the step, for
+//! which `Act::step` is `Some`, and the worker's own `Worked`. `mark` infers lost attempts from the
+//! acts that are missing. `mark_reported` uses the reports of a new leader that resumed the task.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The timeline of one request: the acts (agent operations, read from spans) done for one job.
+//! The timeline of one request.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -34,10 +34,9 @@ pub struct Request {
     pub acts: Vec<Act>,
 }
 
-/// Groups `acts`, the recorded operations of AI agents, into one [`Request`] per task (a job with
-/// an id) and one for the remaining acts of each trace. The requests are sorted by start time.
-/// If a task id runs again in a new trace, after its outcome was reported or in another Raft group,
-/// that run is a separate request.
+/// Groups `acts` into one [`Request`] per task and one for the remaining acts of each trace. The
+/// requests are sorted by start time. If a task id runs again in a new trace, after its outcome was
+/// reported or in another Raft group, that run is a separate request.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
@@ -233,8 +232,7 @@ impl Request {
             times => writeln!(f, ", resumed by {times} other leaders")?,
         }
 
-        // A compensation (undo step) is appended to its act's line. Other notes get their own
-        // lines.
+        // A compensation is appended to its act's line. Other notes get their own lines.
         let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
         let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
         let line = |act: &Act| {

@@ -1,4 +1,4 @@
-//! Divides the time of a request (a job of agents) into no leader, working, queued and other.
+//! Divides the time of a request into no leader, working, queued and other.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;

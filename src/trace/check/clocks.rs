@@ -1,12 +1,9 @@
 //! Orders events on different nodes by message causality, without trusting their wall clocks.
 //!
 //! A request arrives after it was sent, and so does its response. Each vote exchange therefore
-//! bounds what one node's clock showed at a time on the other's: a *projection*. Two events are
-//! compared on a clock onto which both can be projected. Journals have monotonic times. Spans have
-//! wall-clock times, which may jump.
-//!
-//! In group.rs, a `Cast` is a vote response as the voter recorded it, and an `Answer` the same
-//! response as the candidate did.
+//! bounds what one node's clock showed at a time on the other's. Two events are compared on a clock
+//! onto which both can be projected. Journals have monotonic times. Spans have wall-clock times,
+//! which may jump.
 
 use std::iter::repeat;
 

@@ -1,10 +1,6 @@
 //! Collects one group's votes, candidacies and commits by term (`add`), and then runs all checks
 //! (`judge`). Most checks are in votes.rs, elections.rs, leases.rs and log.rs. Rule ids such as S8
-//! are stated in `findings::RULES`, and `Findings::prove` counts one case in which a rule held.
-//!
-//! A *process* is one run of a node, and a `usize` process or voter indexes `Group::processes`. A
-//! `When` is a time on that process's own clock, and a `Source` the line or span of a record. A
-//! term is *thinned* if a journal dropped repeated events in it.
+//! are stated in `findings::RULES`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +19,7 @@ const FIRST: LogId = LogId { term: 0, index: 0 };
 
 #[derive(Debug, Default)]
 pub(super) struct Group {
+    /// A `usize` that stands for a process or a voter is an index into this list.
     pub(super) processes: Vec<Process>,
     /// Indexes into `processes`, by identity and by whether the source is spans.
     known: BTreeMap<(Arc<Who>, bool), usize>,

@@ -1,10 +1,5 @@
 //! Checks that at most one leader is exclusive at a time (rule E1), and that fencing tokens rise
 //! (F1). A leader is exclusive once its voters' lease grants to former leaders have expired.
-//!
-//! The input is one group's recorded events, sorted into terms by `group.rs`. A *candidacy* is one
-//! process's campaign in a term, and the leadership that followed. `exclusive.after` and
-//! `elected.barrier` are durations since its election. Each case of a rule in `src/properties.md`
-//! is proven, violated, or undecided because evidence is missing (`lack`).
 
 use std::time::Duration;
 

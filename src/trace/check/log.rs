@@ -1,9 +1,5 @@
 //! Checks that a leader has all committed entries (rule L3) and commits one before it works (E8),
 //! and that a restart keeps the vote (S3) and the term (S4).
-//!
-//! The input is one group's recorded events, sorted into terms by `group.rs`. A *candidacy* is one
-//! process's campaign in a term, and the leadership that followed. Each case of a rule in
-//! `src/properties.md` is proven, violated, or undecided because evidence is missing (`lack`).
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,10 @@
-//! Tracks the terms, votes and disk writes of one process (one run of a node). Checks that its term
-//! never decreases (rule S4), and that its vote does not change within a term (S5).
-//! It also answers whether a vote was on disk before it counted (S3), and in which terms events are
-//! missing.
+//! Tracks the terms, votes and disk writes of one process. Checks that its term never decreases
+//! (rule S4), and that its vote does not change within a term (S5). It also answers whether a vote
+//! was on disk before it counted (S3), and in which terms events are missing.
 //!
-//! Rule ids refer to `src/properties.md`. A `Record` is one event from a journal or a span. A
-//! process numbers its events, so a hole in the *sequence numbers* shows that some are missing.
-//! Journals also omit repetitive events on purpose: `RoutineCommits` and `Thinned` give the omitted
-//! range, and a `repeated` line only a count. `findings.lack` notes that a rule cannot be checked.
+//! A hole in the sequence numbers shows that events are missing. Journals also omit repetitive
+//! events on purpose: `RoutineCommits` and `Thinned` give the omitted range, and a `repeated` line
+//! only a count.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,4 @@
 //! The terms in which journals have thinned events. Any rule may have been broken there.
-//! A journal *thins* a loop of failures by replacing its repeated events with a summary.
 
 use std::collections::BTreeMap;
 

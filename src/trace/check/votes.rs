@@ -1,10 +1,5 @@
 //! Checks that a node votes at most once in a term (rule S2), that the vote is on disk before it
 //! counts (S3), and that no vote goes to a candidate with an older log (S6).
-//!
-//! `group.rs` collects each term's evidence: a `Cast` is a vote as the voter recorded it, and a
-//! `Candidacy` is one process's campaign. Processes are indexes into `Group::processes`. Each case
-//! goes to `Findings` as held (`prove`), broken (`violate`) or lacking evidence (`lack`). A term is
-//! *thinned* if a journal has omitted repetitive events of it.
 
 use std::collections::BTreeMap;
 use std::iter::repeat;

@@ -1,9 +1,4 @@
 //! A measured difference between the clocks of two processes.
-//! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
-//! the wall time without the steps.
-//!
-//! A `Point` (`steps.rs`) has a steady time, and in `stepped` the sum of the steps before it.
-//! Together they give its wall time.
 
 use super::steps::Point;
 use super::{MILLISECOND, Nanos};

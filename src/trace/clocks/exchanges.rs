@@ -1,12 +1,7 @@
 //! Compares clocks by the messages of elections. A message arrives after it was sent, so a request
 //! and its response bound the difference from both sides.
-//! Such a pair is an *exchange*. *Steady time* is wall time without the jumps of a clock that was
-//! set. *Thinning* drops terms to bound memory.
 //!
-//! `Messages::add` collects one process's timestamps, and `compare` pairs them. Each resulting
-//! `Comparison` (`comparison.rs`) bounds the steady time of `peer` minus that of `own` by `least`
-//! and `most`. Its `error` is half that range, and it *shows skew* if the clocks differ. Clocks
-//! within `AGREEMENT` count as equal. `steps.locate` converts a timestamp to steady time.
+//! `Messages::add` collects one process's timestamps, and `compare` pairs them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +30,7 @@ const DELAY_MAX: Nanos = 60 * SECOND;
 #[derive(Debug, Default)]
 pub(super) struct Messages {
     terms: BTreeMap<u64, Term>,
-    /// The number of terms after the last thinning.
+    /// The number of terms that were left when some were last dropped to bound memory.
     kept: usize,
 }
 
@@ -61,8 +56,8 @@ struct Call {
     request: Option<Stamp>,
     /// When the first and the last response were sent or received.
     responses: Option<(Stamp, Stamp)>,
-    /// The time of the leader's first periodic report that has a round trip to the peer. By then,
-    /// the peer had answered a heartbeat.
+    /// The time of the leader's first sign of life that has a round trip to the peer. By then, the
+    /// peer had answered a heartbeat.
     timed: Option<Stamp>,
     is_granted: bool,
 }
@@ -81,6 +76,7 @@ struct Half<'a> {
     call: &'a Call,
 }
 
+/// A request and its response.
 struct Exchange {
     comparison: Comparison,
     /// Whether both sides certainly recorded the same request. Requests repeat, and a full disk or

@@ -1,13 +1,8 @@
 //! Compares clocks between elections: by the offsets that a leader reports in `clocks_differ`, and
 //! by the moment at which a follower returns to its leader.
-//! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
-//! the wall time without the steps.
 //!
 //! `Hints::add` collects this evidence from one process's records. `compare` then finds the same
-//! moment in the other process, which gives a `Comparison` of two `Side`s (a process and a moment
-//! in it). Clocks within `AGREEMENT` (50 ms) count as equal, and a jump below `STEP_MIN` (250 ms)
-//! is no step. `only` returns an item if there is exactly one, so that an ambiguous match is
-//! dropped.
+//! moment in the other process. An ambiguous match is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,4 @@
 //! Collects the evidence about clocks for each process of a group.
-//!
-//! The offline tools use it to put the records (events from journals or spans) of different
-//! machines on one time axis. A *process* is one start of a node, identified by a `Who`. A `Stamp`
-//! has a record's wall-clock and monotonic time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,11 +1,8 @@
 //! Decides which clocks are right. Comparisons give only differences, which leaves one constant
-//! open for each island (a set of processes whose clocks were compared).
-//! A *step* is a jump of a wall clock, and a *segment* the time between two steps.
+//! open for each island of connected processes.
 //!
-//! A process is an index into `tracks`. Its `Track` (`track.rs`) has the measured offsets, or
-//! *fixes*: `ahead` is wall time minus corrected time, and `is_known` says that it rests on
-//! evidence. An island inherits its constant from a restarted node's earlier or later process if it
-//! can. Otherwise the largest set of agreeing clocks is taken to be right.
+//! An island inherits its constant from a restarted node's earlier or later process if it can.
+//! Otherwise the largest set of agreeing clocks is taken to be right.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

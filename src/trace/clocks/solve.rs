@@ -1,13 +1,7 @@
 //! Computes the offset of each process's wall clock, so that all events fit on one timeline.
 //!
-//! An *offset* (`ahead`) is wall time minus corrected time. A *comparison* measures two clocks
-//! against each other, so one known offset gives the next. A *meeting* is one process's comparisons
-//! with its peers at one time. An *island* is a set of processes that meetings connect. A *fix* is
-//! a process's known offset at one moment, and a *track* all of its fixes.
-//!
-//! From `steps.rs`: a *segment* is the time between two jumps of a clock, `stepped` the sum of its
-//! jumps so far, and `steady` the time without them. `Fix::predict` carries an offset across jumps.
-//! Clocks within `AGREEMENT` count as synchronized.
+//! A comparison measures two clocks against each other, so one known offset gives the next, across
+//! each island of processes that meetings connect.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,6 +12,7 @@ use super::track::{Fix, Track};
 use super::{AGREEMENT, Nanos, SECOND, drift, exchanges, hints};
 use crate::trace::sorting::OrderBy;
 
+/// One process's comparisons with its peers at one time.
 struct Meeting {
     quality: Quality,
     /// The comparing process comes first.

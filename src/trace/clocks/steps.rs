@@ -1,9 +1,7 @@
-//! Finds the steps of one process's wall clock. The *origin* is wall time minus monotonic time,
-//! which changes when the wall clock is set. A *segment* is the time between two steps.
-//! *Steady time* is wall time without the steps.
+//! Finds the steps by which one process's wall clock jumped.
 //!
-//! A *step* is a jump of the wall clock. `Readings::add` takes each `Record` (an event from a
-//! journal or a span), `Readings::steps` finds the jumps, and `Steps::locate` converts timestamps.
+//! `Readings::add` takes each record, `Readings::steps` finds the jumps, and `Steps::locate`
+//! converts timestamps.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +24,7 @@ pub(crate) struct Stamp {
 /// A moment in one process.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Point {
+    /// The wall time without the steps. Adding `stepped` gives the wall time.
     pub(super) steady: Nanos,
     pub(super) segment: usize,
     /// The sum of the steps so far.
@@ -41,7 +40,7 @@ pub(super) struct Readings {
     walls: Option<(u64, u64)>,
     /// The least and the greatest origin, including those of spans that are in no run.
     origins: Option<(Nanos, Nanos)>,
-    /// The last start and periodic report (`Fact::Alive`) from a journal, to detect `is_ambiguous`.
+    /// The last start and sign of life from a journal, to detect `is_ambiguous`.
     started: Option<Stamp>,
     last_sign: Option<Stamp>,
     /// One event has two wall times, as in an edited journal. Monotonic times then prove nothing.
@@ -53,9 +52,11 @@ pub(super) struct Readings {
 struct Run {
     first: Nanos,
     last: Nanos,
+    /// Wall time minus monotonic time, which changes when the wall clock is set.
     origin: Nanos,
 }
 
+/// The time between two steps.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Segment {
     pub(super) first: Point,

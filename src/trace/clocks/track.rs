@@ -1,9 +1,5 @@
-//! The corrections of one process over time. A *fix* is its known offset at one moment.
-//! A *step* is a jump of the wall clock, a *segment* the time between two steps, and *steady time*
-//! the wall time without the steps.
-//!
-//! *Corrected time* is the common clock of all members, for which `solve.rs` inserts the fixes. A
-//! `Point` (`steps.rs`) is a moment in the process, with the sum of the steps so far in `stepped`.
+//! The corrections that put one process on the common clock of all members. `solve.rs` inserts
+//! them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,6 +7,7 @@ use std::time::Duration;
 use super::steps::{Point, STEP_MIN, Steps};
 use super::{Nanos, Offset, distance, drift};
 
+/// The offsets of one process over time.
 #[derive(Debug)]
 pub(super) struct Track {
     pub(super) steps: Steps,
@@ -20,6 +17,7 @@ pub(super) struct Track {
     pub(super) is_known: bool,
 }
 
+/// A process's known offset at one moment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Fix {
     pub(super) point: Point,

@@ -1,8 +1,7 @@
-//! Converts the `kind` object of a line in a member's journal to a `Fact`, the typed event.
+//! Converts the `kind` object of a line in a member's journal to a `Fact`.
 //!
 //! That object is a serialized `EventKind` (`src/event.rs`). Where two names are tried for one
-//! value, journals of different releases differ. `Fields::entry` reads a log entry's term and
-//! index.
+//! value, journals of different releases differ.
 
 use std::time::Duration;
 

@@ -1,9 +1,4 @@
 //! Prepares the times without work for display, and assigns each election to the one it lies in.
-//! A *gap* is the history's record of such a time, and a *review* its diagnosis.
-//!
-//! An `Election` (`election.rs`) is any incident with its campaigns. It has an `outage`, the
-//! leaderless time, only if the leader changed. A gap's `before` and `after` are the states of the
-//! work around it, and `None` at an end of the evidence.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -1,8 +1,4 @@
-//! Groups campaigns (one node's attempts to become leader) into elections for display, one per
-//! incident (a leader change or member fault).
-//!
-//! `History` is the timeline of `trace/explain`. An `Era` is one leadership, and a `Band` a time
-//! range in nanoseconds. An incident without `until` is *open*: it lasts to the end of the records.
+//! Groups campaigns into elections for display, one per incident.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Builds a lane for each job, with a bounded number of lanes and of bands (time ranges) in each.
+//! Builds a lane for each job, with a bounded number of lanes and of bands in each.
 
 use std::cmp::Reverse;
 

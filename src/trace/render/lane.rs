@@ -1,7 +1,4 @@
-//! Builds a node's lane: its row in the chart, with time ranges (bands) for roles and activities.
-//!
-//! `History` (`trace/explain/timeline/history.rs`) has the group's events, its *eras*
-//! (leaderships), and the state of its work over time. Times are Unix nanoseconds.
+//! Builds a node's row in the chart, with bands for its roles and activities.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Converts the messages of an election to arrows between lanes (the chart's rows, one per node).
+//! Converts the messages of an election to arrows between lanes.
 
 use std::collections::HashMap;
 

@@ -1,12 +1,9 @@
 //! Renders the HTML page: compact JSON data in a self-contained template.
 //!
-//! A *band* is a time range, a *lane* one node's row of bands, an *era* one leadership, and a
-//! *downtime* a time without work. A *review* is the diagnosis that `hustings why` prints. To keep
-//! the page small, only some elections of a long trace are *detailed*: shown with their rounds,
+//! To keep the page small, only some elections of a long trace are detailed with their rounds,
 //! messages and events.
 //!
-//! The input is a `Chart` (trace/render.rs), with times in nanoseconds. The script in page.html
-//! draws the page from `Data`, and reads its tuples by position.
+//! The script in page.html draws the page from `Data`, and reads its tuples by position.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

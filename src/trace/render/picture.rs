@@ -1,10 +1,5 @@
-//! Renders the SVG image: an overview of the whole time, and each election in detail. A *lane* is
-//! the row of one node, and a *card* the detailed view of one election. Sizes are pixels.
-//!
-//! A `GroupChart` (`render.rs`) has one group's data as *bands* (time ranges), which an `Axis`
-//! turns into *strips* (ranges of x). A `Mark` (`lane.rs`) is a band's style: CSS class, legend
-//! text, offset from the lane's middle, and height. Each drawing call takes CSS classes first;
-//! `text` then takes x, y and the maximum width.
+//! Renders the SVG image: an overview of the whole time, and a card with the details of each
+//! election. Sizes are pixels.
 
 use super::election::Election;
 use super::job_lanes::JOB;

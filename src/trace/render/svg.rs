@@ -1,4 +1,4 @@
-//! SVG drawing primitives and the time axis, which maps bands (time ranges) to strips of pixels.
+//! SVG drawing primitives and the time axis, which maps bands to strips of pixels.
 
 use std::fmt::Write;
 
@@ -39,7 +39,7 @@ impl Axis {
 
     /// If there are very many bands, divides the axis into `PLACES` buckets and returns those that
     /// are more than half covered. `strips` gives each band at least a pixel, so many brief states
-    /// would otherwise fill a lane (one node's row).
+    /// would otherwise fill a lane.
     pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
         let bucket_width = self.time.len() / PLACES;

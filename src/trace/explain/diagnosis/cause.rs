@@ -1,4 +1,4 @@
-//! The causes of incidents. *The work* is the application code that runs only on the leader.
+//! The causes of incidents.
 
 pub(crate) const HANDOVER_CAUSES: [Cause; 5] =
     [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::SlowDisk, Cause::FailedDisk];
@@ -49,7 +49,7 @@ pub enum Cause {
     WorkFinished,
     /// An operator had told the members that could have run the work to run none.
     Drained,
-    /// There was a leader, but no reachable member asked to run the leader-only work.
+    /// There was a leader, but no reachable member asked to run the work.
     NoWorker,
     /// Members refused each other's certificates, which had expired.
     CertificateExpired,

@@ -82,7 +82,6 @@ impl<'h> IncidentContext<'h> {
             miss.cause == Problem::Refused || !stalls.iter().any(|stall| stall.is_exact)
         });
         // Drop the misses of a peer that ended only after the incident, as in a rolling restart.
-        // `refused_at` is when nothing listened at its address, and `last` is its last record.
         misses.retain(|miss| {
             members.process(miss.peer, until).is_none_or(|process| {
                 let has_ended = process.is_stopped || process.refused_at.is_some();

@@ -1,5 +1,5 @@
-//! Finds the faults of an incident: the one that opened it, an *obstacle* that prolonged it, and
-//! the others. `verdict.rs` chooses the cause among them.
+//! Finds the faults of an incident: the one that opened it, an obstacle that prolonged it, and the
+//! others. `verdict.rs` chooses the cause among them.
 
 use std::time::Duration;
 
@@ -139,8 +139,8 @@ impl IncidentContext<'_> {
         let before = self.before.filter(|era| era.lapsed.is_none())?;
 
         // Without the leader's own record of its end, the transfer may also be due to failed work.
-        // That does not hold for releases without periodic status reports (no `interval`): they
-        // resigned after a failure, so their transfers were planned.
+        // That does not hold for releases without signs of life: they resigned after a failure, so
+        // their transfers were planned.
         if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
             let leader = &before.leader;
             let sign = Sign::UnrecordedHandover { leader: leader.clone(), to: candidate.clone() };
@@ -191,7 +191,6 @@ impl IncidentContext<'_> {
             return self.finding(Cause::Unknown, &[node], sign).one_of(&candidates, check);
         }
 
-        // In a runoff, a rival's higher term deposed the previous winner right after its election.
         if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
             let sign = Sign::Deposed(era.leader.clone());
             return self.finding(Cause::SplitVote, &[], sign);
@@ -301,7 +300,7 @@ impl IncidentContext<'_> {
     fn hidden_obstacle(&self, began: Moment, sign: Sign) -> Option<Fault> {
         let silent = self.history.silent();
         self.after.filter(|_| !self.is_prompt_start())?;
-        // `silent` voters have no records. One that refuses connections was down, and took no part.
+        // A voter that refuses connections was down, and took no part.
         silent.iter().find(|node| !self.is_refusing(node))?;
         let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
         let check = Check::JournalsOf(silent);

@@ -1,5 +1,5 @@
-//! Finds work that was cancelled because the lease was lost, or because it did not
-//! stop within the drain limit (its grace period), and the time until work began again.
+//! Finds work that was cancelled because the lease was lost, or because it did not stop within the
+//! drain limit, and the time until work began again.
 
 use std::time::Duration;
 
@@ -28,8 +28,7 @@ pub(crate) struct DroppedWork {
 }
 
 impl DroppedWork {
-    /// Returns the cancelled work of the leadership (*era*) that this incident ended. `None` if it
-    /// ended no leadership, or no work was cancelled.
+    /// Returns the cancelled work of the era that this incident ended, if there is any.
     pub(crate) fn of(history: &History, incident: &Incident) -> Option<DroppedWork> {
         let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
         let era = &history.eras()[before];

@@ -1,5 +1,4 @@
-//! Divides a history into *episodes*, and selects the one to explain. An episode is a gap in the
-//! work with the leader changes in it, or a fault that cost no work.
+//! Divides a history into episodes, and selects the one to explain.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,6 +27,7 @@ const JUST_NOW: Duration = Duration::from_secs(15 * 60);
 /// A long weekend. Older faults are listed, and explained only on request.
 const RECENT: Duration = Duration::from_secs(4 * 24 * 3600);
 
+/// A gap with the leader changes in it, or a fault that cost no work.
 #[derive(Debug, Default)]
 pub(crate) struct Episode<'h> {
     pub(crate) from: Moment,
@@ -58,7 +58,6 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
     }
 
     // A leader change joins the last gap that it overlaps. Any other incident is its own episode.
-    // Skip changes of which a journal has omitted records (`is_thinned`): one may stand for many.
     for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
         let next =
             found.partition_point(|episode| episode.is_over && episode.until <= incident.from);

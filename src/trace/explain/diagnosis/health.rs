@@ -32,7 +32,7 @@ pub struct Health {
     pub missing: Vec<Name>,
     /// The active conditions, each with the members that report it.
     pub conditions: BTreeMap<Name, Vec<Name>>,
-    /// The time since the last record, if status reports are
+    /// The time since the last record, if signs of life are
     /// [overdue](crate::trace::explain::Review::observed_until).
     pub silent_for: Option<Duration>,
     /// The conditions with their details, the oldest first.

@@ -59,8 +59,8 @@ impl JobProblems {
             failure.cleared = last.filter(|it| it.is_cleared).and_then(|it| it.until);
         }
 
-        // A continuous job records no success. Its failure is cleared at the end of the gap (time
-        // without work) that contains it, if the work ran again after that gap.
+        // A continuous job records no success. Its failure is cleared at the end of the gap that
+        // contains it, if the work ran again after that gap.
         let gaps = history
             .job_gaps
             .iter()

@@ -122,8 +122,8 @@ impl<'h> IncidentContext<'h> {
     /// member itself does not explain a miss at `at`.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
         let Some(process) = self.members.process(node, since) else { return false };
-        // A process without `interval` writes no periodic reports. Under a stable leader it records
-        // nothing, so it may have run beyond its `last` record.
+        // Without signs of life, a process records nothing under a stable leader, so it may have
+        // run beyond its `last` record.
         let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
         let is_there = process.last >= if process.is_stopped { at.after(CLOCK_ERROR) } else { at }
             || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
@@ -143,8 +143,7 @@ impl<'h> IncidentContext<'h> {
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
             });
-            // The leader may take another timeout to reconnect to a member that was paused. An
-            // *exact* stall was long enough to get a record of its own.
+            // The leader may take another timeout to reconnect to a member that was paused.
             let stalls = self.members.stalls(miss.by, miss.at.before(2 * self.timeout), miss.at);
             let has_woken = stalls.iter().any(|stall| stall.is_exact);
             let is_explained = faulty.contains(&miss.peer)
@@ -232,7 +231,7 @@ impl<'h> IncidentContext<'h> {
     }
 
     /// Whether these links were fast at some time, which tells a flapping link from a constantly
-    /// slow one. That is assumed if the members write periodic reports (`interval`).
+    /// slow one. That is assumed if the members write signs of life.
     fn had_quick_round_trip(&self, links: &BTreeSet<Link<'h>>) -> bool {
         let (mut sent, mut was_quick) = (BTreeMap::new(), false);
         for event in

@@ -71,8 +71,7 @@ impl<'h> IncidentContext<'h> {
     fn copy_finding(&self, node: &Name) -> Option<(Fault, bool)> {
         let processes = self.members.processes(node);
         let begun = &processes[..processes.partition_point(|it| it.first <= self.until)];
-        // The earlier process learned of a later start of its directory (outlived), and that this
-        // one runs at the same time (duplicate). It then shut down.
+        // The earlier process learned of the later one, and then shut down.
         let at = begun.iter().rposition(|it| it.is_outlived && it.is_duplicate && it.is_stopped)?;
         let (earlier, later) = (&processes[at], processes.get(at + 1));
         let later = later.filter(|later| later.first < earlier.last);
@@ -283,7 +282,7 @@ impl<'h> IncidentContext<'h> {
 
     /// Whether the followers saw a resignation or transfer, which rules out a crash.
     pub(crate) fn has_resigned(&self) -> bool {
-        // Later terms are ignored: a successor that is a witness (runs no work) resigns at once.
+        // Later terms are ignored: a successor that is a witness resigns at once.
         let is_later = |term: &u64| self.before.is_some_and(|era| era.term < *term);
         self.events.iter().any(|event| match &event.record.fact {
             Fact::LeaderLost { cause, term, .. } => {

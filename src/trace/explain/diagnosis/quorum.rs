@@ -1,5 +1,4 @@
-//! Finds the times in a leader change at which too few voters ran for a quorum. A voter is *down*
-//! while it provably has no process, and *silent* while it is stalled or does not answer.
+//! Finds the times in a leader change at which too few voters ran for a quorum.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -129,9 +128,8 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
             break;
         }
         let back = processes.get(at + 1).map(|next| next.first);
-        // Proof of its end is a recorded shutdown, a refused connection or a later process. Records
-        // are incomplete if a leader heard the process well after them, so they do not date its
-        // end.
+        // Proof of its end is a recorded shutdown, a refused connection or a later process.
+        // Incomplete records do not date its end.
         if !process.is_incomplete
             && (process.is_stopped || process.refused_at.is_some() || back.is_some())
         {
@@ -146,7 +144,6 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
 
 /// Returns the parts of the incident in which `node` was stalled, or has been silent ever since.
 fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment)> {
-    // An exact stall has its own record. `lag` is how late the member's timers fired.
     let stalls = context
         .members
         .stalls(node, context.from, context.until)

@@ -218,8 +218,7 @@ impl<'h> Stretches<'h> {
             return Some((failure.map_or(Blocker::Leader, |_| Blocker::Progress), failure));
         };
 
-        // The new leader waits for the former lease to end. Only its own records show that, and
-        // `is_told` says that they cover this term.
+        // The new leader waits for the former lease to end. Only its own records show that.
         if change.is_some() && era.is_told && era.exclusive.is_none_or(|exclusive| from < exclusive)
         {
             return Some((Blocker::Lease, change.map(|change| change.closing)));
@@ -315,7 +314,6 @@ impl<'h> Stretches<'h> {
     fn idleness(&self, stretch: Blocked) -> Option<Fault> {
         let Blocked { from, until, by, .. } = stretch;
         let era = self.history.eras_until(until.before(Duration::from_nanos(1))).last()?;
-        // `gap.before` and `gap.after` are `None` where the gap reaches an end of the evidence.
         let is_over = self.gap.after.is_some() || until < self.gap.until;
 
         let is_standby = self.history.members.standby(&era.leader, from).is_some();

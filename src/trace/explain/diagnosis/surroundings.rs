@@ -47,8 +47,7 @@ impl Verdict {
         let from = episode.from.before(NEAR);
         let until = end(episode).after(NEAR);
 
-        // Select the most severe episodes nearby. A *runoff* only completes the election before it,
-        // whose winner a rival deposed at once.
+        // Select the most severe episodes nearby.
         let mut near =
             Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
         near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));

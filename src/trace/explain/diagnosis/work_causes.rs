@@ -25,8 +25,7 @@ const QUOTED_MAX: usize = 3;
 const PROGRAM_NOT_FOUND: &str = "exit status 127";
 
 impl History {
-    /// Whether the gap's failures still go on at the end of the evidence (`span().1`). A single
-    /// failure does not count. `gap.after` is `None` if the gap lasts until that end.
+    /// Whether the gap's failures go on at the end of the evidence. A single one does not count.
     pub(crate) fn is_failing(&self, gap: &Gap) -> bool {
         let longest_retry =
             gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
@@ -39,8 +38,7 @@ impl History {
             Some((_, run)) => self.span().1.since(run.until) <= BACKOFF_MAX + PASSING + longest,
             None => lasted <= longest.saturating_mul(2) + PASSING,
         };
-        // A job's success is recorded and ends its gap, so no time limit is needed. `Unproven` is
-        // the state of an attempt in a series of failures.
+        // A job's success is recorded and ends its gap, so no time limit is needed.
         if gap.failures.iter().rev().take(2).any(|(_, run)| run.job.is_some()) {
             return longest_retry.is_some()
                 && gap.after.is_none()
@@ -83,7 +81,6 @@ pub(crate) fn idleness(
 
     let finished = last_run(history, at).filter(|(_, run)| run.end == End::Finished);
 
-    // `idle` has the times at which the leader reported that no work runs or waits.
     let reports_finish =
         era.runs.idle.iter().any(|(at, has_finished)| *has_finished && (from..=until).contains(at));
     if standby.is_none() && (reports_finish || finished.is_some()) {
@@ -161,7 +158,6 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
             .one_of(&[Cause::WorkFailed, Cause::WorkFinished], Check::Impossible)
             .with_remedy(Remedy::Of(ConditionKind::WorkFailing, owned(&nodes))),
         _ if is_not_found => fault.with_remedy(Remedy::FindProgram),
-        // `is_frozen`: the socket client that ran the work stopped renewing its lease, too.
         Cause::WorkStalled if failures.iter().any(|(_, run)| run.is_frozen) => {
             fault.with_remedy(Remedy::FindFreeze)
         }

@@ -65,7 +65,6 @@ impl WorkStatus {
             (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
                 (WorkState::Absent, Some(absent_since(history, gap)))
             }
-            // Every voter has shut down cleanly, and none is *silent* (without records).
             (_, None) if history.is_stopped() && history.silent().is_empty() => {
                 (WorkState::Absent, Some((end, false)))
             }

@@ -1,4 +1,4 @@
-//! The states that workers (agents that are not cluster members) publish as spans.
+//! The states that workers publish as spans.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

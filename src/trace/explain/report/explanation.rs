@@ -1,4 +1,4 @@
-//! Formats the explanation of one incident (a leader change or member fault) as text and JSON.
+//! Formats the explanation of one incident as text and JSON.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub struct Explanation {
     pub is_leaderless: bool,
     /// The time without a leader, by phase.
     pub phases: Vec<(&'static str, Duration)>,
-    /// The time in which the application's leader-only work did not run, if any ran before.
+    /// The time in which the work did not run, if any ran before.
     pub workless: Option<Duration>,
     /// Caveats about the input, such as missing records or corrected clocks.
     pub notes: Vec<String>,

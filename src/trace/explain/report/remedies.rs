@@ -1,7 +1,7 @@
 //! The advice that `hustings why` and `explain` print for a diagnosed `Fault`.
 //!
-//! Each `Cause` (the kind of fault) has general advice. The diagnosis sets a `Remedy` other than
-//! `General` if the evidence supports something more specific, which then replaces it.
+//! Each `Cause` has general advice. The diagnosis sets a `Remedy` other than `General` if the
+//! evidence supports something more specific, which then replaces it.
 
 use std::time::Duration;
 

@@ -335,8 +335,7 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
     }
 }
 
-/// Describes `count` failed runs of the work or of jobs, from the run `first` to the run `last`. A
-/// run lasts from `from` to `until`, which are exact only with `has_start` and `has_end`.
+/// Describes `count` failed runs of the work or of jobs, from the run `first` to the run `last`.
 fn describe_failures(failures: &Failures) -> String {
     let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
     let what = match (errors.is_empty(), has_stalled) {

@@ -96,7 +96,7 @@ impl Objective {
     ///
     /// Each key other than `share` is a measure and gives one objective. `share` is the fraction of
     /// samples, time or tasks that must meet it: `[failover]` requires 99% of outages to last at
-    /// most 2.5 s, and `[work]` requires leader-only code to run 99.9% of the time.
+    /// most 2.5 s, and `[work]` requires the work to run 99.9% of the time.
     ///
     /// # Errors
     /// A message with the invalid line and what was expected there.
@@ -315,7 +315,7 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
             ongoing.or(bounds.workless),
         ),
     };
-    // The objective is judged from the leader's first status report on.
+    // The objective is judged from the leader's first sign of life on.
     let total = stats.until.since(stats.from).saturating_sub(opening).max(Duration::from_nanos(1));
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
     let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));

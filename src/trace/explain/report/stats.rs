@@ -181,13 +181,12 @@ impl Stats {
         }
     }
 
-    /// Sums up the time with a leader and with work. The uncertainty of both is stored in
-    /// `leaderless.1`.
+    /// Sums up the time with a leader and with work, and the uncertainty of both.
     fn add_intervals(&mut self, history: &History) {
         const START: Duration = Duration::from_secs(4);
         let of =
             |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
-        // If the records of all members are there, one that ran would have left a status report.
+        // If the records of all members are there, one that ran would have left a sign of life.
         let interval = history.members.interval().filter(|_| {
             history.silent().is_empty() && !history.members.hides_elections(self.from, self.until)
         });
@@ -228,7 +227,7 @@ impl Stats {
         let possible = bounds.unrecorded + unproven + bounds.perhaps_led + tails.sum::<Duration>();
         bounds.perhaps_worked = bounds.work_unobserved.min(possible);
 
-        // Evidence that begins under a leader shows the work only from its first status report on.
+        // Evidence that begins under a leader shows the work only from its first sign of life on.
         let is_unknown = |one: &&Stretch| matches!(one.work, Work::Unrecorded | Work::Unobserved);
         let opening = history.work.iter().take_while(is_unknown);
         let opening: Duration = opening.map(Stretch::lasted).sum();
@@ -239,9 +238,8 @@ impl Stats {
         bounds.workless = open.map(|gap| gap.at_most);
     }
 
-    /// Returns the total time for which the records do not show whether a leader ran application
-    /// code that worked: the leader's own records are missing, or an attempt among failures
-    /// reported no progress.
+    /// Returns the total time for which the records do not show whether the work ran: the leader's
+    /// own records are missing, or an attempt among failures reported no progress.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
         self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)

@@ -50,8 +50,8 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     let mut steps = Vec::from_iter(urgent.and_then(|it| state.remedy_for(it)));
     steps.extend(of_faults.next());
 
-    // If the status is unknown but no status report is overdue (`silent_for`), its advice is vague.
-    // Give it only if there is no step yet.
+    // If the status is unknown but no sign of life is overdue, its advice is vague. Give it only if
+    // there is no step yet.
     let is_vague = state.status == Status::Unknown && state.silent_for.is_none();
     if steps.is_empty() || !is_vague {
         steps.extend(state.advice());

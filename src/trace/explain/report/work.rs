@@ -13,8 +13,7 @@ use crate::trace::explain::timeline::moment::{iso, spoken};
 use crate::trace::explain::timeline::work::{Stretch, Work};
 
 impl History {
-    /// Returns a JSON array of the periods in which the leader-only application code was running,
-    /// was not running, or was unobserved.
+    /// Returns a JSON array of the periods in which the work ran, did not run, or was unobserved.
     #[must_use]
     pub fn work_to_json(&self) -> Value {
         self.work.iter().map(|stretch| stretch.to_json()).collect()

@@ -1,8 +1,7 @@
 //! Campaigns, with each round and each answer, joined from what candidates and voters recorded.
 //!
-//! A `Ballot` says whether a round is a pre-vote or a vote. One exchange leaves up to three facts:
-//! the candidate's `VoteRequested`, the voter's `VoteCast`, and the candidate's `VoteCounted`.
-//! Either side's records may be missing.
+//! One exchange leaves up to three facts: the candidate's `VoteRequested`, the voter's `VoteCast`,
+//! and the candidate's `VoteCounted`. Either side's records may be missing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -139,7 +139,7 @@ codes! {
 }
 
 impl SignOfLife {
-    /// Whether this periodic status report lists `problem` among the member's conditions.
+    /// Whether this sign of life lists `problem` among the member's conditions.
     pub(crate) fn reports(&self, problem: &Problem) -> bool {
         self.conditions.iter().any(|code| *code == problem.code())
     }

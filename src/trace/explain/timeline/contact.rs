@@ -1,4 +1,4 @@
-//! Reads from a record which peers its member failed to reach (*misses*), and its round trips.
+//! Reads from a record which peers its member failed to reach, and its round trips.
 //!
 //! A follower loses its leader by `ConnectionLost` only after a failed reconnect, which counts here
 //! as `Refused`. `Unheard` is a leader whose heartbeats stopped, and `Silent` a peer that does not

@@ -26,9 +26,9 @@ pub struct Era {
     pub established: Option<Moment>,
     /// The time at which all lease grants to former leaders had expired.
     pub exclusive: Option<Moment>,
-    /// The time at which the application's leader-only work began in this term.
+    /// The time at which the work began in this term.
     pub work_began: Option<Moment>,
-    /// The time at which the application's leader-only work ended in this term.
+    /// The time at which the work ended in this term.
     pub work_ended: Option<Moment>,
     /// The time of its step-down, or else its last evidence. `None` if nothing shows an end.
     pub until: Option<Moment>,

@@ -65,7 +65,7 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
 
     // Members' records never begin and end at the same moment, which looks like a gap at each edge.
     // Drop it unless it has proven idle time or a failure. At the end it must also be short: at
-    // most two intervals between the members' periodic reports.
+    // most two intervals between signs of life.
     let ragged_max = known.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
     gaps.retain(|gap| {
         let is_ragged_edge =
@@ -115,8 +115,7 @@ pub(crate) fn of_jobs(known: Leaderships<'_>, failing: Vec<FailingJob>) -> Vec<G
 /// Returns one gap for each sequence of stretches without proven work.
 fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
     // The recorded end of a run shows that work ran just before, even if nothing else does. That
-    // excludes an era that ended over a failure whose run is missing (`hides_failure`), and a run
-    // that failed within a second (not `is_work`).
+    // excludes an era whose failed run is missing, and a run that failed at once.
     let eras = known.eras.iter().filter(|era| !era.hides_failure());
     let ended =
         eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
@@ -179,7 +178,7 @@ impl Loss {
         let (process, next) = members.process_at(&era.leader, era.since);
         let process = process?;
 
-        // Look up to one election timeout past the era. An *exact* stall has a record of its own.
+        // Look up to one election timeout past the era.
         let horizon = era.led_until().after(members.timeout(era.since));
         if members.stalls(&era.leader, era.led_until(), horizon).iter().any(|stall| stall.is_exact)
         {

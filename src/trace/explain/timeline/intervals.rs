@@ -1,4 +1,4 @@
-//! Divides the recorded time into led, leaderless and unobserved (too few records) intervals.
+//! Divides the recorded time into led, leaderless and unobserved intervals.
 
 use std::time::Duration;
 

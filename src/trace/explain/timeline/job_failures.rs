@@ -1,10 +1,9 @@
 //! Finds the times in which a job kept failing. The work that schedules it runs on meanwhile.
 //!
-//! A *scheduled* job has due times, and a recorded success ends its failures. A *continuous* job
-//! runs for as long as its member leads, so its recovery is inferred from signs of life. Failures
-//! that are no longer reported count as over after `PAIR_WITHIN` (15 s) for a continuous job, and
-//! after `STREAK_WITHIN` (10 min) for a scheduled one. A `Run` without `has_end` is a *hang*: an
-//! attempt whose end is not recorded.
+//! A recorded success ends a scheduled job's failures. A continuous job's recovery is inferred from
+//! signs of life. Failures that are no longer reported count as over after `PAIR_WITHIN` for a
+//! continuous job, and after `STREAK_WITHIN` for a scheduled one. An attempt that hangs is stored
+//! as a `Run` without `has_end`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -124,8 +124,7 @@ impl Process {
             Fact::VoteCounted { voter: peer, .. }
             | Fact::PeerRegained { peer }
             | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
-            // This stands for repetitive lines that the journal has omitted. Their time counts as
-            // observed, unless they included elections or restarts (`hides_state`).
+            // The omitted time counts as observed, unless it included elections or restarts.
             Fact::Thinned { lasted, .. }
                 if !ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) =>
             {

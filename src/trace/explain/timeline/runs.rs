@@ -31,7 +31,7 @@ pub(crate) struct Run {
     pub(crate) progress: Option<(Moment, Moment)>,
     /// The time that its stall took to be noticed, or its job to fail.
     pub(crate) waited: Option<Duration>,
-    /// Whether its holder stopped renewing too, when it stalled.
+    /// Whether the socket client that ran it stopped renewing too, when it stalled.
     pub(crate) is_frozen: bool,
     /// Whether it failed by the death of its process, not by an error that it may have waited for.
     pub(crate) has_died: bool,

@@ -1,9 +1,8 @@
 //! Groups failures into series, and finds the times in which the work ran but may not have worked.
 //!
 //! An attempt that waits for a silent database runs like one that works. Around a failure, only
-//! reported progress tells them apart. A run's *wait* is the time from its last progress to its
-//! failure. If each retry fails after 5 s, the last 5 s before the first failure are unproven, as
-//! are the retries and the first 5 s of the run that recovers.
+//! reported progress tells them apart. If each retry fails after 5 s, the last 5 s before the first
+//! failure are unproven, as are the retries and the first 5 s of the run that recovers.
 
 use std::time::Duration;
 
@@ -81,7 +80,7 @@ impl Unproven<'_> {
 
         // Estimate the wait as the longest among the attempts. The first run may have worked for
         // long before it failed, so it counts only if its wait was recorded, or follows from
-        // progress reports. `is_work` excludes starts that failed within a second.
+        // progress reports.
         let has_own_wait = series[0].waited.is_some()
             || self.proof == Proof::Reports
                 && (series[0].progress.is_some() || series[0].lasted() <= ATTEMPT_MAX);
@@ -148,6 +147,7 @@ impl Unproven<'_> {
     }
 }
 
+/// Returns the time from the run's last progress to its failure.
 fn wait_of(run: &Run) -> Duration {
     run.waited.unwrap_or(run.until.since(last_progress(run)))
 }

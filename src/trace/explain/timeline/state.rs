@@ -76,7 +76,7 @@ impl MemberState {
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
 
-        // Without periodic status reports, silence shows nothing.
+        // Without signs of life, silence shows nothing.
         let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
         let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
         // A role holds until the next sign of life is due, also beyond the members' last record.

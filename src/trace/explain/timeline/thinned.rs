@@ -1,11 +1,10 @@
-//! The ranges that a journal has *thinned*: replaced with one marker at their end. A range is
-//! *steady* if nothing changed in it, and otherwise a *loop* of failures, elections or restarts.
+//! Reads the ranges that a journal has thinned, each from the marker at its end.
 
 use super::event::Event;
 use super::moment::Moment;
 use crate::trace::{Fact, Progress};
 
-/// The omitted part of a loop in one member's journal.
+/// The omitted part of a loop of failures, elections or restarts in one member's journal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ThinnedLoop {
     pub(crate) from: Moment,

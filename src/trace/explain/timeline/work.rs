@@ -71,7 +71,7 @@ pub(crate) fn timeline(
     for (from, until) in unproven(&runs, proof) {
         add(Work::Unproven, from, until);
     }
-    // A job fails *alone* if another job worked meanwhile. The work as a whole then still ran.
+    // If another job worked meanwhile, the work as a whole still ran.
     for job in jobs.iter().filter(|job| !job.is_alone) {
         add(Work::Unproven, job.from, job.until);
     }
@@ -82,7 +82,6 @@ pub(crate) fn timeline(
         add(Work::Unobserved, blind.from, blind.until);
     }
 
-    // A thinned loop is a repetition whose middle a journal has omitted.
     for thinned in &known.members.thinned {
         if thinned.has_elections {
             add(Work::Unrecorded, thinned.from, thinned.until);

@@ -1,12 +1,7 @@
-//! Converts the tasks of agents and their acts (operations) to data for the HTML timeline. A *lane*
-//! is a row of that timeline, and a *band* a time range in it.
-//! A *link* is an arrow from a cause to an act. Times are microseconds from the start of the view,
-//! and texts are indexes into the page's string table.
+//! Converts the tasks of agents and their acts to data for the HTML timeline.
 //!
-//! `trace/agents.rs` defines the input. A `Request` is one task with its acts, and `Ancestors`
-//! finds the acts that enclose an act. An act's `by` is who performed it, and `about` its model,
-//! tool or worker. `Awarded` is the assignment of a step to a worker. A `Viewport` is the visible
-//! time range, and its `at` converts a time.
+//! Times are microseconds from the start of the view, and texts are indexes into the page's string
+//! table.
 
 use std::collections::HashMap;
 
@@ -65,8 +60,8 @@ struct TaskData {
 /// From, to, kind, lane, text, what is written beside it, whether it failed.
 type ActData = (u64, u64, &'static str, usize, usize, String, bool);
 
-/// Source lane and time, target lane and time, the relation, and, for a span link, the list index
-/// of the task that has the cause.
+/// An arrow from a cause to an act: source lane and time, target lane and time, the relation, and,
+/// for a span link, the list index of the task that has the cause.
 type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 
 /// Places acts and links on lanes.

@@ -1,5 +1,5 @@
 //! Selects a period by corrected time in one pass. The corrections are known only at the end of the
-//! input, so the records nearest to the period wait in a *margin* of bounded size.
+//! input, so the records nearest to the period wait in a margin of bounded size.
 
 use std::sync::Arc;
 
