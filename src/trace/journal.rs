@@ -65,6 +65,7 @@ impl Journal {
         // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(text).map_err(|_| place.flaw("is not UTF-8 text"))?;
         let mut parser = LineParser { offsets: &mut self.offsets, names, processes, place, each };
+
         // The fast path takes an event line in exactly the writer's layout. Any other line is
         // parsed as general JSON.
         let read = if let Some((who, event, kind)) =
@@ -81,6 +82,7 @@ impl Journal {
             }
             parser.line(&line)
         };
+
         read.ok_or_else(|| place.flaw(UNKNOWN))
     }
 }

@@ -147,6 +147,7 @@ impl<'a> Span<'a> {
         if let Some(name) = fields.text("operationName") {
             return Span::of_jaeger(name, fields);
         }
+
         let kind = fields.get("kind");
         let is = |number: u64, text: &str| {
             kind.is_some_and(|kind| kind.number() == Some(number) || kind.text() == Some(text))
@@ -159,6 +160,7 @@ impl<'a> Span<'a> {
                 attributes: Attributes::of(event.list("attributes")),
             })
         };
+
         let end = fields.number("endTimeUnixNano")?;
         Some(Span {
             name: fields.text("name")?,
@@ -183,12 +185,14 @@ impl<'a> Span<'a> {
             let nanos = i128::from(micros) * 1000 - moved.unwrap_or_default();
             u64::try_from(nanos).ok()
         };
+
         let event = |log: &'a Value<'_>| {
             let log = log.fields()?;
             let attributes = Attributes::of(log.list("fields"));
             let name = attributes.text("event")?;
             Some(SpanEvent { name, at: own_clock(log.number("timestamp")?)?, attributes })
         };
+
         let attributes = Attributes::of(fields.list("tags"));
         let start = own_clock(fields.number("startTime")?)?;
         Some(Span {

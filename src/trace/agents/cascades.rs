@@ -78,6 +78,7 @@ impl Cascades {
                 "reached": origin.reached.iter().map(|name| &**name).collect::<Vec<_>>(),
             })
         };
+
         let slowdown = |slowdown: &Slowdown| {
             json!({
                 "agent": &*slowdown.agent,
@@ -86,6 +87,7 @@ impl Cascades {
                 "slow_s": slowdown.slow.as_secs_f64(),
             })
         };
+
         json!({
             "error_origins": self.errors.iter().map(error).collect::<Vec<_>>(),
             "slowdowns": self.slowdowns.iter().map(slowdown).collect::<Vec<_>>(),

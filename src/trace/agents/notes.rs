@@ -57,6 +57,7 @@ impl Notes {
         if span.name == "agent.state" {
             return self.workers.add(span, names);
         }
+
         let mut add = |kind, at, until, attributes: &Attributes<'_>, subject: &str| {
             let number = || Some(attributes.number(subject)?.to_string());
             let about = attributes.text(subject).map(str::to_owned).or_else(number);
@@ -71,12 +72,14 @@ impl Notes {
                 took: Moment(until).since(Moment(at)),
             });
         };
+
         if of.text("gen_ai.operation.name") == Some("plan") {
             add("plan", span.start, span.end, of, "");
         }
         if of.text("agent.task.compensates").is_some() {
             add("compensation", span.start, span.start, of, "agent.task.compensates");
         }
+
         for event in &span.events {
             if let Some((_, kind, subject)) = EVENTS.iter().find(|known| known.0 == event.name) {
                 add(kind, event.at, event.at, &event.attributes, subject);

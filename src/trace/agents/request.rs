@@ -169,8 +169,11 @@ impl Act {
     pub(in crate::trace) fn sentence(&self) -> String {
         let name =
             |name: &Option<Name>| name.as_ref().map_or("(unknown)".to_owned(), Name::to_string);
-        let (by, about, took) = (name(&self.by), name(&self.about), spoken(self.took()));
+        let by = name(&self.by);
+        let about = name(&self.about);
+        let took = spoken(self.took());
         let detail = self.detail.as_ref().map_or("a step".to_owned(), Name::to_string);
+
         let mut text = match self.kind {
             Kind::Announced => "the task is announced".to_owned(),
             Kind::Awarded if self.by.is_some() && self.by == self.about => {
@@ -191,6 +194,7 @@ impl Act {
             Kind::Model => format!("{by} calls the model {about}: {took}"),
             Kind::Tool => format!("{by} calls the tool {about}: {took}"),
         };
+
         text += &usage(
             &Cost::of([self]),
             self.lacks_usage() || self.kind == Kind::Model && self.is_cut_short(),
@@ -198,10 +202,11 @@ impl Act {
         if let Some(error) = &self.error {
             text += &format!(", FAILED: {error}");
         }
+
         let leads = matches!(self.kind, Kind::Awarded | Kind::Resumed | Kind::Reported);
-        match self.term().filter(|_| leads) {
-            Some(term) => format!("{text} (elected in T{})", printable(term)),
-            None => text,
+        match self.term() {
+            Some(term) if leads => format!("{text} (elected in T{})", printable(term)),
+            _ => text,
         }
     }
 }

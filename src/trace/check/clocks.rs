@@ -123,12 +123,15 @@ impl Clocks {
     /// Projects a moment onto its own and its peers' clocks; for wall clocks, within one term.
     #[expect(clippy::cast_precision_loss, reason = "differences are what counts, and are small")]
     fn projections(&self, moment: Moment, is_wall: bool) -> Option<Vec<Projection>> {
-        let (process, at) = (moment.process, moment.at.time?);
+        let process = moment.process;
+        let at = moment.at.time?;
         let exact = at as f64;
         let mut projections = vec![Projection { process, earliest: exact, latest: exact }];
+
         for exchange in self.0.iter().filter(|seen| !is_wall || seen.term == moment.term) {
             let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
                 *exchange;
+
             // At `early` here, the peer's clock was >= `least`; at `late`, it was <= `most`.
             let (there, early, least, late, most) = if asker == process {
                 (asked, returned, answered, sent, received)
@@ -137,6 +140,7 @@ impl Clocks {
             } else {
                 continue;
             };
+
             // The least (`sign` -1) or the most (+1) that the peer's clock advanced from `moment`
             // to `at`.
             let drifted = |moment: u64, sign: f64| {
@@ -149,6 +153,7 @@ impl Clocks {
                 latest: most as f64 + drifted(late, 1.0),
             });
         }
+
         Some(projections)
     }
 }

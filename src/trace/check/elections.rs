@@ -49,6 +49,7 @@ impl fmt::Display for Ballots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Ballots { cluster, group, term, votes, voters, elected, claimed } = self;
         write!(f, "{cluster}/{group} T{term}: ")?;
+
         let count = |leader: &Name| votes.iter().filter(|vote| vote.candidate == *leader).count();
         let of = voters.map_or(String::new(), |voters| format!(" of {voters}"));
         match (&elected[..], &claimed[..]) {
@@ -63,6 +64,7 @@ impl fmt::Display for Ballots {
                 writeln!(f, "{} each have a quorum of the votes: equivocation", printable(&names))?;
             }
         }
+
         for BallotCast { voter, candidate, confirmed, source } in votes {
             write!(f, "  {voter} voted for {candidate}")?;
             if !confirmed {

@@ -278,9 +278,12 @@ impl Group {
                     candidacy.began = Some((at, record.source.clone()));
                     (candidacy.quorum, candidacy.voters) = (Some(*quorum), Some(*voters));
                 }
+
                 let round = (*round, record.source.span);
                 let is_known = candidacy.logs.iter().any(|(known, _)| *known == round);
-                if let Some(last) = last.filter(|_| !is_known) {
+                if let Some(last) = *last
+                    && !is_known
+                {
                     candidacy.logs.push((round, last));
                 }
             }
@@ -300,6 +303,7 @@ impl Group {
                 let source = record.source.clone();
                 let answer =
                     Answer { voter: voter.clone(), granted, remaining, request, at, source };
+
                 let worth = |answer: &Answer| (answer.granted, answer.remaining.is_some());
                 match answers.iter_mut().find(|known| known.voter == *voter) {
                     None => answers.push(answer),
@@ -447,6 +451,7 @@ impl Group {
             if process.has_recorded_vote() {
                 findings.prove("S5");
             }
+
             // Volatile storage (disk 0) does not count incarnations.
             let (Some(disk), Some(start)) = (disk.filter(|disk| *disk != 0), start) else {
                 continue;
@@ -464,6 +469,7 @@ impl Group {
                 }
             }
         }
+
         self.judge_restarts(findings);
     }
 }

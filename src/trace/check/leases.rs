@@ -128,7 +128,7 @@ impl Group {
             findings.violate("F1", says, [&later.exclusive.source, &former.exclusive.source]);
         }
 
-        // `held` is the last evidence that the former lease was valid. In a *thinned* term, the
+        // `held` is the last evidence that the former lease was valid. In a thinned term, the
         // journal has replaced repeated events with a summary. A revocation may then be missing, so
         // the end of the leadership does not count as such evidence.
         let is_thinned = self.thinned.covers(&one.node, former.term);

@@ -143,6 +143,7 @@ impl Outcome {
 
     fn write_junit(&self, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>")?;
+
         for report in &self.reports {
             let name = escaped(&report.name(), XML);
             let cases = report.judgements.len();
@@ -151,6 +152,7 @@ impl Outcome {
                 let Judgement { rule, says, verdict, .. } = judgement;
                 let says = escaped(says, XML);
                 write!(out, "    <testcase classname=\"{name}\" name=\"{rule} {says}\"")?;
+
                 let message = escaped(&judgement.details().join("\n"), XML);
                 let kind = match verdict {
                     Verdict::Holds => {
@@ -166,8 +168,10 @@ impl Outcome {
             }
             writeln!(out, "  </testsuite>")?;
         }
+
         for flaw in &self.flaws {
-            let (file, reason) = (escaped(&flaw.file, XML), escaped(&flaw.reason, XML));
+            let file = escaped(&flaw.file, XML);
+            let reason = escaped(&flaw.reason, XML);
             let kind = if strict { "failure" } else { "skipped" };
             write!(out, "  <testsuite name=\"input\" tests=\"1\">")?;
             write!(out, "<testcase classname=\"input\" name=\"{file}:{}\">", flaw.line)?;
@@ -176,15 +180,18 @@ impl Outcome {
                 "<{kind} message=\"unreadable\">{reason}</{kind}></testcase></testsuite>"
             )?;
         }
+
         writeln!(out, "</testsuites>")
     }
 
     fn write_github(&self, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         for flaw in &self.flaws {
-            let (file, line) = (escaped(&flaw.file, GITHUB), flaw.line.max(1));
+            let file = escaped(&flaw.file, GITHUB);
+            let line = flaw.line.max(1);
             let message = escaped(&flaw.reason, GITHUB);
             writeln!(out, "::warning file={file},line={line},title=unreadable::{message}")?;
         }
+
         for report in &self.reports {
             for judgement in &report.judgements {
                 let title = format!("{} {}: {}", report.name(), judgement.rule, judgement.says);
@@ -273,9 +280,11 @@ impl Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { nodes, terms: (first, last), leaderships, .. } = self;
-        let (name, nodes) = (self.name(), nodes.join(" "));
+        let name = self.name();
+        let nodes = nodes.join(" ");
         let nodes = printable(&nodes);
         writeln!(f, "{name}: {nodes}, T{first} to T{last}, {leaderships} with a leader")?;
+
         for judgement in &self.judgements {
             let Judgement { rule, says, verdict, proven, cases } = judgement;
             let verdict = match verdict {
@@ -289,10 +298,12 @@ impl fmt::Display for Report {
                 1 => writeln!(f, " (one case)")?,
                 proven => writeln!(f, " ({proven} {cases})")?,
             }
+
             if verdict != "-" {
                 judgement.details().iter().try_for_each(|line| writeln!(f, "{:18}{line}", ""))?;
             }
         }
+
         for alarm in &self.alarms {
             let about = alarm.about.as_ref().map(|about| format!(" about {about}"));
             let about = about.unwrap_or_default();

@@ -125,6 +125,7 @@ impl Group {
             let what = format!("the last log entries of {} and {}", cast.candidate, voter.who.node);
             return findings.lack("S6", what, number);
         };
+
         let grown = last.term >= number || voter.adopted.contains(&last);
         if candidate >= last {
             findings.prove("S6");

@@ -158,12 +158,14 @@ impl KindReader<'_> {
 
     /// Converts an event about a request or a reply.
     fn message(&mut self, name: &str) -> Option<Fact> {
-        let (fields, method) = (self.fields, self.fields.text("kind")?);
+        let fields = self.fields;
+        let method = self.fields.text("kind")?;
         let ballot = match method {
             "pre_vote" => Some(Ballot::PreVote),
             "request_vote" => Some(Ballot::Vote),
             _ => None,
         };
+
         match (name, ballot) {
             ("request_sent", Some(ballot)) => Some(Fact::VoteRequested {
                 ballot,

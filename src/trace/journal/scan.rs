@@ -137,10 +137,12 @@ impl<'a> Scanner<'a> {
         if let Some((term, index)) = self.pair("{\"term\":", ",\"index\":") {
             return Some(Value::Entry(LogId { term, index }));
         }
+
         self.take("{")?;
         if self.take("}").is_some() {
             return Some(Value::Object(Fields::default()));
         }
+
         let mut fields = Vec::with_capacity(if depth + 1 == DEPTH_MAX { FIELDS } else { 4 });
         loop {
             self.take("\"")?;

@@ -140,24 +140,30 @@ fn outcome(code: &str) -> String {
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.order_by_key(|campaign| &campaign.candidate);
+
     let mut results: Vec<String> = Vec::new();
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
-        let (first, last) = (own[0], own[own.len() - 1]);
+        let first = own[0];
+        let last = own[own.len() - 1];
         let unended = if last.elected.is_some() { "won" } else { "campaigned" };
         let code = last.outcome.as_deref().unwrap_or(unended);
-        let round = last.rounds.last().filter(|_| matches!(code, "won" | "lost"));
+        let round = if matches!(code, "won" | "lost") { last.rounds.last() } else { None };
         let votes = round.and_then(|round| {
             let (yes, (_, all)) = round.granted.zip(round.quorum)?;
             Some(format!(" with {yes} of {all} {}s", ballot(round.ballot)))
         });
+
         // A candidate also counts the attempts that its journal leaves out.
         let tries = last.attempt.saturating_sub(first.attempt).saturating_add(1);
         let tries = tries.max(own.len() as u64);
         let tries = if tries > 1 { format!(" ({tries} tries)") } else { String::new() };
-        let (name, votes) = (&last.candidate, votes.unwrap_or_default());
+
+        let name = &last.candidate;
+        let votes = votes.unwrap_or_default();
         let place = if code == "won" { 0 } else { results.len() };
         results.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
     }
+
     let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
     let why = first.map(|code| format!("{}: ", trigger(code))).unwrap_or_default();
     why + &results.join("; ")

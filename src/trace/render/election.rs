@@ -120,6 +120,7 @@ impl Election {
     fn of(history: &History, incident: &Incident) -> Election {
         let time = Band::new(incident.from.0, incident.until.unwrap_or(history.span().1).0);
         let era = |at: Option<usize>| history.eras().get(at?).cloned();
+
         let (mut previous, mut won, mut outage) = (None, None, None);
         if let IncidentKind::Change { before, after } = incident.kind {
             let is_exact = history.outage(incident).is_some_and(|of| of.at_least == of.at_most);
@@ -128,8 +129,10 @@ impl Election {
             (previous, won) = (era(before), era(after));
             outage = Some((time, format!("{bound}{}{so_far}", length(time.len()))));
         }
+
         let is_clean_stop = is_clean_stop(history, incident);
-        let (incident, campaigns) = (Some(incident.clone()), Vec::new());
+        let incident = Some(incident.clone());
+        let campaigns = Vec::new();
         Election {
             incident,
             time,

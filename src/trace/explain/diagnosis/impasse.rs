@@ -140,12 +140,14 @@ fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impa
         _ => None,
     });
     let progress = progress.max().unwrap_or_default();
+
     let mut found = Vec::new();
     for (node, histories) in histories {
         let since = histories.partition_point(|(when, _)| *when <= progress);
         let Some(cycle) = Cycle::of(&histories[since..], at) else { continue };
         found.push((node, cycle));
     }
+
     let since = found.iter().map(|(_, cycle)| cycle.since).min()?;
     let evidence = |(node, cycle): &(&Name, Cycle)| Stuck::Cycles {
         node: (*node).clone(),

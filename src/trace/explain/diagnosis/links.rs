@@ -380,11 +380,13 @@ impl<'h> IncidentContext<'h> {
 /// ties. An isolated link contributes both ends.
 fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let all = links;
-    let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
+    let mut links = all.clone();
+    let mut ends = BTreeSet::<&'h Name>::new();
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
         let nodes = links.iter().flat_map(|(one, other)| [one, other]);
         nodes.for_each(|node| *degrees.entry(node).or_default() += 1);
+
         match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) == suspect)) {
             Some((node, 2..)) => {
                 links.retain(|(one, other)| one != node && other != node);

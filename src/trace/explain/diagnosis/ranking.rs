@@ -38,6 +38,7 @@ impl Incident {
                         || it.has_failed() && it.last.since(era.led_until()) < NEAR
                 })
         };
+
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => Severity::Ongoing,
             IncidentKind::Change { .. } if self.is_start(history) => Severity::Start,

@@ -78,6 +78,7 @@ impl Campaign {
             Ballot::Vote => format!("{candidate} requested votes for T{}", round.term),
             Ballot::PreVote => format!("{candidate} requested pre-votes for T{}", round.term),
         };
+
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for vote in &round.votes {
             let answer = match &vote.answer {
@@ -95,6 +96,7 @@ impl Campaign {
             };
             groups.entry(answer).or_default().push(vote.voter.to_string());
         }
+
         let answers: Vec<String> =
             groups.iter().map(|(answer, voters)| format!("{} {answer}", list(voters))).collect();
         if answers.is_empty() {

@@ -187,6 +187,7 @@ impl IncidentContext<'_> {
             }
             return Some((era.established.unwrap_or(era.since), text));
         }
+
         match (&self.incident.kind, self.incident.until) {
             (IncidentKind::Change { .. }, None) if self.history.is_stopped() => {
                 Some((self.history.span().1, "all members have shut down".to_owned()))
@@ -334,6 +335,7 @@ impl Explanation {
                 let _ = writeln!(text, "{}  {what}.", when.clock());
             }
         }
+
         let total: u128 = self.phases.iter().map(|(_, took)| took.as_nanos()).sum();
         if in_full && total > 0 {
             text += "\nWhere the time went\n";

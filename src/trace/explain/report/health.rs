@@ -84,11 +84,13 @@ impl fmt::Display for Health {
                 "NO SIGN OF LIFE for {silent} since then (running members record one every {interval}). Last known state: "
             )?;
         }
+
         let severity = self.severity().map(|it| format!(" ({})", it.code())).unwrap_or_default();
         write!(f, "{}{severity}: ", self.status.code().to_uppercase())?;
         if self.status == Status::Stopped {
             return f.write_str("every member shut down cleanly.");
         }
+
         write!(f, "{}; ", self.work)?;
         match (&self.leader, self.status) {
             (Some((leader, term)), Status::Healthy) => {
@@ -102,6 +104,7 @@ impl fmt::Display for Health {
             (None, Status::Leaderless) => f.write_str("there is no leader")?,
             (None, _) => f.write_str("no member with recent records knows a leader")?,
         }
+
         if !self.missing.is_empty() {
             write!(f, "; missing: {}", list(&self.missing))?;
         }

@@ -452,6 +452,7 @@ impl Review {
         json["leaderless_s"] = seconds(|outage| outage.at_most);
         json["leaderless_min_s"] = seconds(|outage| outage.at_least);
         json["unobserved_s"] = seconds(|outage| outage.unobserved);
+
         for (key, finding) in
             ["cause", "trigger"].into_iter().zip(self.verdict.causes.iter().map(Finding::of))
         {
@@ -459,6 +460,7 @@ impl Review {
             json[key]["advice"] =
                 if key == "cause" { self.advice() } else { finding.advice.clone() }.into();
         }
+
         json["also"] = self.also.iter().map(Finding::to_json).collect();
         json["dropped_work"] = self.around.dropped.iter().map(DroppedWork::to_json).collect();
         json["gap"] = self.gap.as_ref().map(Gap::to_json).into();

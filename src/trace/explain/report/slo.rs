@@ -107,6 +107,7 @@ impl Objective {
             let found = text.lines().nth(line(at) - 1).unwrap_or_default().trim();
             format!("line {}: expected {expected}, found {found:?}", line(at))
         };
+
         let tables = DeTable::parse(text).map_err(|error| {
             wrong(error.span().map_or(0, |span| span.start), &format!("TOML ({})", error.message()))
         })?;
@@ -115,7 +116,9 @@ impl Objective {
             let table = table.get_ref().as_table().ok_or_else(|| {
                 wrong(name.span().start, "a table header such as [failover] first")
             })?;
-            let (mut measures, mut share) = (Vec::new(), 1.0);
+
+            let mut measures = Vec::new();
+            let mut share = 1.0;
             for (key, value) in table {
                 let wrong = |expected| wrong(key.span().start, expected);
                 let value = match value.get_ref() {
@@ -132,7 +135,9 @@ impl Objective {
                     key => measures.push((key, Measure::parse(key, value).map_err(wrong)?)),
                 }
             }
-            let (name, count) = (printable(name.get_ref()), measures.len());
+
+            let name = printable(name.get_ref());
+            let count = measures.len();
             if count == 0 {
                 return Err(format!(
                     "[{name}] has no measure: add one, such as leaderless = \"2.5s\""
@@ -143,6 +148,7 @@ impl Objective {
                 Objective { name, measure, share }
             }));
         }
+
         match objectives.is_empty() {
             true => Err("no objective found: each begins with a table header, such as [failover]"
                 .to_owned()),
@@ -301,6 +307,7 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let bounds = stats.leaderless.1.as_deref().ok_or("the input has no elections")?;
     let bounds = Some(bounds).filter(|bounds| !bounds.is_start_only);
     let bounds = bounds.ok_or("the evidence ends right after the first election")?;
+
     let Uncertainty { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
     let (good, unobserved, perhaps, opening, ongoing) = match of {
         Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
@@ -315,10 +322,12 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
             ongoing.or(bounds.workless),
         ),
     };
+
     // The objective is judged from the leader's first sign of life on.
     let total = stats.until.since(stats.from).saturating_sub(opening).max(Duration::from_nanos(1));
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
-    let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));
+    let least = share(good);
+    let unobserved = share(unobserved.saturating_sub(opening));
     let mut told = format!("{:.3} % of the time", least * 100.0);
     if unobserved >= 0.000_005 {
         told += &format!(", and {:.3} % is unobserved", unobserved * 100.0);

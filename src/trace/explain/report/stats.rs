@@ -70,7 +70,7 @@ pub struct Stats {
 /// Computes the statistics of a group.
 #[must_use]
 pub fn stats(history: &History) -> Stats {
-    let (eras, (from, until)) = (history.eras(), history.span());
+    let (from, until) = history.span();
     let mut stats = Stats {
         cluster: history.cluster.clone(),
         group: history.group.clone(),
@@ -94,9 +94,10 @@ pub fn stats(history: &History) -> Stats {
         timeout: None,
         tasks: TaskStats::default(),
     };
+
     let mut sent = BTreeMap::new();
     history.events.iter().for_each(|event| stats.apply(event, &mut sent));
-    eras.iter().filter(|era| era.is_established()).for_each(|era| stats.add_era(era));
+    history.eras().iter().filter(|era| era.is_established()).for_each(|era| stats.add_era(era));
     stats.add_changes(history);
     stats.add_intervals(history);
     stats.sort();
@@ -122,6 +123,7 @@ impl Stats {
         event.round_trips(sent, |peer, took| {
             self.latency.entry((me.clone(), peer.clone())).or_default().add(took);
         });
+
         match &event.record.fact {
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
                 self.timeout =
@@ -354,6 +356,7 @@ impl Stats {
         });
         let writes: BTreeMap<String, Value> =
             self.writes.iter().map(|(node, spread)| (node.to_string(), spread.to_json())).collect();
+
         json!({
             "cluster": &*self.cluster,
             "group": &*self.group,

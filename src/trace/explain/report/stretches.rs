@@ -85,6 +85,7 @@ impl Verdict {
     fn totals(&self) -> Vec<Total> {
         let headlines =
             Vec::from_iter(self.faults.iter().map(|fault| Diagnosis::of(fault).headline()));
+
         let mut totals = Vec::<Total>::new();
         for stretch in &self.stretches {
             let headline = stretch.fault.map_or("UNKNOWN", |at| &headlines[at]);

@@ -332,6 +332,7 @@ impl<'h> EraBuilders<'h> {
                 builder.heard.insert(me, at.before(*silence));
             }
         }
+
         let term = match fact {
             Fact::LeadershipEnded { term, .. } => Some(*term),
             _ => fact.work_term().or(event.record.term).or(self.led.get(me).copied()),

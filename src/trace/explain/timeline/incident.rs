@@ -194,6 +194,7 @@ impl<'h> MemberIncidents<'h> {
             let era = eras[..eras.partition_point(|era| era.since <= at)].last();
             era.filter(|era| era.leader == *me && at <= era.led_until())
         };
+
         match fact {
             Fact::PeerLost { peer, silent_for, .. } => {
                 let Some(era) = leads() else { return };

@@ -115,11 +115,13 @@ impl Members {
         for (_, event) in events.iter().enumerate().filter(|(at, _)| !tolerated.contains(at)) {
             let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
             event.record.fact.misses(|peer, cause| {
-                let Some(process) =
-                    self.process_mut(peer, at).filter(|_| cause == Problem::Refused)
-                else {
+                if cause != Problem::Refused {
+                    return;
+                }
+                let Some(process) = self.process_mut(peer, at) else {
                     return;
                 };
+
                 // A sign of life repeats the outcome of an earlier attempt.
                 let is_new = !matches!(event.record.fact, Fact::Alive(_)) || process.is_overdue(at);
                 let was_refused = refused_while_up

@@ -191,6 +191,7 @@ impl Runs {
             }
             _ => return,
         }
+
         self.known = Some(at);
         self.apply_progress(at, fact);
     }

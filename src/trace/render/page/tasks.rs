@@ -97,11 +97,15 @@ impl TasksData {
 
 impl Lanes<'_> {
     fn task(&self, task: &Request, texts: &mut Texts) -> TaskData {
-        let (ancestors, time) = (Ancestors::of(&task.acts), time(task));
+        let ancestors = Ancestors::of(&task.acts);
+        let time = time(task);
         let first = task.acts.first().and_then(|act| act.about.clone());
-        let (from, links) = (self.since.at(time.from), self.links(task, &ancestors));
+
+        let from = self.since.at(time.from);
+        let links = self.links(task, &ancestors);
         let causes = links.iter().filter(|link| link.5.is_some()).map(|link| link.1);
         let named = task.task.as_ref().or(first.as_ref()).map(Name::to_string);
+
         TaskData {
             name: named.unwrap_or_else(|| "a request".to_owned()),
             trace: format!("{:032x}", task.trace),
