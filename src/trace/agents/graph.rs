@@ -136,7 +136,7 @@ impl Graph {
     /// Makes the label of every edge say "at least". Lost work may have made any of the calls.
     pub fn mark_lower_bound(&mut self) {
         for edge in self.edges.values_mut() {
-            edge.took.1.get_or_insert_default();
+            edge.took.may_lack_calls = true;
         }
     }
 
@@ -273,7 +273,7 @@ impl Edge {
     pub fn label(&self) -> String {
         let Cost { calls, failed, .. } = self.cost;
         let at = |percent| spoken(self.took.percentile(percent).unwrap_or_default());
-        let bound = if self.took.1.is_some() { "at least " } else { "" };
+        let bound = if self.took.may_lack_calls { "at least " } else { "" };
         let what = match (calls, self.triggered < calls) {
             (1, true) => format!("{bound}1 call"),
             (_, true) => format!("{bound}{calls} calls"),

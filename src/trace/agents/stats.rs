@@ -145,7 +145,7 @@ impl TaskStats {
     /// Whether tokens and costs may be higher than stated, because work or its usage is missing.
     #[must_use]
     pub fn is_lower_bound(&self) -> bool {
-        self.tokens.1.iter().flat_map(|bounds| &bounds.usage).any(|(_, is_partial)| *is_partial)
+        self.tokens.task_usage.iter().any(|(_, is_partial)| *is_partial)
     }
 
     /// Counts each task without an outcome as `stuck` or `untold`.
@@ -203,7 +203,7 @@ impl TaskStats {
 }
 
 fn add_usage<T>(spread: &mut Spread<T>, amount: f64, is_lower_bound: bool) {
-    spread.1.get_or_insert_default().usage.push((amount, is_lower_bound));
+    spread.task_usage.push((amount, is_lower_bound));
 }
 
 /// Whether two spellings, such as `eur` and `€`, name one currency.

@@ -8,7 +8,7 @@ use toml::de::{DeTable, DeValue};
 use super::stats::Stats;
 use crate::trace::agents::{TaskStats, is_same_currency};
 use crate::trace::explain::timeline::moment::spoken;
-use crate::trace::explain::timeline::spread::{Spread, Uncertainty};
+use crate::trace::explain::timeline::spread::{AvailabilityBounds, Spread};
 use crate::trace::printable;
 use crate::trace::time::duration;
 
@@ -228,7 +228,9 @@ impl Measure {
     fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
-            Measure::Each(of, limit) if of(stats).1.is_some() => outages(of(stats), *limit),
+            Measure::Each(of, limit) if of(stats).availability.is_some() => {
+                outages(of(stats), *limit)
+            }
             Measure::Each(of, limit) => within(of(stats), *limit, &spoken(*limit)),
             Measure::Time(of) => available(stats, *of),
             Measure::Outcome(wanted) => ended(tasks, wanted),
@@ -265,7 +267,7 @@ fn cost(tasks: &TaskStats, limit: f64, currency: &str) -> Result<Share, String> 
 /// Judges tokens or costs, of which a lower bound can miss a limit but not meet it. Returns `None`
 /// if the samples were not measured from tasks that used anything.
 fn partial_usage<T>(spread: &Spread<T>, limit: f64, told: &str) -> Option<Share> {
-    let usage = &spread.1.as_ref()?.usage;
+    let usage = &spread.task_usage;
     usage.iter().find(|(amount, is_lower_bound)| *amount > 0.0 || *is_lower_bound)?;
 
     let below = usage.iter().filter(|(amount, _)| *amount <= limit);
@@ -291,10 +293,10 @@ fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Res
 
 /// Bounds the share of outages within `limit`, from the bounds on the length of each.
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
-    let bounds = spread.1.as_deref().filter(|bounds| !bounds.at_least.is_empty());
+    let bounds = spread.availability.as_deref().filter(|bounds| !bounds.outages_min.is_empty());
     let bounds = bounds.ok_or("no failover was measured")?;
-    let (good, all) = (spread.within(limit), bounds.at_least.len());
-    let perhaps = bounds.at_least.iter().filter(|least| **least <= limit).count();
+    let (good, all) = (spread.within(limit), bounds.outages_min.len());
+    let perhaps = bounds.outages_min.iter().filter(|least| **least <= limit).count();
     let mut told = format!("{good} of {all} within {}", spoken(limit));
     let ongoing = bounds.ongoing.map(spoken);
     told.extend(ongoing.map(|lasted| format!(", the last still ongoing after {lasted}")));
@@ -304,11 +306,11 @@ fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
 
 /// Bounds the share of the time in which `of` was available. Unobserved time widens the bounds.
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
-    let bounds = stats.leaderless.1.as_deref().ok_or("the input has no elections")?;
+    let bounds = stats.leaderless.availability.as_deref().ok_or("the input has no elections")?;
     let bounds = Some(bounds).filter(|bounds| !bounds.is_start_only);
     let bounds = bounds.ok_or("the evidence ends right after the first election")?;
 
-    let Uncertainty { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
+    let AvailabilityBounds { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
     let (good, unobserved, perhaps, opening, ongoing) = match of {
         Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
         Available::Exclusive => {

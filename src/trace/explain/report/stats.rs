@@ -16,7 +16,7 @@ use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::incident::IncidentKind;
 use crate::trace::explain::timeline::intervals::{Interval, IntervalKind};
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
-use crate::trace::explain::timeline::spread::{Spread, Uncertainty};
+use crate::trace::explain::timeline::spread::{AvailabilityBounds, Spread};
 use crate::trace::explain::timeline::work::{Stretch, Work};
 use crate::trace::{Ballot, Fact, Name};
 
@@ -193,11 +193,11 @@ impl Stats {
             history.silent().is_empty() && !history.members.hides_elections(self.from, self.until)
         });
         let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
-        let mut bounds = Uncertainty {
+        let mut bounds = AvailabilityBounds {
             unobserved: of(IntervalKind::Unobserved).sum(),
             perhaps_led: of(IntervalKind::Unobserved).map(perhaps_led).sum(),
             pauses: pauses::costly(history, self.from, self.until).collect(),
-            ..Uncertainty::default()
+            ..AvailabilityBounds::default()
         };
         for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
             let Some(outage) = history.outage(incident) else { continue };
@@ -207,17 +207,17 @@ impl Stats {
                 _ if history.is_stopped() => continue,
                 _ => bounds.ongoing = Some(outage.at_most),
             }
-            bounds.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
+            bounds.outages_min.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
         }
 
         self.led = of(IntervalKind::Led).sum();
         bounds.is_start_only =
-            bounds.at_least.is_empty() && self.led < START && !history.is_stopped();
+            bounds.outages_min.is_empty() && self.led < START && !history.is_stopped();
         self.add_work(history, &mut bounds);
-        self.leaderless.1 = Some(Box::new(bounds));
+        self.leaderless.availability = Some(Box::new(bounds));
     }
 
-    fn add_work(&mut self, history: &History, bounds: &mut Uncertainty) {
+    fn add_work(&mut self, history: &History, bounds: &mut AvailabilityBounds) {
         let of =
             |work| history.work.iter().filter(|one| one.work == work).map(Stretch::lasted).sum();
         (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
@@ -244,7 +244,10 @@ impl Stats {
     /// own records are missing, or an attempt among failures reported no progress.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
+        self.leaderless
+            .availability
+            .as_ref()
+            .map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
     }
 
     fn sort(&mut self) {
@@ -262,13 +265,13 @@ impl Stats {
     /// Returns the time in which it is unknown whether there was a leader.
     #[must_use]
     pub fn unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.unobserved)
+        self.leaderless.availability.as_ref().map_or(Duration::ZERO, |bounds| bounds.unobserved)
     }
 
     /// Returns the duration so far of an outage that is ongoing at the end of the evidence.
     #[must_use]
     pub fn ongoing_outage(&self) -> Option<Duration> {
-        self.leaderless.1.as_ref()?.ongoing
+        self.leaderless.availability.as_ref()?.ongoing
     }
 
     /// Divides the duration `of` by the time from the group's first to its last event, capped at 1.
@@ -312,7 +315,7 @@ impl Stats {
     }
 
     fn advice_on_stalls(&self) -> Option<String> {
-        let stalls = &self.leaderless.1.as_ref()?.pauses;
+        let stalls = &self.leaderless.availability.as_ref()?.pauses;
         let longest = *stalls.iter().max()?;
         Some(format!(
             "leases lost to stalls: {}, the longest of up to {}; {}",
@@ -323,7 +326,8 @@ impl Stats {
     }
 
     fn advice_on_round_trips(&self) -> String {
-        let all: Spread = self.latency.values().flat_map(|link| link.0.iter().copied()).collect();
+        let all: Spread =
+            self.latency.values().flat_map(|link| link.samples.iter().copied()).collect();
         let (Some(trip), Some(timeout)) = (all.percentile(99), self.timeout) else {
             return "too few measurements to assess the election timeout".to_owned();
         };
