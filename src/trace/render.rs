@@ -173,8 +173,8 @@ impl Timeline {
         }
 
         let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
-        let (mut requests, is_only_group) =
-            (tasks::corrected(acts, &histories), histories.len() == 1);
+        let mut requests = tasks::clock_corrected_requests(acts, &histories);
+        let is_only_group = histories.len() == 1;
         let mut groups = Vec::new();
         for history in histories {
             let name = format!("{}/{}", &*history.cluster, &*history.group);
@@ -208,7 +208,7 @@ impl GroupChart {
         let (first, last) = history.span();
         // A leader's tasks may run long after the last record of any member.
         let recorded = Band::new(first.0, last.0);
-        let time = match tasks.time() {
+        let time = match tasks.extent() {
             Some(time) if history.events.is_empty() => time,
             time => time.into_iter().fold(recorded, Band::with),
         };
@@ -235,7 +235,7 @@ impl GroupChart {
             }
         };
 
-        tasks.keep(shown);
+        tasks.retain_overlapping(shown);
         downtimes.retain(|downtime| downtime.time.meets(shown));
         let reviewer = Reviewer::new(&history);
         let downtimes_left_out = downtime::diagnose(&reviewer, &mut downtimes);
@@ -363,7 +363,7 @@ impl Chart {
     /// time range. [`Timeline::add_acts`] supplies them, and only [`Chart::html`] shows them.
     #[must_use]
     pub fn tasks(&self) -> usize {
-        self.groups.iter().map(|group| group.tasks.all).sum()
+        self.groups.iter().map(|group| group.tasks.count()).sum()
     }
 
     /// Returns notes on corrected clocks and omitted events.

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use serde::Serialize;
 
 use super::super::GroupChart;
-use super::super::tasks::time;
+use super::super::tasks::time_range;
 use super::{Texts, Viewport};
 use crate::trace::Name;
 use crate::trace::agents::{Act, Ancestors, Kind, Request};
@@ -87,10 +87,10 @@ impl TasksData {
         TasksData {
             agents: tasks.agents.iter().map(|(name, _)| name.to_string()).collect(),
             works: tasks.agents.iter().map(|(_, worked)| load(worked, since)).collect(),
-            open: load(&tasks.open, since),
-            waits: load(&tasks.waits, since),
+            open: load(&tasks.in_progress, since),
+            waits: load(&tasks.stalls, since),
             list: tasks.listed.iter().map(|task| lanes.task(task, texts)).collect(),
-            all: tasks.all,
+            all: tasks.count(),
         }
     }
 }
@@ -98,7 +98,7 @@ impl TasksData {
 impl Lanes<'_> {
     fn task(&self, task: &Request, texts: &mut Texts) -> TaskData {
         let ancestors = Ancestors::of(&task.acts);
-        let time = time(task);
+        let time = time_range(task);
         let first = task.acts.first().and_then(|act| act.about.clone());
 
         let from = self.since.at(time.from);
