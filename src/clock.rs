@@ -6,8 +6,8 @@
 //!
 //! A hypervisor can stop every clock of a guest: QEMU/KVM does while a virtual machine is paused,
 //! including the pause of a migration. A leader whose clock was stopped considers its lease valid
-//! until the remainder has run out, or a message tells it otherwise. Only the fencing token (a
-//! number that rises with each leader, which the resource checks) protects its writes then.
+//! until the remainder has run out, or a message tells it otherwise. Only the fencing token
+//! protects its writes then.
 
 mod alarm;
 #[cfg(feature = "testing")]

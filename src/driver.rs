@@ -3,8 +3,8 @@
 //! This module is public for compatibility only: import its types from [`crate::elector`].
 //!
 //! All groups of a member share one loop with one timer, one writer thread and one observer thread.
-//! Everything reaches the loop through `mailbox`, awaited replies first (V5). *The work* is the
-//! application's code that runs only on the leader. Ids such as V5 are rules in src/properties.md.
+//! Everything reaches the loop through `mailbox`, awaited replies first (V5). Ids such as V5 are
+//! rules in src/properties.md.
 //!
 //! | part | job |
 //! |---|---|

@@ -1,6 +1,4 @@
-//! The typed events of the Raft state machine. The *record* is the single replicated log entry,
-//! which holds the membership. A *promise* is a lease grant: a voter's agreement to elect no other
-//! leader for a limited time. The *work* is the application code that runs only on the leader.
+//! The typed events of the Raft state machine.
 //!
 //! Spans, metrics, logs, the journal and `explain` are derived from them. Spans and the journal
 //! also record member reports (`observer::MemberReport`), which are not events.

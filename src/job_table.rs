@@ -1,10 +1,6 @@
 //! The job table: each job's last run and next due time, stored as a group's proclaimed value
 //! (`docs/internals/formats.md`). The module `jobs` writes it. Every member reads it for its
 //! status, also in a build without that feature.
-//!
-//! A *scheduled* job has one *run* for each due time. A run is retried in *attempts*, and *gives
-//! up* when the last one fails. A *continuous* job has no schedule, and runs while its member
-//! leads. A leader *declares* the jobs that its application lists.
 
 mod history;
 mod order;

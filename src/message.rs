@@ -1,6 +1,4 @@
-//! The requests and replies that nodes exchange. The *record* is the single replicated log entry,
-//! which holds the membership. A *promise* is a lease grant: a voter's agreement to elect no other
-//! leader for a limited time. A *start* is one run of a process on a disk.
+//! The requests and replies that nodes exchange.
 //!
 //! A verdict is never a bare bool: every refusal names its reason and carries the refuser's term.
 

@@ -3,9 +3,7 @@
 //!
 //! A [`Node`] consists of a role and the state that all roles share. A role owns its data, handles
 //! its inputs, and returns the next transition. Only `Node::enter` changes the role. Ids such as E3
-//! and S11 name the rules in `src/properties.md`. A *promise* is a lease grant: a voter's agreement
-//! to elect no other leader for a limited time. The *record* is the single replicated log entry,
-//! which holds the membership. The *work* is the application code that runs only on the leader.
+//! and S11 name the rules in `src/properties.md`.
 //!
 //! | to read about | look into |
 //! |---|---|

@@ -1,5 +1,5 @@
 //! Hooks for watching a node: an `Observer` receives its Raft events, and a `Propagator` supplies
-//! the trace context of its requests. The *driver* is the loop that runs the node.
+//! the trace context of its requests.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! The [`Storage`] trait for the hard state (term, vote and membership record), and [`recover`],
 //! which loads it at a start and raises its incarnation, the number of starts on this disk.
 //!
-//! A storage serves every group (independent election) of a process. It is called from one writer
-//! thread, off the election loop, and may block.
+//! A storage serves every group of a process. It is called from one writer thread, off the election
+//! loop, and may block.
 
 use std::path::PathBuf;
 

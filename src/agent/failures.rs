@@ -1,12 +1,9 @@
 //! Counts the failed and lost attempts of a task's steps, and stores the counts with the task.
-//! An attempt is *lost* if a later leader finds its start in the store, and no outcome.
 //!
 //! Counts are entries of the stored task's context, because a new field would break formats without
 //! field names, such as bincode. Earlier releases ignore the entries that they do not know.
 //!
-//! A *task* is an agent's job that the application stores, so that the next leader can resume it.
-//! It consists of named *steps*, and its *context* is a map of strings. `stored_attempt.rs` runs
-//! the attempts.
+//! `stored_attempt.rs` runs the attempts.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;

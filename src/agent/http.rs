@@ -1,5 +1,5 @@
 //! A `tower` layer for an HTTP service that obeys the newest leader only. Each request carries its
-//! sender's *fence*: a fencing token, which rises with each leader.
+//! sender's fencing token.
 
 mod body;
 mod completion;

@@ -1,6 +1,5 @@
 //! Records duration, token and error metrics from the `tracing` spans of an application's AI
-//! agents. An invocation's *self time* is its duration without its waits and its calls to other
-//! agents.
+//! agents. An invocation's self time excludes its waits and its calls to other agents.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,9 +1,8 @@
-//! Records a task's metrics: scheduling delay, duration, and time by phase. The phase is *work*
-//! while a step is assigned (*awarded*) to a worker and unanswered, and otherwise *coordination*.
+//! Records a task's metrics: the wait for its first assignment, its duration, and its time by
+//! phase. Time counts as work while a step is assigned to a worker and unanswered, and otherwise as
+//! coordination.
 //!
-//! A *task* is a request to a group of LLM agents, whose *steps* the leader assigns. The
-//! *scheduling delay* is its wait for the first assignment. At a *takeover*, a new leader resumes a
-//! stored task, and must not measure again what the former leader has.
+//! A new leader that resumes a stored task must not measure again what the former leader has.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;

@@ -1,5 +1,5 @@
-//! Attempts that are stored before they start, so that a step that kills its process gives up.
-//! An attempt is *lost* if a later leader finds its start in the store, and no outcome.
+//! Attempts that are stored before they start, so that a step that kills its process gives up. A
+//! later leader that finds a start in the store, and no outcome, counts the attempt as lost.
 
 use std::future::Future;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! A task that outlives its leader, with one trace across all leaders. To *announce* a task is to
-//! create it, and to *award* a step is to assign it to a worker. A *fence* is a fencing token.
+//! A task that outlives its leader, with one trace across all leaders.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

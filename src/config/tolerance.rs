@@ -1,5 +1,5 @@
-//! Derives a timing from a *tolerance*, the longest process or network pause that a leader's lease
-//! must survive, and the reverse. A *promise* is one follower's grant of that lease.
+//! Derives a timing from the longest process or network pause that a leader's lease must tolerate,
+//! and the reverse.
 
 use std::time::Duration;
 

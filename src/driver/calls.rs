@@ -1,10 +1,8 @@
 //! Sends requests. Untraced heartbeats go straight to the transport. Every other request gets a
-//! short task, so that a dead peer delays no other. A *poll* is a group's vote requests or probes
-//! in flight. A *probe* is a pre-vote that the driver sends only to see who answers.
+//! short task, so that a dead peer delays no other.
 //!
-//! Outcomes return to the driver's loop as `Mail`, and a `group` is an index into its groups. The
-//! *trace contexts* of a traced request come from the observer thread, so it waits briefly for
-//! them. A *stray* reply is one from another node or cluster than was asked.
+//! Outcomes return to the driver's loop as `Mail`. The trace contexts of a traced request come from
+//! the observer thread, so it waits briefly for them.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;

@@ -1,5 +1,4 @@
-//! Commands to the driver, from the elector and from the work (the code that runs on the leader). A
-//! *guard* is the work's hold on a leadership. A *drained* member votes but runs no work.
+//! Commands to the driver, from the elector and from the work.
 
 use std::sync::Arc;
 use std::time::Duration;

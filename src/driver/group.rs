@@ -1,11 +1,7 @@
-//! One election group: its core (the Raft state machine), its published state, and the API calls
-//! that wait for it. The *record* is the one replicated log entry, and lists the members. A *guard*
-//! is the hold that the application's work has on a leadership. Rule ids: see src/properties.md.
+//! One election group: its core, its published state, and the API calls that wait for it.
 //!
 //! `Group` holds the state, and the loop in `step.rs` acts on it: it calls `publish` after a step
-//! of the core, and sleeps until `deadline`. The work reads its lease from a `LeaseCell`. A
-//! *revoked* lease asks the work to stop and is still renewed, whereas a *lost* one is gone. A
-//! *pause* or *stall* is a time in which the driver's thread did not run.
+//! of the core, and sleeps until `deadline`.
 
 mod outcomes;
 mod work;

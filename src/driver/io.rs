@@ -1,9 +1,4 @@
 //! The I/O handles and the state that all groups of a driver share.
-//!
-//! `mail` sends to the event loop itself, and `calls` sends requests through the transport. `inbox`
-//! is shared with the transport: it queues incoming requests, and holds the member's health for
-//! probes (`condition`) and the names of the members (`admission`). A `usize` is the index of a
-//! group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

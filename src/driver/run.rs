@@ -1,10 +1,7 @@
 //! The driver's event loop for all groups: receive, step, serve deadlines, wait.
-//! The *record* is the replicated member list. A *drained* member votes but runs no work.
 //!
-//! *Mail* is any message to the loop: a request, a reply, an API command or a finished write
-//! (`mailbox.rs`). `at` is the index of a group. A *steady* group handles heartbeats on a fast path
-//! (`step/steady.rs`); `steady = None` makes its next step a full one. `receive_any` and
-//! `drive_any_deadline` choose between the two. A *pause* is a time in which the loop did not run.
+//! A steady group handles heartbeats on a fast path (`step/steady.rs`); `steady = None` makes its
+//! next step a full one. `receive_any` and `drive_any_deadline` choose between the two.
 
 mod startup;
 

@@ -1,5 +1,4 @@
-//! One step of a group: passes an input to the core (the Raft state machine), and executes its
-//! output. The *record* is the replicated member list. Ids such as E5: see src/properties.md.
+//! One step of a group: passes an input to the core, and executes its output.
 
 mod commands;
 mod drive;

@@ -3,8 +3,8 @@
 //!
 //! `Storage::save` makes a state durable, and the core is notified at once. `Storage::settle` later
 //! writes a redundant second copy. While nothing is written, `Storage::verify` checks that the
-//! files still exist and that the disk accepts writes. The thread also stores *drains*: changes of
-//! the flag with which an operator bars a member's work.
+//! files still exist and that the disk accepts writes. The thread also stores whether the member is
+//! drained.
 //!
 //! The code is async only so that the simulator can run it. There, `after_blocking_call` waits for
 //! as long as a storage call would have taken. On a real clock it does nothing.

@@ -1,6 +1,4 @@
-//! The enums in events (roles, triggers, causes, outcomes), each with its stable code. The *record*
-//! is the single replicated log entry, which holds the membership. The *work* is the application
-//! code that runs only on the leader. A *start* is one run of a process on a disk.
+//! The enums in events (roles, triggers, causes, outcomes), each with its stable code.
 
 use serde::{Deserialize, Serialize};
 

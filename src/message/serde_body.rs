@@ -1,5 +1,5 @@
 //! Serializes a `ReplyBody` so that earlier releases can read it, although `Willingness` has gained
-//! variants. That enum tells the leader whether a follower is available to lead, or why not.
+//! variants.
 //!
 //! Earlier releases refuse a value that they do not know, but skip an unknown field. So in JSON,
 //! `willingness` holds the nearest value that they know, and `exact_willingness` the exact one.

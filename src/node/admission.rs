@@ -1,11 +1,5 @@
 //! Message validation: checks the sender's identity, version, term and record before any rule of
-//! the protocol applies. A refused message changes no state (S11). The *record* is the single
-//! replicated log entry, which holds the membership. Ids such as S11 name rules in
-//! `src/properties.md`.
-//!
-//! The *cluster hash* tells apart clusters of one name that were bootstrapped separately, and is 0
-//! before the first record. A *volatile* node has storage that a restart erases. An identity's
-//! `timing` is a hash of the node's timing settings.
+//! the protocol applies. A refused message changes no state (S11).
 
 use super::Node;
 use super::claims::SenderError;

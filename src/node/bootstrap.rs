@@ -1,16 +1,14 @@
-//! Bootstrap: creates the cluster's first *record*, the single replicated log entry, which holds
-//! the membership. Ids such as D2 name rules in `src/properties.md`.
+//! Bootstrap: creates the cluster's first record.
 //!
-//! A node without a record *probes* every configured member: it sends `PreVote { last: None }`,
-//! which asks for the receiver's record. Either it learns the record of an existing cluster, or all
+//! A node without a record probes every configured member: it sends `PreVote { last: None }`, which
+//! asks for the receiver's record. Either it learns the record of an existing cluster, or all
 //! members reply that they have none, and each builds the same first record from their disk ids.
 //!
 //! The configured list may be outdated, and unlisted nodes may hold a record. Only the driver can
 //! find those, so it decides when a node consents to a bootstrap.
 //!
-//! A member without a record is *empty*. Its messages have the `cluster_hash` 0, since that hash is
-//! derived from the first record. The *quarantine* is the wait after a start until any forgotten
-//! lease grant has ended. *Volatile* members have no disk.
+//! Until then, a member's messages have the `cluster_hash` 0, since that hash is derived from the
+//! first record.
 
 use std::sync::Arc;
 use std::time::Duration;

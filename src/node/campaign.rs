@@ -1,10 +1,4 @@
-//! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate. The
-//! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
-//! rules in `src/properties.md`.
-//!
-//! `Common` is the node's state that all roles share. The *succession delay* (`succession.rs`)
-//! staggers campaigns: a node waits one `succession_slot` for each rank before its own. A node
-//! *without work* is one that is not willing to lead.
+//! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate.
 
 use std::time::Duration;
 

@@ -1,15 +1,12 @@
-//! The candidate role: requests votes in a new term (paper §5.2). A voter that acknowledges a
-//! leader gives it a *lease grant* (`promise`): it elects no other for a limited time. Ids such as
-//! E3 name rules in `src/properties.md`.
+//! The candidate role: requests votes in a new term (paper §5.2).
 //!
 //! A vote waits for the voter's disk, so a late vote may come from a slow voter or a dead one. The
-//! candidate tells them apart with a *probe*, a pre-vote without a record, which is answered from
-//! memory. It stays in its term while the voters that answer can still make a quorum (V1).
+//! candidate tells them apart with a probe, which is answered from memory. It stays in its term
+//! while the voters that answer can still make a quorum (V1).
 //!
-//! `Campaign` (`campaign.rs`) sends the requests and keeps each voter's `Answer`. An answer is
-//! *open* while it is awaited or its call has failed. A granted vote has `free_at`, the end of the
-//! voter's lease grants to others. From those the winner computes its *barrier*, before which it
-//! leads but is not exclusive.
+//! `Campaign` (`campaign.rs`) sends the requests and keeps each voter's `Answer`. A granted vote
+//! has `free_at`, the end of the voter's lease grants to others. From those the winner computes its
+//! barrier, before which it leads but is not exclusive.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Verifies a sender's *claim* to hold a newer record (the single replicated log entry, which holds
-//! the membership) before this node accepts it: rule S13 in `src/properties.md`.
+//! Verifies a sender's claim to hold a newer record before this node accepts it: rule S13 in
+//! `src/properties.md`.
 //!
 //! A member that was offline does not know which members were added meanwhile, and any sender can
-//! forge a newer record. So it refuses a request that its own record cannot validate, and *probes*
+//! forge a newer record. So it refuses a request that its own record cannot validate, and probes
 //! the members of that record: it asks for theirs with `PreVote { last: None }`. They follow the
 //! same rule, so any record that they hold was created by a leader of this cluster.
 //!

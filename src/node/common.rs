@@ -1,7 +1,5 @@
 //! The state that all roles share (paper, figure 2: the state on all servers), and the shared
-//! operations: emitting an event, sending a request and advancing the term. The *record* is the
-//! single replicated log entry, which holds the membership. A *start* is one run of a process on a
-//! disk. Ids such as E10 name rules in `src/properties.md`.
+//! operations: emitting an event, sending a request and advancing the term.
 
 use std::sync::Arc;
 use std::time::Duration;

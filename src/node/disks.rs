@@ -1,9 +1,8 @@
 //! Disk admission (D2 in `src/properties.md`). A member is a node *and* a disk. A wiped disk has
-//! lost its votes, so it is *amnesiac*: it does not count until a committed record (the single
-//! replicated log entry, which holds the membership) names its new id.
+//! lost its votes, so it does not count until a committed record names its new id.
 //!
-//! `hard` is the state in memory, and `storage.durable` what is known to be on disk. Admission sets
-//! `votes_above`, the term above which the disk may vote, and takes effect once that is durable.
+//! Admission sets `votes_above`, the term above which the disk may vote, and takes effect once that
+//! is durable.
 
 use std::sync::Arc;
 

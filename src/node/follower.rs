@@ -1,12 +1,7 @@
-//! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop. The
-//! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
-//! rules in `src/properties.md`.
+//! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop.
 //!
-//! To avoid split votes, the leader gives followers a *rank*, and each rank campaigns one *slot*
-//! later than the one before. A node is *promotable* if it is a voter on a working, admitted disk.
-//! An *obstacle* is a temporary reason not to campaign: earlier work still runs, or the disk is
-//! stalled (`succession.rs`). The *quarantine* is the wait after a restart until any forgotten
-//! lease grant has ended. A *volatile* node loses its state at each restart.
+//! To avoid split votes, the leader gives followers a rank, and each rank campaigns one slot later
+//! than the one before.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,5 @@
 //! The last phase of a handover (dissertation §3.10): `TimeoutNow` was sent, and no new leader is
-//! known yet. This phase may outlast the leadership that it ends. Ids such as E4 name rules in
-//! `src/properties.md`.
-//!
-//! `Common` is the part of a node that outlives a change of role. `send_announced` sends a request,
-//! and emits an event for it.
+//! known yet. This phase may outlast the leadership that it ends.
 
 use super::common::{Common, Handover};
 use crate::event::{EventKind, TransferOutcome};

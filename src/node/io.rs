@@ -1,5 +1,4 @@
-//! The inputs and outputs of a node. The *driver* is the caller that performs its I/O. The *work*
-//! is the application code that runs only on the leader, and checks the lease through a *guard*.
+//! The inputs and outputs of a node.
 
 use std::time::Duration;
 

@@ -1,14 +1,7 @@
-//! The leader role: renews its lease with heartbeats, and steps down without a quorum of replies. A
-//! *promise* is one follower's lease grant. The *record* is the single replicated log entry, which
-//! holds the membership. The *work* is the application code that runs only on the leader, and
-//! checks the lease through a *guard*. A leader is *established* once its no-op is committed, and
-//! *exclusive* once all former leases have ended too. Ids such as E6 name rules in
-//! `src/properties.md`.
+//! The leader role: renews its lease with heartbeats, and steps down without a quorum of replies.
 //!
-//! The *barrier* is the time at which the voters' grants to former leaders end. A planned end has
-//! up to three phases (`leader/state.rs`): `Preparing` brings the successor up to date, `Draining`
-//! waits for the work to end, and `HandedOver` follows `TimeoutNow`. `Common` is the state that all
-//! roles share, and a returned `Next` is the role change that the caller must apply.
+//! A planned end has up to three phases (`leader/state.rs`): `Preparing` brings the successor up to
+//! date, `Draining` waits for the work to end, and `HandedOver` follows `TimeoutNow`.
 
 mod commit;
 mod ending;

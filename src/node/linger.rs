@@ -1,6 +1,5 @@
 //! Delays a follower's shutdown while the leader's work needs its lease grants. When all members
-//! are stopped together, the work can then finish instead of losing its lease. The *work* is the
-//! application code that runs only on the leader, and the *drain limit* is its time to stop.
+//! are stopped together, the work can then finish instead of losing its lease.
 //!
 //! The follower keeps asking the leader whether it may leave, with a pre-vote that has no record and
 //! term 0. Every transport and release carries that. The reason of the refusal is the answer:

@@ -1,9 +1,5 @@
-//! The replicated log: a single entry, the *record*, which holds the membership. Every new record
-//! replaces the one before, so that there is nothing to compact and no snapshot to install. Ids
-//! such as L2 name rules in `src/properties.md`.
-//!
-//! `hard` is the term, vote and record in memory, and `storage.changed` schedules their write.
-//! `hard.last()` is the record's id, ordered by term and then index; `None` without a record.
+//! The replicated log: a single entry, the record, which holds the membership. Every new record
+//! replaces the one before, so that there is nothing to compact and no snapshot to install.
 
 use std::sync::Arc;
 

@@ -1,8 +1,4 @@
 //! The role transition that results from an input.
-//!
-//! The current role's handler returns a `Next`. A `Campaign` (`campaign.rs`) is one attempt to be
-//! elected, which passes from role to role. A `Wait` (`succession.rs`) is the time and the trigger
-//! of the next one.
 
 use super::campaign::Campaign;
 use super::succession::Wait;

@@ -1,7 +1,4 @@
 //! Explains a lost election from the voters' answers, for events only. No decision depends on it.
-//!
-//! `has_reached` (`campaign.rs`) means that a voter answered this campaign's pre-vote. An answer
-//! `is_open` while it is awaited or its call has failed.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;

@@ -1,13 +1,12 @@
-//! Writes the hard state (term, vote and membership record), and holds replies until the state that
-//! they depend on is durable. Ids such as S12 name rules in `src/properties.md`.
+//! Writes the hard state, and holds replies until the state that they depend on is durable.
 //!
 //! State changes in memory in the step that decides it; only replies wait (S12). One write is in
 //! flight at a time, and later changes go into the next one.
 //!
 //! After a failed write the disk's content is unknown, and nothing that was in flight counts (E8).
-//! The node continues in memory and *resets* its storage by rewriting the whole state
+//! The node continues in memory and resets its storage by rewriting the whole state
 //! ([`Persist::afresh`]). Until that is durable it grants neither votes nor leases. A node that
-//! finds its disk to be an outdated copy takes a new *disk id* (`starts.rs`), and also resets.
+//! finds its disk to be an outdated copy takes a new disk id (`starts.rs`), and also resets.
 
 use std::time::Duration;
 

@@ -1,9 +1,4 @@
 //! The pre-candidate role: checks that it could win (dissertation §9.6), and adopts newer records.
-//! The *record* is the single replicated log entry, which holds the membership. Ids such as S9 name
-//! rules in `src/properties.md`.
-//!
-//! `Common` is the state that all roles share: `hard` is the persistent state as held in memory,
-//! and `storage.durable` is what has reached the disk. Handlers return the role change as a `Next`.
 
 use std::sync::Arc;
 

@@ -1,12 +1,4 @@
-//! Dispatches requests, replies and write results to the current role. The *record* is the single
-//! replicated log entry, which holds the membership. A *probe* is a pre-vote without `last`, which
-//! only asks for the receiver's record: to bootstrap, or to verify a sender's *claim* to hold a
-//! newer one. A *start* is one run of a process on a disk; a newer start of this node's disk means
-//! that this process runs on an outdated copy. Ids such as E4 name rules in `src/properties.md`.
-//!
-//! `common` is the state that all roles share, and `common.hard` its persistent part. A role's
-//! handler returns a `Next`, the role change that `enter` applies. To *announce* a message is to
-//! emit its event, in which `Counted` says whether a reply counted towards a quorum.
+//! Dispatches requests, replies and write results to the current role.
 
 use std::time::Duration;
 

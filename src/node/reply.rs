@@ -1,6 +1,4 @@
 //! Builds and sends replies. Those that must wait for the disk are held in [`super::persistence`].
-//! A *lease grant* (`promise`) binds a voter to elect no other leader for a time. Ids such as E2
-//! name rules in `src/properties.md`.
 
 use std::sync::Arc;
 use std::time::Duration;

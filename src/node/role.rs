@@ -1,8 +1,7 @@
-//! The roles of a node, each with its own data. The *record* is the single replicated log entry,
-//! which holds the membership.
+//! The roles of a node, each with its own data.
 //!
-//! The methods pass an input on to the current role. `Common` is the state that all roles share. A
-//! role never replaces itself: it returns a `Next` (`next.rs`), which `Node::enter` applies.
+//! The methods pass an input on to the current role. A role never replaces itself: it returns a
+//! `Next` (`next.rs`), which `Node::enter` applies.
 
 use super::candidate::Candidate;
 use super::common::Common;

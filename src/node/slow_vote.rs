@@ -5,12 +5,7 @@
 //! time. So a node with a slow vote helps nobody into a later term: it refuses pre-votes, and does
 //! not campaign. A quorum that can do without this node is not held up.
 //!
-//! The *record* is the single replicated log entry, which holds the membership. A *witness* is a
-//! member that votes, but does not want to lead.
-//!
-//! A vote is *slow* once its write has lasted `round_timeout`, the time that a vote may normally
-//! take. Write ids rise, and `covering_write` is the id of the write, started or not, that stores
-//! all changes so far.
+//! A vote counts as slow once its write has lasted `round_timeout`.
 
 use super::common::Common;
 use super::request::PendingRequest;

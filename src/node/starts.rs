@@ -1,6 +1,5 @@
-//! Detects outdated copies of a disk (D1 in `src/properties.md`). A *start* is one run of a process
-//! on a disk. A message from a start earlier than the newest known one is refused, and the refusal
-//! names the newer one.
+//! Detects outdated copies of a disk (D1 in `src/properties.md`). A message from a start earlier
+//! than the newest known one is refused, and the refusal names the newer one.
 //!
 //! There are two causes. If an older image of the disk was restored, the node has lost the newer
 //! start's state, and continues under a new disk id like a member that lost its disk (D2). If two
@@ -9,13 +8,11 @@
 //! running.
 //!
 //! A request that reports a newer start is not trusted, since anyone can send one. The receiver
-//! *probes* the sender with an empty pre-vote, and acts only on the reply, which is addressed to
-//! this exact start.
+//! probes the sender with an empty pre-vote, and acts only on the reply, which is addressed to this
+//! exact start.
 //!
 //! The methods up to `newer_start_of` run on the node that notices the earlier start, and the rest
-//! on the outdated node. `a.outlives(b)` means that `a` is another start of the same disk with at
-//! least the incarnation of `b`. In a notice, `by` is the newer start, and `twin` says that both
-//! are running.
+//! on the outdated node.
 
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};

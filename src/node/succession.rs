@@ -1,12 +1,12 @@
-//! Decides whether and when a node campaigns. Ids such as E3 name rules in `src/properties.md`.
+//! Decides whether and when a node campaigns.
 //!
 //! Each heartbeat gives every member a rank. When the leader is gone, rank 0 campaigns at once and
 //! each further rank one slot later, so that votes seldom split. Without a rank the slot is random.
 //! Rank, priority and unwillingness delay a campaign but never forbid one.
 //!
-//! A *slot* is the fixed delay `timing.succession_slot`. A new cluster has no ranks yet. If its
-//! members run several groups, each has a *place* in every group's order of first campaigns. That
-//! order rotates from group to group, to spread the leaders (`driver/policy/spread.rs`).
+//! A new cluster has no ranks yet. If its members run several groups, each has a place in every
+//! group's order of first campaigns. That order rotates from group to group, to spread the leaders
+//! (`driver/policy/spread.rs`).
 
 use std::time::Duration;
 

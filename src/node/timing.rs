@@ -1,4 +1,4 @@
-//! Selects the timing in force (E10 in `src/properties.md`). A *promise* is a lease grant.
+//! Selects the timing in force (E10 in `src/properties.md`).
 //!
 //! A term uses its leader's timing. Heartbeats carry it to members with another configuration, so
 //! that a rolling restart can change the timing of a running cluster. Leases do not depend on it:

@@ -1,11 +1,5 @@
-//! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused
-//! whenever the vote would be. The *record* is the single replicated log entry, which holds the
-//! membership. A *promise* is a lease grant, and a *start* is one run of a process on a disk. Ids
-//! such as S9 name rules in `src/properties.md`.
-//!
-//! An `Instance` identifies a start. A *probe* is a pre-vote without a `last` record, which is
-//! never granted. `hard` is the term, vote and record in memory, and `storage.durable` what the
-//! disk has of them.
+//! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused whenever
+//! the vote would be.
 
 use std::time::Duration;
 

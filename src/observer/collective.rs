@@ -1,5 +1,4 @@
-//! The state of a group (one election within a cluster), as one member sees it. The *record* is the
-//! single replicated log entry, which lists the members; *work* is what only the leader runs.
+//! The state of a group, as one member sees it.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Gauges and counters that metrics read on demand. The *driver*, the loop that runs a node's
-//! groups (independent elections), updates them with atomics on the heartbeat path.
+//! Gauges and counters that metrics read on demand. The driver updates them with atomics on the
+//! heartbeat path.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,6 +1,4 @@
 //! A member's knowledge of its group's jobs. The driver publishes it for the status and metrics.
-//!
-//! The *job table* holds the state of all jobs, and is replicated as the group's proclaimed value.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,5 +1,4 @@
-//! The states and failures of *work*, the application code that runs only on the leader, and the
-//! reasons for a handover, a planned change of leader.
+//! The states and failures of the work, and the reasons for a handover.
 
 use std::error::Error;
 use std::fmt;

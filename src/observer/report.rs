@@ -1,6 +1,5 @@
-//! Member reports: liveness, peer contact, conditions (lasting problems) and the outcomes of work
-//! (the application code that runs only on the leader). Journals and spans record them, so that a
-//! reader can distinguish an idle member from a dead one.
+//! Member reports: liveness, peer contact, conditions and the outcomes of work. Journals and spans
+//! record them, so that a reader can distinguish an idle member from a dead one.
 
 use std::fmt::Write;
 use std::sync::Arc;

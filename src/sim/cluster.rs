@@ -1,6 +1,5 @@
 //! A simulated cluster: real nodes in one thread, in virtual time. Each host has a clock, a disk
-//! and a *user*: a simulated application, whose *work* runs while its node leads. A leader is
-//! *exclusive* once no other node can act as leader. Rule ids refer to `src/properties.md`.
+//! and a simulated application.
 
 mod delivery;
 pub(crate) mod disk;

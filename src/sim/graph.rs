@@ -1,10 +1,10 @@
 //! Partitions a healthy cluster into every connectivity graph, and checks whether a leader emerges,
 //! how soon, and whether it stays (rules V1, V2 and V4 of `src/properties.md`).
 //!
-//! A case is a graph, the leader before the cut, and the nodes that lack its newest *record* (the
-//! single log entry). All links change to those of the graph at one moment, and stay. A node is
-//! *quorum-connected* if it has two-way links to a majority, itself included. If there is such a
-//! node, a leader must emerge and stay. If there is none, no term may grow.
+//! A case is a graph, the leader before the cut, and the nodes that lack its newest record. All
+//! links change to those of the graph at one moment, and stay. A node is *quorum-connected* if it
+//! has two-way links to a majority, itself included. If there is such a node, a leader must emerge
+//! and stay. If there is none, no term may grow.
 //!
 //! ```
 //! use hustings::sim::graph::{Graph, cases, survey};

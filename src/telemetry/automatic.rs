@@ -1,9 +1,8 @@
 //! An elector's default telemetry: [`Spans`] for the global providers, unless one of the
 //! application's observers already feeds a `Spans` or a `Metrics`.
 //!
-//! `Spans` turns the core's events, and the driver's *notices*, into spans and metrics; `Metrics`
-//! into metrics alone. A second one would record everything twice. As the `Propagator`, this also
-//! supplies the trace context of outgoing requests, from whichever `Spans` is in use.
+//! A second one would record everything twice. As the `Propagator`, this also supplies the trace
+//! context of outgoing requests, from whichever `Spans` is in use.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

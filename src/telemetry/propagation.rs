@@ -1,7 +1,7 @@
 //! Reads the `tracestate` that accompanies the caller's `traceparent`.
 //!
-//! Both are W3C Trace Context headers. The *caller* is the application's current span: that of
-//! `tracing` if it has a valid context, and otherwise that of OpenTelemetry.
+//! It comes from the application's current span: that of `tracing` if it has a valid context, and
+//! otherwise that of OpenTelemetry.
 
 use opentelemetry::Context;
 use opentelemetry::trace::TraceContextExt;

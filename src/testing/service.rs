@@ -1,8 +1,5 @@
-//! A running `TestCluster` member: an elector, and the main loop that runs the *work* (the
-//! application code under test) while the member leads.
-//!
-//! A `Process` (`process.rs`) owns one member's tasks. The `Host` is shared by the whole cluster,
-//! and records a panic.
+//! A running `TestCluster` member: an elector, and the main loop that runs the work under test
+//! while the member leads.
 
 use std::future::{Future, pending};
 use std::pin::{Pin, pin};

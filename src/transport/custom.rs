@@ -1,7 +1,4 @@
 //! Runs an application's transport with the builder's settings, and the admin port beside it.
-//!
-//! `AnyTransport` is the object-safe form of `Transport`. The `Inbox` is the handle through which a
-//! transport delivers requests to the driver.
 
 mod runtime_watch;
 

@@ -1,6 +1,4 @@
-//! The health (for liveness probes) and readiness of a member, as its driver (the election loop)
-//! reports them. A member runs one or more *groups*, independent elections, here known by index. A
-//! group's *work* is the application code that runs only on the leader.
+//! The liveness and readiness of a member, as its driver reports them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

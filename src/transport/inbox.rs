@@ -1,6 +1,6 @@
-//! The queues from a transport to the driver, the loop that runs the Raft state machine (the core).
-//! Members' requests, non-members' requests and connection events each have their own queue, or
-//! *lane*, so that a flood in one does not block the others.
+//! The queues from a transport to the driver. Members' requests, non-members' requests and
+//! connection events each have their own queue, or lane, so that a flood in one does not block the
+//! others.
 //!
 //! Without authentication, a client can claim a member's name and share that member's quota: at
 //! most [`PER_MEMBER_MAX`] requests may be queued under one name.

@@ -1,8 +1,7 @@
 //! Persists each new leader's fencing token before `FenceLayer` handles a request that carries it.
 //!
-//! `FenceLayer` is HTTP middleware that rejects requests with an older token (`Fence`) than the
-//! newest seen. Without the stored token, a restarted server would accept a former leader again.
-//! The application supplies the function that saves it.
+//! Without the stored token, a restarted server would accept a former leader again. The application
+//! supplies the function that saves it.
 
 use std::fmt;
 use std::pin::Pin;

@@ -1,8 +1,7 @@
-//! `hustings request`, `costs` and `graph`: reports on the traces of LLM agents. An `Act` is one
-//! span of an agent, task, model call or tool call.
+//! `hustings request`, `costs` and `graph`: reports on the traces of LLM agents.
 //!
-//! A *request* is the acts that served one task. A *loss* is work that was killed or cancelled, and
-//! may have made calls that no span records, so the totals that it affects are lower bounds.
+//! Killed or cancelled work may have made calls that no span records, so the totals that it affects
+//! are lower bounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};

@@ -1,9 +1,7 @@
 //! `hustings check` verifies the safety rules, and `hustings who` counts the votes of a term.
 //!
 //! `Input` (`input.rs`) reads the journals and traces, and the library's `trace/check.rs` judges
-//! them. A journal is *missing* if a member sent none, and no other input has its records. The
-//! argument `None` to `Input`'s methods means no restriction to one trace or group. `Verdict` sets
-//! the exit status.
+//! them.
 
 use std::io::{self, Write};
 

@@ -1,5 +1,4 @@
-//! `hustings disk`: shows a data directory, or recovers a cluster from one surviving disk. A `Slot`
-//! is one group's stored state. Its *record* is the only log entry, and holds the membership.
+//! `hustings disk`: shows a data directory, or recovers a cluster from one surviving disk.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

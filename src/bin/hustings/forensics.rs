@@ -1,9 +1,5 @@
 //! Reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state` and
-//! `stats`. A `Record` is one event read from them, a `History` the events of one election group,
-//! and an *era* the time in which one member led one term.
-//!
-//! A `Review` is a group's state, with the `explanation` of one incident if there is any. The
-//! *missing* of an `Input` are the running members whose journal could not be downloaded.
+//! `stats`.
 
 use std::io::{self, Write};
 use std::path::PathBuf;

@@ -1,12 +1,7 @@
-//! The input of the report commands: files, running members, Jaeger and Tempo. A *journal* is a
-//! member's event log, a `Record` one event from a journal or a span, and an `Act` an agent's span.
+//! The input of the report commands: files, running members, Jaeger and Tempo.
 //!
-//! The *window* is the time from `--since` to `--until`. A *corrected* time has its member's clock
-//! skew removed. *Notes* are the agents' plans, events, worker states and lost work.
-//!
-//! Each reading method makes one `Scan` (`input/scan.rs`) over all inputs: `subjects` are its
-//! searches of the *backends* (Jaeger and Tempo), and `selected` counts the records that passed the
-//! filters. `collect` (`input/corrected.rs`) scans into `Histories`, the timelines of the groups.
+//! Each reading method makes one `Scan` over all inputs. `collect` (`input/corrected.rs`) scans
+//! into `Histories`, the timelines of the groups.
 
 mod agents;
 mod corrected;

@@ -1,7 +1,5 @@
-//! Collects the status of every member, starting from the given addresses and following the member
-//! lists in the replies.
-//!
-//! A *given* address comes from the command line, and a *listed* one from a member's reply.
+//! Collects the status of every member, starting from the addresses given on the command line and
+//! following those listed in the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;

@@ -1,11 +1,7 @@
 //! `hustings watch`: polls the members, and prints each change.
 //!
-//! Each poll becomes a set of *facts*, which is compared with the previous one. The text output
-//! *folds* the changes that retries of failing work cause: it prints a periodic summary instead.
-//!
-//! `ChangeLog` does that folding. A `Survey` (`survey.rs`) has the statuses of one poll, by group.
-//! A group's `reporter` is its leader's status, or else another member's. A group is `partial` if a
-//! missing reply does not mean that the member is down, as through a forwarded port.
+//! Each poll becomes a set of facts, which is compared with the previous one. The text output
+//! prints a periodic summary in place of the changes that retries of failing work cause.
 
 mod change_log;
 

@@ -1,8 +1,4 @@
 //! Derives the results of waiting API calls, such as `resign`, from a group's state and events.
-//!
-//! A `Waiter` (`lease/waiter.rs`) is one such call, and is checked after a step of the core. Its
-//! `lease` identifies the leadership under which it was made. `group.holds_lease` says whether that
-//! is still the current one, even if its work was already told to stop.
 
 use std::sync::Arc;
 use std::time::Duration;

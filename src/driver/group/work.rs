@@ -1,11 +1,8 @@
-//! Decides when a group's work (the application's leader-only code) may start, and which waiting
-//! API calls get the term's guard. The work has ended when the last of them drops that guard.
+//! Decides when a group's work may start, and which waiting API calls get the term's guard. The
+//! work has ended when the last of them drops that guard.
 //!
 //! If `can_start_work` holds, the loop tells the core that work starts, and then calls
-//! `deliver_guard`. `lifecycle` (`policy/lifecycle.rs`) tracks the work's failures and backoff. A
-//! member on `standby` is drained or a witness. A lease's `committed_at` is when the leadership was
-//! established. It `has_begun` once former leases have ended, and work `may_begin` while it is
-//! valid and not about to lapse.
+//! `deliver_guard`.
 
 use std::sync::Arc;
 

@@ -1,17 +1,15 @@
-//! One leadership's lease, in atomics that the driver writes and the work (the application's
-//! leader-only code) reads. It ends in two stages, which may coincide. Neither is ever undone.
+//! One leadership's lease, in atomics that the driver writes and the work reads. It ends in two
+//! stages, which may coincide. Neither is ever undone.
 //!
 //! 1. *Revoked*: the work is asked to stop. `holds` is false, `stop_cause` is set and `stop_token`
 //!    is cancelled. The leader still renews the lease while the work finishes (*drains*).
 //! 2. *Lost*: the lease is gone, or the drain limit has passed. `is_held` is false, `loss` is set
 //!    and `loss_token` is cancelled.
 //!
-//! Ids such as E11 are rules in src/properties.md.
-//!
-//! Without a renewal, `tick` loses the lease two *margins* before its `end`, and the work is
-//! dropped one margin before it (`Phase::Expired`). The driver calls `tick`, and so does the
-//! *watchdog* thread, in case the driver is blocked. To *latch* is to set `over` for good, so that
-//! a late renewal cannot revive a lease that was once seen to be invalid.
+//! Without a renewal, `tick` loses the lease two margins before its `end`, and the work is dropped
+//! one margin before it (`Phase::Expired`). The driver calls `tick`, and so does the watchdog
+//! thread, in case the driver is blocked. `over` is latched, so that a late renewal cannot revive a
+//! lease that was once seen to be invalid.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

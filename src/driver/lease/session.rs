@@ -1,16 +1,15 @@
-//! A session is one call of `while_leader` or `campaign` while it leads. *The work* is the code
-//! that the application runs under it. Ids such as E11 are rules in src/properties.md.
+//! A session is one call of `while_leader` or `campaign` while it leads.
 //!
 //! All sessions of a term share one `Guard`, whose drop tells the driver that the work has ended. A
-//! session *ends*, and releases the guard, when its owner is dropped or outlasts the drain limit.
+//! session ends, and releases the guard, when its owner is dropped or outlasts the drain limit.
 //! `Leadership` clones that do not own it keep nothing alive, and become invalid.
 //!
-//! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `stop_cause`,
-//! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still
-//! renewed. Then the *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
+//! A leadership ends in two stages. First the work is asked to stop: see `holds`, `stop_cause`,
+//! `stop_token` and `stop_requested`. It may then finish (drain) under a lease that is still
+//! renewed. Then the lease is gone: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
 //!
 //! The term's `LeaseCell` (lease_cell.rs) holds the lease, and its `tick` enters these stages when
-//! their time has come. The *watchdog* thread calls `check`, so that deadlines are enforced even
+//! their time has come. The watchdog thread calls `check`, so that deadlines are enforced even
 //! while the driver or the work is blocked. `Command::Recheck` makes the driver notice the result.
 
 #[cfg(feature = "jobs")]

@@ -1,7 +1,7 @@
 //! Records the previous leader and the gap until this leader's work began, for telemetry.
 //!
-//! Each leadership has one `Takeover`. The module `agent` reads it when the leader resumes a *task*
-//! (an AI agent's request, made of *steps*), to record how long that task waited for a leader.
+//! Each leadership has one `Takeover`. The module `agent` reads it when the leader resumes a task,
+//! to record how long that task waited for a leader.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};

@@ -1,5 +1,5 @@
-//! API calls that wait for an outcome in the Raft core. `lease` identifies the leadership in which
-//! a call was made, and a *record* is the replicated log entry.
+//! API calls that wait for an outcome in the Raft core. Their `lease` identifies the leadership in
+//! which they were made.
 //!
 //! This file has only the data. `driver/group/outcomes.rs` decides when a call is answered, and
 //! `caller` is the channel for that answer.

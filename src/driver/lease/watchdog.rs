@@ -1,10 +1,10 @@
-//! Stops the application's leader-only work when its lease ends, even if the driver is blocked.
+//! Stops the work when its lease ends, even if the driver is blocked.
 //!
 //! One thread per process waits for the next lease to end. A blocked or dead driver renews none, so
 //! the last published end applies. A renewed lease is checked about once per lease length.
 //!
 //! This file only schedules the checks. `Session` (`session.rs`) implements `Watched`, and stops
-//! the work in its `check`. `Alarm` (`clock/alarm.rs`) is a blocking timer that any thread may set.
+//! the work in its `check`.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,9 +1,8 @@
-//! Derives a group's readiness and conditions (lasting problems, such as `no_quorum`) from the peer
-//! table and the core's steps. A *record* is the replicated log entry that lists the members.
+//! Derives a group's readiness and conditions from the peer table and the core's steps.
 //!
 //! The `record_*` methods collect observations, and set `is_stale` if a condition may have changed.
-//! `update_conditions` then gathers the *findings*, the problems that hold now, and `Conditions`
-//! decides which of them to report.
+//! `update_conditions` then gathers the problems that hold now, and `Conditions` decides which of
+//! them to report.
 
 mod anomalies;
 mod certificates;

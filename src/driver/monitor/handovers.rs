@@ -1,8 +1,7 @@
 //! Finds the reason for each handover, which the core's events do not carry.
 //!
 //! The driver calls `plan` before it asks the core for a handover, and `record` with the events of
-//! a step. `GuardRevoked` is the event with which the leader withdraws its work's permission to
-//! act.
+//! a step.
 
 use crate::event::{Event, EventKind, Revocation, TransferCause};
 use crate::observer::HandoverReason;

@@ -1,8 +1,7 @@
 //! Counts heartbeats, detects gaps, and samples one round in many for the observers.
 //!
-//! A *round* here is the leader's heartbeats to all followers in one interval. Heartbeats are too
-//! frequent to report each, so all are counted in the `Gauges` (metrics), and only a few become
-//! samples. Replies also serve to measure the followers' wall clocks.
+//! Heartbeats are too frequent to report each, so all are counted in the `Gauges` (metrics), and
+//! only a few become samples. Replies also serve to measure the followers' wall clocks.
 //!
 //! The driver calls `record_input` before a step of the core, and `record_output` after it.
 

@@ -1,9 +1,4 @@
-//! Builds the status of all members from the peer table, and decides when to publish it. A member
-//! on *standby* is drained or a witness: it votes, but runs none of the application's work.
-//!
-//! The result is a `CollectiveState` (`observer/collective.rs`), which is published to the
-//! observers. The *status text* is a free text from the application or its work. A follower sends
-//! it to the leader in its replies to heartbeats.
+//! Builds the status of all members from the peer table, and decides when to publish it.
 
 use std::sync::Arc;
 use std::time::Duration;

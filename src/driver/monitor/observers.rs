@@ -9,9 +9,6 @@
 //! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
 //! the first requests of an election or a handover wait, to learn whether that is still so. With
 //! the default telemetry none waits, because the loop can see that no provider is installed.
-//!
-//! *Observers* write the log, the journal and the spans. The *propagator* supplies the *context*
-//! (trace id and span id) that a request carries, so that the receiver's span joins its trace.
 
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) mod queue;

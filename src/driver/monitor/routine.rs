@@ -4,8 +4,7 @@
 //! **Invariant:** an event that could show a broken rule is never routine. The exception is
 //! `Committed`, whose record the summaries keep.
 //!
-//! The *job table* is the state of all scheduled jobs, stored as the record's proclaimed value. A
-//! *step* is one call of `Node::step`. An event that is not routine is *kept*: recorded in full.
+//! All other events are recorded in full.
 
 use std::sync::Arc;
 

@@ -1,10 +1,8 @@
-//! The outcome of the latest call to each node, and its *distance*: the round trip of a pre-vote.
+//! The outcome of the latest call to each node, and its distance, measured as the round trip of a
+//! pre-vote.
 //!
-//! `Peers` is the driver's table with a row for each other node. An outcome is a `PeerCause`
-//! (`observer/condition.rs`): `Untried` before any call has completed, `Silent` for a timeout, and
-//! `Far` if the round trip is too long to renew a lease. The distance tells such a peer from a dead
-//! one, since its replies do arrive, but late. Outcomes also feed `reach` (`reach.rs`), which
-//! tracks when a member is lost or regained.
+//! The distance tells a far peer from a dead one, since its replies do arrive, but too late to
+//! renew a lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A leader's data on its followers: their metrics (gauges), and how long each has been healthy.
 //!
-//! The healthy time is a *streak*. Failback (`policy/maintenance.rs`) uses it to hand over only to
-//! a member that has been stable. `node` is this member's own Raft core.
+//! Failback (`policy/maintenance.rs`) uses that time to hand over only to a member that has been
+//! stable.
 
 use std::time::Duration;
 

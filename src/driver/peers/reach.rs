@@ -1,10 +1,8 @@
-//! Detects members that become unreachable (*lost*) or reachable again (*regained*), and measures
-//! round trips for *signs of life*: the periodic reports of this member's state.
+//! Detects members that become unreachable or reachable again, and measures round trips for signs
+//! of life.
 //!
-//! This is part of the peer table `Peers` (driver/peers.rs), in which only members have a `Reach`.
-//! `self.leader` is the leader that this node *follows*, so it is `None` on the leader itself. A
-//! `PeerCause` is the outcome of a call: `Answers`, `Untried` (unknown), or a kind of failure. The
-//! `record_*` methods collect outcomes, and `review` turns them into reports.
+//! Only members have a `Reach` in the peer table. The `record_*` methods collect outcomes, and
+//! `review` turns them into reports.
 
 use std::time::Duration;
 

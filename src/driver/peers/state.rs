@@ -1,7 +1,4 @@
 //! Each member's role, term, disk and status, according to its latest messages.
-//!
-//! `node` is always this member's own Raft core. A member's *status* is a text that its application
-//! sets. Its disk is *amnesiac* until it is admitted, and may not vote until then.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Tracks the non-members that ask to join. They do so with a probe: a pre-vote with no log entry.
+//! Tracks the non-members that ask to join. They do so with a probe.
 //!
 //! `elector/autopilot.rs` reads the list, and decides which of them to add.
 

@@ -1,12 +1,8 @@
-//! Decides whether a group that has no record (the replicated log entry that lists the members)
-//! takes part in a bootstrap, which creates the first one.
+//! Decides whether a group that has no record takes part in a bootstrap.
 //!
 //! The core asks only the listed nodes, and the list may be older than the cluster. So a member
 //! first listens for other nodes, and never bootstraps once one has shown a record. A new group
 //! beside existing ones takes their members instead of the list's.
-//!
-//! The *list* is the configured members. A *holder* is another node that has shown a record. To
-//! *probe* a node is to ask for its record with a pre-vote, which changes no state.
 
 use std::time::Duration;
 

@@ -1,10 +1,9 @@
-//! Tracks a group's work (the leader-only user code): its state, failures and next start.
+//! Tracks a group's work: its state, failures and next start.
 //!
 //! After a failure, leadership moves on at once. The next leader backs off only if its own work has
 //! been failing. So a healthy member never waits, and more members do not mean more attempts.
 //!
-//! A *run* is one execution of the work. `backoff.rs` has the delays: `RETRY_MAX` is the longest, a
-//! run of `FULL_RUN` repeats without one, and a failure counts against its member for `RECENT`.
+//! `backoff.rs` has the delays.
 
 mod application;
 

@@ -1,13 +1,12 @@
-//! Times the automatic leadership transfers: from a member on *standby* (drained or a witness, so
-//! it runs no work), after failed work, and *failback* to a member of higher priority.
+//! Times the automatic leadership transfers: from a member on standby, after failed work, and
+//! failback to a member of higher priority.
 //!
 //! driver/step/maintenance.rs starts the transfers, and this file keeps their state and waits.
 //!
-//! A *rotation* is for a leader on standby that reaches no member able to work. A voter that is cut
+//! Leadership rotates if a leader on standby reaches no member able to work. A voter that is cut
 //! off from it might work, but cannot be elected while the leader keeps its quorum. A follower that
-//! hears this voter campaign tells the leader with a *probe*, a pre-vote without a record
-//! (`leader_to_notify`). The leader then hands over, preferably to that follower, which can reach
-//! the voter (`take_rotation`).
+//! hears this voter campaign tells the leader with a probe (`leader_to_notify`). The leader then
+//! hands over, preferably to that follower, which can reach the voter (`take_rotation`).
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 //! The member is elected as usual, and then waits before it starts the work. It holds the term
 //! meanwhile, so the others cannot continue the loop in its place.
 //!
-//! A run is *short* if it lasts less than `FULL_RUN`, one second. `backoff` (backoff.rs) is zero
-//! after the first such run, and then doubles with each.
+//! The backoff is zero after the first run that is shorter than `FULL_RUN`, and then doubles with
+//! each.
 
 use std::time::Duration;
 

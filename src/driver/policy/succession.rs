@@ -1,7 +1,5 @@
 //! Chooses the member that a leader hands over to, by how likely it is to run the application's
-//! work. A member on *standby* (drained, or a witness) votes but runs none.
-//!
-//! `node` is the leader's own Raft core, and `peers` has each member's last reported state.
+//! work.
 
 use std::cmp::Reverse;
 

@@ -3,9 +3,6 @@
 //!
 //! A leader that has to leave, as after a failure or a forced drain, is not bound by it. It takes
 //! the best successor that there is: see `succession`.
-//!
-//! A `CollectiveState` (`observer/collective.rs`) is one node's view of all members, and its `who`
-//! is that node. A member's `Willingness` says whether it wants to lead, and if not, why.
 
 use super::standby::Standby;
 use crate::event::Role;

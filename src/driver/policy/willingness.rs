@@ -1,5 +1,5 @@
-//! Tells the Raft core whether this member is willing to lead: the application reports itself
-//! healthy (*fit*), and an API call waits for leadership or runs work under it.
+//! Tells the Raft core whether this member is willing to lead: the application reports itself fit,
+//! and an API call waits for leadership or runs work under it.
 
 use std::time::Duration;
 

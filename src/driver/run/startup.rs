@@ -1,5 +1,4 @@
 //! Builds a driver: its threads, its transport, a group for each configuration, and their handles.
-//! The *record* is the replicated member list. A *drained* member votes but runs no work.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,9 +1,6 @@
 //! Executes the commands that the public API (`Elector`) and the leader's work send to a group.
 //!
-//! `GroupMut` (driver/step.rs) is one group with the driver's I/O. `receive` passes an input to its
-//! core, and `Err(HasLeft)` means that the group has stopped for good. A `Caller` is the reply
-//! channel of an API call. If the answer depends on later steps, `group.wait` parks the caller as a
-//! `Waiter`. `lease_in(term)` is this leader's lease, in any term if `term` is `None`.
+//! If an answer depends on later steps, `group.wait` parks the caller as a `Waiter`.
 
 use std::sync::Arc;
 

@@ -1,9 +1,4 @@
-//! Serves a group's deadline, starts its work (the leader-only user code), reports its willingness
-//! to lead, and sends probes: pre-votes that change no state, and only show who answers.
-//!
-//! `GroupMut` (`driver/step.rs`) is one group with the I/O that all groups share. Its `step` gives
-//! the core an input and carries out the output, and `schedule` sets the group's next deadline.
-//! `Err(HasLeft)` means that the group has stopped for good.
+//! Serves a group's deadline, starts its work, reports its willingness to lead, and sends probes.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::peers::{is_member, other_members};

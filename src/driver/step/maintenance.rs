@@ -1,9 +1,8 @@
-//! Starts the automatic leadership transfers: after failed work, back to a member of higher
-//! priority (*failback*), and from a member on *standby* (drained or a witness: it runs no work).
+//! Starts the automatic leadership transfers: after failed work, for failback, and from a member on
+//! standby.
 //!
 //! The state and the choices are in `driver/policy/`: `succession.rs` ranks the successors,
-//! `lifecycle.rs` has the *backoff* (the wait before failed work runs again), and `maintenance.rs`
-//! times the transfers. `Err(HasLeft)` means that the group has stopped for good.
+//! `lifecycle.rs` has the backoff, and `maintenance.rs` times the transfers.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::error::LossCause;

@@ -1,12 +1,11 @@
 //! Executes the commands that add, move and remove members.
 //!
-//! A *move* is a request to add a node that votes already, with a new address. A request that
-//! changes a member's address passes through twice: first to start a probe of that address in a
-//! task, and again with the result as its [`AddressCheck`].
+//! Adding a node that votes already, with a new address, moves it. A request that changes a
+//! member's address passes through twice: first to start a probe of that address in a task, and
+//! again with the result as its [`AddressCheck`].
 //!
 //! The outcome goes to `request.caller`: at once for a refusal, or else through a `Waiter`
-//! (`driver/lease/waiter.rs`) when the change ends. `Err(HasLeft)` is no refusal: it means that the
-//! group has stopped for good. `lease_in(None)` is the current lease, whatever its term.
+//! (`driver/lease/waiter.rs`) when the change ends.
 
 use std::sync::Arc;
 

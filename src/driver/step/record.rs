@@ -1,11 +1,5 @@
 //! Records each input and output of the Raft core in the peer table, policies and monitors. Then
-//! publishes the diagnosis: readiness, and conditions (lasting problems, such as `no_quorum`).
-//!
-//! The parts of `Group` that are fed here live in `driver/policy/` and `driver/monitor/`.
-//! `heartbeats` samples heartbeats and holds the group's gauges, `applicants` are nodes that ask to
-//! join, `maintenance` plans handovers, and `lifecycle` tracks the work. A `PeerCause` is the
-//! outcome of the last call to a peer. A *probe* is a request that only finds out whether a node is
-//! reachable or holds a record.
+//! publishes readiness and conditions.
 
 use std::time::Duration;
 

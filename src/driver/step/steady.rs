@@ -2,8 +2,7 @@
 //!
 //! A *full step* (`process_output` in `step.rs`) updates everything that depends on the core. The
 //! *short step* here updates only the lease, the peer table and the metrics, and sends messages. It
-//! skips the view (the leader and role that the application sees), the waiting API calls, the
-//! work's state and the diagnosis (readiness and conditions).
+//! skips the view, the waiting API calls, the work's state and the diagnosis.
 //!
 //! A group is *at rest* if no API call, transfer or shutdown waits for something that a heartbeat
 //! may bring. Its work may be running. It becomes *steady* when the full step of a heartbeat leaves

@@ -1,5 +1,5 @@
-//! Acts on *stuck* work, which runs on although it was cancelled: raises the condition, asks the
-//! other members for their state, and fails the probes when `policy/restart.rs` says so.
+//! Acts on stuck work: raises the condition, asks the other members for their state, and fails the
+//! probes when `policy/restart.rs` says so.
 //!
 //! The question is a probe with its own id. The answer has the body of a heartbeat's reply, which
 //! every transport carries. An older release answers as to any probe.

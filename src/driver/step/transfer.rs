@@ -4,10 +4,7 @@
 //! leader first sends a round of heartbeats, and applies the rule of `policy::target` to the replies.
 //!
 //! `transfer` sends that round, `drive_transfer` waits for it, and `decide_transfer` picks the
-//! successor or refuses. `asked_after` is the last request before the round, so a reply to a later
-//! one is fresh. An `Obstacle` is why a member cannot take over: `Starting`, for example, means
-//! that it may not vote yet. `has_work` holds if any voter runs work or waits to, and `HasLeft`
-//! means that the group has stopped for good.
+//! successor or refuses.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::Transfer;

@@ -1,8 +1,8 @@
-//! Handles news of the work (the leader-only user code): its end, the health of the application
-//! that runs it, and the reason for each handover, which goes to the observers and the peers.
+//! Handles news of the work: its end, the health of the application that runs it, and the reason
+//! for each handover, which goes to the observers and the peers.
 //!
-//! A *call* is an API call that waits to lead and then runs work. The work of one call is a *run*.
-//! All runs of a term share one *guard*, a reference-counted token. So work ends in two stages:
+//! Each API call has its own run of the work, and all runs of a term share one guard. So work ends
+//! in two stages:
 //!
 //! 1. `end_run`, for each run, stores its outcome in the group's `lifecycle`, which tracks the
 //!    work's state, failures and backoff.

@@ -1,11 +1,8 @@
-//! Appending and committing records, establishing the leader, and admitting new disks. The *record*
-//! is the single replicated log entry, which holds the membership. A leader is *established* once
-//! its no-op is committed, and *exclusive* once all former leases have ended too. Ids such as L5
-//! name rules in `src/properties.md`.
+//! Appending and committing records, establishing the leader, and admitting new disks.
 //!
-//! A member that lost its disk is *amnesiac*: it may have forgotten votes, and so may not vote. To
-//! admit its new disk, `replace_lost_disk` appends a record with the disk's id, `record_amnesiac`
-//! notes that the disk has stored it, and `notify_admitted_disks` tells the member of the commit.
+//! A member that lost its disk may have forgotten votes, and so may not vote. To admit its new
+//! disk, `replace_lost_disk` appends a record with the disk's id, `record_amnesiac` notes that the
+//! disk has stored it, and `notify_admitted_disks` tells the member of the commit.
 
 use std::sync::Arc;
 

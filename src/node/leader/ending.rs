@@ -1,13 +1,11 @@
 //! Ending a leadership: by transfer, resignation, shutdown or loss of the quorum.
 //!
-//! The *work* is the application code that runs only on the leader, and its *guard* is its
-//! permission to act. The order is fixed: the guard is revoked, the work ends (*drains*), and only
-//! then are the followers' lease grants released (E5 in `src/properties.md`).
+//! The order is fixed: the guard is revoked, the work drains, and only then are the followers'
+//! lease grants released (E5 in `src/properties.md`).
 //!
 //! The `Phase` (`state.rs`) goes from `Leading`, through `Preparing` in a transfer, to `Draining`,
 //! whose `AfterDrain` says what follows. The leader then steps down, or sends `TimeoutNow` and is
-//! `HandedOver`. A follower is *ready* if it is in contact, may campaign, and has stored the given
-//! record (`followers.rs`).
+//! `HandedOver`.
 
 use super::Leader;
 use super::followers::Progress;

@@ -1,10 +1,7 @@
-//! The leader's view of each follower: its lease grant, replication progress and succession rank. A
-//! *promise* is a lease grant: a voter's agreement to elect no other leader for a limited time. The
-//! *record* is the single replicated log entry, which holds the membership.
+//! The leader's view of each follower: its lease grant, replication progress and succession rank.
 //!
-//! The *rank* is the order in which followers campaign if this leader is lost. A parameter `last`
-//! is the id of the leader's newest record. `Time::NEVER` is later than any time, so it stands for
-//! the leader's own grant, which does not expire. `Time::ZERO` stands for no grant or contact.
+//! `Time::NEVER` is later than any time, so it stands for the leader's own grant, which does not
+//! expire. `Time::ZERO` stands for no grant or contact.
 
 use std::cmp::Reverse;
 use std::time::Duration;

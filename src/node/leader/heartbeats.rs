@@ -1,5 +1,4 @@
-//! Sends heartbeats: to all followers once per interval, and again to those that do not reply. The
-//! *record* is the single replicated log entry, which holds the membership.
+//! Sends heartbeats: to all followers once per interval, and again to those that do not reply.
 
 use std::sync::Arc;
 

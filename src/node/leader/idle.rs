@@ -1,10 +1,7 @@
-//! Yielding leadership (E12 in `src/properties.md`). A leader whose application runs no leader-only
-//! code (*work*), or reports itself *unfit*, hands over to a member that is *willing* to run it,
-//! and one whose disk is stalled resigns. If no other member is willing, the leader stays, so that
-//! members can still be changed and new disks admitted.
-//!
-//! `common.working` is the term in which the running work began. `self.idleness` (`state.rs`) holds
-//! the start of the idle time, and whether the event `LeaderIdled` has *announced* it.
+//! Yielding leadership (E12 in `src/properties.md`). A leader whose application runs no work, or
+//! reports itself unfit, hands over to a willing member, and one whose disk is stalled resigns. If
+//! no other member is willing, the leader stays, so that members can still be changed and new disks
+//! admitted.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Tells a follower that is shutting down whether the leader's lease still needs its grants. The
-//! follower stays while it is needed, so that the *work*, the application code that runs only on
-//! the leader, can finish. `node/linger.rs` is the follower's side, and lists the answers.
+//! follower stays while it is needed, so that the work can finish. `node/linger.rs` is the
+//! follower's side, and lists the answers.
 
 use super::Leader;
 use super::followers::Leaving;

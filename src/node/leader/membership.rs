@@ -1,5 +1,4 @@
-//! Membership changes, one member at a time (dissertation §4.1). The members are listed in the
-//! *record*, the single replicated log entry. Ids such as L6 name rules in `src/properties.md`.
+//! Membership changes, one member at a time (dissertation §4.1).
 //!
 //! Any two memberships that can be in force together must have intersecting quorums, for votes,
 //! records and leases alike. So a leader appends a change only to a record committed in its own

@@ -1,8 +1,5 @@
 //! Parts of the leader's state: its phase, a pending membership change, its idle time, and the send
-//! times of its heartbeats. The *work* is the application code that runs only on the leader, and
-//! its *guard* is its permission to act.
-//!
-//! The *user* is the application. It is *willing* while it waits to lead.
+//! times of its heartbeats.
 
 use std::time::Duration;
 

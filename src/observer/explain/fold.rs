@@ -3,11 +3,6 @@
 //!
 //! A node keeps a summary of each of its own campaigns, and of each candidate and term that it
 //! answered as a voter.
-//!
-//! The summary's types are in observer/explain.rs. A `Campaign` is the candidate's view: rounds,
-//! with a `Question` for each request, and after a win `Establishing`, the way from elected to
-//! exclusive. `Asked` is the voter's view. `remainder` and `barrier` are the time left of lease
-//! grants to former leaders: for one voter, and for the new leader's quorum.
 
 use std::collections::VecDeque;
 use std::time::Duration;

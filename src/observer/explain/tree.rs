@@ -1,9 +1,4 @@
 //! Renders an election summary as a text tree.
-//!
-//! An `ElectionSummary` (`observer/explain.rs`) is one node's view of an election. A candidate's is
-//! a `Campaign`: its rounds, with a `Question` for each request, and after a win `Establishing`,
-//! the commit of the no-op. A voter's is `Asked`: the answers that it gave. An answer's `remainder`
-//! is the time left of a lease grant to another node, or of the reason for a refusal.
 
 use std::fmt;
 use std::time::Duration;

@@ -6,12 +6,7 @@
 //! **Invariant:** the rotated file is deleted only after a synced archive with its lines has replaced
 //! the former one. If the process dies in between, the header shows that the file is archived.
 //!
-//! To *thin* is to replace repetitive lines with markers. A gzip *member* is one independently
-//! compressed part of a gzip file, and has nothing to do with a cluster's members.
-//!
-//! A journal has up to four files (`files.rs`): `current` is being written, `rotated` is the one
-//! before it, `archive` has all older lines, and `unfinished` is the next archive while it is
-//! written. Before each rotation, `sink.rs` calls `Archiver::retire` with `build` and `store`.
+//! Before each rotation, `sink.rs` calls `Archiver::retire` with `build` and `store`.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};

@@ -4,11 +4,7 @@
 //! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
 //! memory, because they are needed to diagnose the full disk.
 //!
-//! Lines go to the *current* file. When that is full it becomes the *rotated* file, whose lines
-//! first move into the compressed *archive*. `Shares` (`files.rs`) divides the limit: `plain` for
-//! each of the first two, and `archive` for both the archive and its replacement while that is
-//! written. `Space` (`space.rs`) deletes these files when a write of the Raft state finds the disk
-//! full.
+//! `Space` (`space.rs`) deletes these files when a write of the Raft state finds the disk full.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};

@@ -1,6 +1,5 @@
-//! Serializes a member report (liveness, peer contact, work outcome) for the journal. It becomes a
-//! `run` line, the header that identifies a node, with extra fields that earlier releases ignore.
-//! `src/reports.rs` declares those fields.
+//! Serializes a member report for the journal. It becomes a `run` line, with extra fields that
+//! earlier releases ignore. `src/reports.rs` declares those fields.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};

@@ -1,12 +1,9 @@
-//! Point-in-time copies of the journal (a node's events as JSON lines), which `GET /journal`
-//! serves. They are unrelated to Raft snapshots.
+//! Point-in-time copies of the journal, which `GET /journal` serves. They are unrelated to Raft
+//! snapshots.
 //!
 //! Between two write batches, the journal's writer thread opens all files of the journal
 //! and notes their lengths. A later rotation only renames or unlinks them, so the download loses
 //! and repeats no line.
-//!
-//! To *thin* lines is to replace repetitive ones with markers. The *archive* has the oldest lines,
-//! thinned and compressed. The *plain* files are the rotated and the current one.
 
 #![cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port serves downloads"))]
 

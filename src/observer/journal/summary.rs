@@ -1,7 +1,7 @@
 //! Summarizes the routine commits of a job table, and serializes the attempts of jobs.
 //!
-//! The job table is the replicated state of all jobs. Each attempt to run a job commits it, and the
-//! journal has one summary in place of the events of such a *routine* commit.
+//! Each attempt commits the job table, and the journal has one summary in place of that commit's
+//! events.
 
 use std::sync::Arc;
 

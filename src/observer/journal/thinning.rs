@@ -3,13 +3,9 @@
 //! A line that shows a change has a *kind*, such as "lost peer b" or "the work failed". A kind that
 //! keeps occurring forms a *streak*. A line is *notable* if it begins or ends a streak, or does not
 //! follow from the line before it. Notable lines stay, with the seconds around them. The lines in
-//! between are either steady or the middle of a loop.
+//! between are either steady, with no change, or the middle of a loop of recurring changes.
 //!
 //! **Invariant:** every omitted record is covered by a marker. A line that is not understood stays.
-//!
-//! A line is *steady* if it shows no change, and a *loop* is a stretch of recurring changes, such
-//! as work that fails again and again. A *sign of life* is a member's periodic report. A *marker*
-//! is one line that says what was omitted.
 //!
 //! A `Stream` (`thinning/stream.rs`) turns the lines of one member and group into an `Item` each,
 //! and sets `is_kept` on the notable ones and those around them. This file omits the rest.

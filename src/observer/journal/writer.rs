@@ -1,10 +1,8 @@
 //! The journal's writer thread: serializes queued events as JSON lines and writes them in batches.
-//! A `run` line is a header that identifies one process lifetime of a node, and holds an *anchor*:
-//! a simultaneous reading of the monotonic and wall clocks. A *torn* line lacks its newline.
 //!
 //! Two things are held back to save space: events that repeat, which become a count, and the
-//! *routine* events of a job table's commits, which become a *summary*. The `push_*` methods append
-//! to the batch's buffer.
+//! routine events of a job table's commits, which become a summary. The `push_*` methods append to
+//! the batch's buffer.
 
 use std::collections::VecDeque;
 use std::io;

@@ -1,11 +1,4 @@
-//! The faults and commands that the adversary (the fault injector that targets leases) applies to a
-//! node. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time.
-//!
-//! `at` is the index of a host. Rule ids refer to `src/properties.md`.
-//!
-//! `Adversary` is defined in sim/adversary.rs. A reaction (plans.rs) answers a *trigger*, an event
-//! on some node, with an `Action` on a `Target`. `counter` only keeps statistics on the sequences
-//! of events that a run has reached.
+//! The faults and commands that the adversary applies to a node.
 
 use std::time::Duration;
 

@@ -1,7 +1,5 @@
 //! The faults with which the adversary reacts to events: known ways to break a lease, and random
-//! ones. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time. A
-//! leader is *exclusive* once its no-op is committed and the grants to former leaders have ended;
-//! only then should its *work*, the application's code, run.
+//! ones.
 
 use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;

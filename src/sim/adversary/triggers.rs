@@ -1,7 +1,4 @@
-//! The events that the adversary (a fault injector) reacts to, and counters of rare sequences of
-//! them. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time. A
-//! leader is *established* once its no-op is committed, and *exclusive* once the grants to former
-//! leaders have ended too. Its *work* (application code) checks the lease through a *guard*.
+//! The events that the adversary reacts to, and counters of rare sequences of them.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Quorum and clock arithmetic, written apart from the node's so that they share no bugs. A *lease
-//! grant* is a voter's pledge to elect no other leader for a time; drift shortens it for a leader.
+//! Quorum and clock arithmetic, written apart from the node's so that they share no bugs.
 
 use std::time::Duration;
 

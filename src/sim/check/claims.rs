@@ -1,11 +1,8 @@
-//! Checks that at most one node may act as leader (is *exclusive*) at any *true time*, which is the
-//! simulator's own clock: rules E1, E4, E5, E6, E8 and F1 of `src/properties.md`. A lease rests on
-//! *grants*, the voters' pledges to elect no other leader for a time. The *work* (application code)
-//! checks the lease through a *guard*, which the leader revokes when it gives up.
+//! Checks that at most one node is exclusive at any true time: rules E1, E4, E5, E6, E8 and F1 of
+//! `src/properties.md`.
 //!
 //! `published` records when each host claims that it may act, and `time_passes` compares the
-//! claims. `step` recomputes a leader's lease independently of the core. `at` is a host's index,
-//! and `hold!` returns a violation of the named rule unless its condition is true.
+//! claims. `step` recomputes a leader's lease independently of the core.
 
 use std::collections::VecDeque;
 use std::time::Duration;

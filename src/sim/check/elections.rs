@@ -1,11 +1,7 @@
-//! Checks votes and terms: rules S1 to S11 of `src/properties.md`. The *record* is the single log
-//! entry, which holds the membership. A *lease grant* is a voter's pledge to elect no other leader
-//! for a time, and a new leader's *barrier* is the time at which grants to former leaders end.
+//! Checks votes and terms: rules S1 to S11 of `src/properties.md`.
 //!
-//! The simulator calls this after every `Node::step`, and for every message that leaves. A `Step`
-//! (sim/check.rs) has the node's state `before`, the `input`, and the `node` afterwards. `hold!`
-//! returns a violation of the named rule unless its condition is true. Votes are counted here from
-//! the messages, so that the check does not rely on the node's own tally.
+//! The simulator calls this after every `Node::step`, and for every message that leaves. Votes are
+//! counted here from the messages, so that the check does not rely on the node's own tally.
 
 use std::collections::BTreeMap;
 

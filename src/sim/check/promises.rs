@@ -1,14 +1,7 @@
-//! Checks *lease grants* (`promise`), the pledges of a voter to elect no other leader for a time:
-//! rules E2, E3, E5 and E7 of `src/properties.md`. After a start a node does not vote during its
-//! *quarantine*, because a grant from before the start may still be in force.
+//! Checks lease grants: rules E2, E3, E5 and E7 of `src/properties.md`.
 //!
-//! A leader *releases* the grants of its term by resigning or handing over. Two more rules are
-//! checked here: a node neither votes nor grants a lease from a disk that is not admitted (D2), or
-//! after a failed write (E8).
-//!
-//! A `Step` (sim/check.rs) is one call of `Node::step`, with the state `before` and the `node`
-//! afterwards. `hold!` returns a violation of the named rule unless its condition is true. An
-//! `Instance` is one process of a node. `votes_above` is `Some` once a disk is admitted.
+//! Two more rules are checked here: a node neither votes nor grants a lease from a disk that is not
+//! admitted (D2), or after a failed write (E8).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,12 +1,4 @@
-//! Checks the *record*, the single replicated log entry, which holds the membership: rules L1 to
-//! L6, A1, D2 and S13 of `src/properties.md`. A node may vote only from an *admitted* disk, which a
-//! committed record lists; the node then stores `votes_above`, the term (*floor*) above which it
-//! may vote. A node *adopts* a record if it takes it from a refused vote, not from a leader. A
-//! leader is *exclusive* once no other can act as leader. A `usize` is the index of a host.
-//!
-//! A `Step` (`sim/check.rs`) is one input to one node: `before` is the node before it, `node` after
-//! it, and `out` its output. `last()` is the id of a state's record. `hold!` returns a violation of
-//! the named rule unless its condition is true.
+//! Checks records and disk admission: rules L1 to L6, A1, D2 and S13 of `src/properties.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,9 +1,6 @@
-//! Checks that each *start* (one run of a process on a disk) and each fencing token is unique (D1,
-//! F1), that a new disk outwaits the leases that the lost one granted (D2), and the age of *leader
-//! hints*, with which voters name a leader they know of (V6). Ids refer to `src/properties.md`.
-//!
-//! The simulator calls these checks. `at` is a host's index, and `hold!` returns a violation of the
-//! named rule if its condition is false.
+//! Checks that each start and each fencing token is unique (D1, F1), that a new disk outwaits the
+//! leases that the lost one granted (D2), and the age of leader hints (V6). Ids refer to
+//! `src/properties.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,5 @@
-//! The fault probabilities and delays of links, disks, processes and *users*: the simulated
-//! applications, whose *work* runs on the leader until the *guard* (its handle to the lease) is
-//! revoked. A pair of durations is a range, from which each event picks a random value.
+//! The fault probabilities and delays of links, disks, processes and simulated applications. A pair
+//! of durations is a range, from which each event picks a random value.
 
 use std::time::Duration;
 

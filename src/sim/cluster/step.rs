@@ -1,8 +1,7 @@
-//! The event loop of a [`Cluster`]: advances *true time* (the simulator's clock), feeds inputs to
-//! nodes and applies their outputs. A *guard* is an application's handle to its node's lease.
+//! The event loop of a [`Cluster`]: advances true time, feeds inputs to nodes and applies their
+//! outputs.
 //!
-//! `at: usize` is the index of a host. A `start_id` names one process, so that its events do not
-//! reach the next. A *trigger* is an event to which the *adversary*, a fault injector, reacts.
+//! A `start_id` names one process, so that its events do not reach the next.
 
 use super::Cluster;
 use super::host::{Death, StartId};

@@ -1,8 +1,5 @@
 //! Passes the events of a [`Cluster`](super::Cluster) to observers, and attaches trace contexts to
 //! its requests, as the driver does.
-//!
-//! `at` is the index of a simulated host. A *tracer* turns one process's events into spans
-//! (`Observer`), and returns the trace contexts of those spans (`Propagator`).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! A simulated application (*user*). It starts its leader-only *work* when the *guard* (its handle
-//! to the node's lease) permits it, and ends the work some time after the guard is revoked.
+//! A simulated application. It starts its work when the guard permits it, and ends the work some
+//! time after the guard is revoked.
 //!
 //! The cluster calls `read_guard` after each step, and schedules the returned `Intent`. When a
 //! start is due, it calls `may_start` and then `start`.

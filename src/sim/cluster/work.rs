@@ -1,9 +1,8 @@
-//! Starts and ends the leader-only *work* of the *users* (simulated applications) of a [`Cluster`].
-//! Work is *exclusive* if it relies on no other node acting as leader.
+//! Starts and ends the work of the simulated applications of a [`Cluster`].
 //!
-//! `at` is a host's index. `self.now` and the schedule are in true time, while leases and
-//! `work.until` are on the host's drifting clock, which `clock.when` converts. A scheduled event
-//! has the `start_id` of its process, so that it is ignored after a restart.
+//! `self.now` and the schedule are in true time, while leases and `work.until` are on the host's
+//! drifting clock, which `clock.when` converts. A scheduled event has the `start_id` of its
+//! process, so that it is ignored after a restart.
 
 use super::Cluster;
 use super::host::StartId;

@@ -1,5 +1,4 @@
-//! Runs many partition scenarios (*cases*) in parallel, and summarizes their outcomes. A node is
-//! *quorum-connected* if it has two-way links to a majority, itself included.
+//! Runs many partition cases in parallel, and summarizes their outcomes.
 
 use std::fmt;
 

@@ -1,11 +1,8 @@
-//! The full-stack simulator's checks, which run over all members whenever no task is ready. *Work*
-//! is the application code that runs on the leader; it *drains* from its cancellation until it
-//! ends. A *contender* is a member that waits to lead. Rule ids refer to `src/properties.md`.
+//! The full-stack simulator's checks, which run over all members whenever no task is ready.
 //!
-//! `at` is the index of a member. `History` (`history.rs`) is the ground truth: the work and API
-//! calls that the simulated applications really have in progress. `history.report` records a
-//! violation. Liveness rules add up the idle intervals in which a bad state lasts, and fail beyond
-//! a bound.
+//! `History` (`history.rs`) is the ground truth: the work and API calls that the simulated
+//! applications really have in progress. Liveness rules add up the idle intervals in which a bad
+//! state lasts, and fail beyond a bound.
 
 mod reports;
 

@@ -1,6 +1,4 @@
-//! Simulated storage that can be slow, fail, hang or panic. A kill may lose a write in progress. It
-//! holds a state for each *group* (independent election; `main` is the default), which includes the
-//! *record*: the single log entry, which lists the members and their disks.
+//! Simulated storage that can be slow, fail, hang or panic. A kill may lose a write in progress.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,9 +1,5 @@
-//! The actions of *users* (simulated applications), as they record them. The checker trusts these,
-//! not the library's reports. A user's *work* runs on the leader, and *acts* as if it wrote to a
-//! shared resource with its *fence* (fencing token). It is *exclusive* if it relies on no other
-//! member acting as leader. Rule ids refer to `src/properties.md`.
-//!
-//! `at` is a member's index, and a *lane* is a simulated thread (`executor.rs`).
+//! The actions of simulated applications, as they record them. The checker trusts these, not the
+//! library's reports.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,9 +1,7 @@
 //! The simulated clock, random numbers and threads of a process, as implementations of `Simulated`.
-//! Each thread is a *lane* of the simulator's single executor.
 //!
-//! `Simulated` (`src/clock.rs`) is the trait through which the library uses them. The executor
-//! keeps true time. A host's `Clock` may differ: `read` converts true time to its reading, and
-//! `when` back.
+//! The executor keeps true time. A host's `Clock` may differ: `read` converts true time to its
+//! reading, and `when` back.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! Faulty observers and propagators, which panic or block the calling thread.
 //!
-//! The full-stack simulator installs them to check that neither disturbs elections. A *propagator*
-//! supplies the trace contexts of requests. A *lane* is a simulated thread, which `stall` blocks in
-//! virtual time.
+//! The full-stack simulator installs them to check that neither disturbs elections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

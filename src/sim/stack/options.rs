@@ -1,5 +1,5 @@
 //! The random options of a full-stack simulation: the behavior of network, disks, clocks, observers
-//! and *users*. A user is a simulated application, whose *work* runs while its member leads.
+//! and applications.
 
 use std::time::Duration;
 

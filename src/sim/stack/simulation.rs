@@ -1,11 +1,8 @@
 //! One run of the full-stack simulator: real electors start, faults come and end, and all shut
-//! down. Each has a *user*, a simulated application. In some runs a simulated *operator* scales,
-//! restarts and repairs the cluster. `at` is a host's index. Rule ids refer to `src/properties.md`.
+//! down. In some runs a simulated operator scales, restarts and repairs the cluster.
 //!
-//! The `Executor` runs all tasks in virtual time, on *lanes* (simulated threads), and a `Machine`
-//! has the lanes and the clock of one process. Users record their actions in the `History`, which
-//! also keeps the first violation. The `Checker` inspects the whole state whenever no task is
-//! ready.
+//! Users record their actions in the `History`, which also keeps the first violation. The `Checker`
+//! inspects the whole state whenever no task is ready.
 
 mod broken_work;
 mod endure;

@@ -1,11 +1,7 @@
-//! The simulated applications (*users*): one process each, with the tasks that call its elector. A
-//! user's *work* runs while its member leads, and *acts*: it records in the history, for the
-//! checker, that it would now write to a shared resource. A *group* is one independent election.
+//! The simulated applications: one process each, with the tasks that call its elector. Their work
+//! records in the history, for the checker, when it would write to a shared resource.
 //!
-//! `Usage` and `WorkKind` in `options.rs` choose and describe a user's behavior. In `history.rs`,
-//! `act` records an action only if the leadership is valid, and returns whether it is. `call`,
-//! `contend` and `begin` record a pending call, a wish to lead and running work, until their result
-//! is dropped.
+//! `Usage` and `WorkKind` in `options.rs` choose and describe a user's behavior.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,6 +1,4 @@
-//! The commands of a *story* (a simulator script), as data. `Story::parse` documents each one. The
-//! *mark* is the moment of the last `mark` command, the *record* is the single log entry, and a
-//! leader is *exclusive* once no other can act as leader. Rule ids refer to `src/properties.md`.
+//! The commands of a simulator script, as data. `Story::parse` documents each one.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
-//! Executes the commands of a *story* (a simulator script, written or randomly generated) on a
-//! cluster. The *record* is the single log entry, which holds the membership. A node may vote only
-//! from an *admitted* disk, which a committed record lists. Rule ids refer to `src/properties.md`.
+//! Executes the commands of a simulator script, written or randomly generated, on a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,4 @@
-//! Evaluates the `expect` and `run until` conditions of a *story* (a simulator script).
-//!
-//! A `Fact` (`command.rs`) is one parsed condition. It names nodes by their index in the cluster.
+//! Evaluates the `expect` and `run until` conditions of a simulator script.
 
 use super::command::{Compare, EventText, Expectation, Fact};
 use crate::event::{Event, EventKind, Role};

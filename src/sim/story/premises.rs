@@ -1,6 +1,5 @@
 //! The premises under which the liveness rules of `src/properties.md` apply, evaluated on the state
-//! of a simulated cluster. The *record* is the single log entry, which holds the membership. `calm`
-//! is the script command that ends faults, and `et` the minimum election timeout.
+//! of a simulated cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,4 @@
-//! Formats commands as the text of a *story* (a simulator script): the inverse of parsing.
-//!
-//! The `Setting` describes the simulated cluster, and commands refer to its nodes by index. An
-//! `Edge` is a one-way link, `(from, to)`. `sim/story.rs` lists the syntax, and ids such as V3 name
-//! rules in `src/properties.md`.
+//! Formats commands as the text of a simulator script: the inverse of parsing.
 
 use std::fmt::Write;
 use std::time::Duration;

@@ -1,15 +1,8 @@
 //! The checks of `require` in a simulator script: each tests a liveness rule of `src/properties.md`
 //! if its premises are met. Premises depend on the state of the cluster, not on earlier commands,
-//! so that a shrunk script keeps its meaning. A leader is *exclusive* once no other can act as
-//! leader, and the *record* is the single log entry, which holds the membership.
+//! so that a shrunk script keeps its meaning.
 //!
-//! In each check, `applies` says whether the premises are met. The cluster is `settled` if a leader
-//! was confirmed and no command has disturbed it since. `marked` holds the leaders at the last
-//! `mark` command, and `figures` the measurements for the run's report.
-//!
-//! The premises are in `premises.rs`. The cluster is *calm* if it has no faults but cut links. A
-//! node is *quorum-connected* if it may vote and reaches a majority. `at` is a host's index, `et`
-//! the minimum election timeout, and `losses` the number of lost disks.
+//! The premises are in `premises.rs`.
 
 use std::time::Duration;
 

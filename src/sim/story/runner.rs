@@ -1,4 +1,4 @@
-//! Runs the commands of a *story* (a simulator script), and writes the events below each command.
+//! Runs the commands of a simulator script, and writes the events below each command.
 //!
 //! `Engine` (`engine.rs`) executes the commands that act on the cluster. `Runner` adds those that
 //! inspect it: `expect`, `run until` and `show`.

@@ -1,6 +1,4 @@
-//! Tests of parsing and running *stories*, the simulator's scenario scripts. `Story::tell` runs
-//! one. It returns a `Told`: the script with each command's output below it, in lines that start
-//! with `|`, and the expectations that failed.
+//! Tests of parsing and running simulator scripts.
 
 use super::*;
 

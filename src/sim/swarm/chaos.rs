@@ -1,10 +1,8 @@
-//! The chaos phase of a randomized simulation, which injects the seed's *mix* (its enabled faults)
-//! at random times. `at` is the index of a host, and `et` the minimum election timeout.
+//! The chaos phase of a randomized simulation, which injects the seed's enabled faults at random
+//! times.
 //!
 //! `mix.rs` draws the weights. Each `Action` becomes script commands, which `Swarm`
-//! (`sim/swarm.rs`) executes and records, so that a failing run can be replayed. A `Bias` narrows a
-//! run to one family of faults: `Promises` stresses leases, `Pace` also varies the heartbeat
-//! interval, and `Losses` only loses messages.
+//! (`sim/swarm.rs`) executes and records, so that a failing run can be replayed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

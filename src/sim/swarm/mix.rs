@@ -1,10 +1,7 @@
-//! Generates a seed's *mix*: the configuration, the options of links, disks and users (simulated
-//! applications), and the weights of faults. `et` is the minimum election timeout.
+//! Generates a seed's mix: the configuration, the options of links, disks and applications, and the
+//! weights of faults.
 //!
-//! A `Bias` (`sim/swarm.rs`) is the family of faults on which a run concentrates. Those "about
-//! promises" stress leases, and `Losses` tests message loss. A `Setting` is the cluster's
-//! configuration, and `Chaos` (`chaos.rs`) injects the faults. A value that is repeated in an array
-//! of choices is drawn more often.
+//! A value that is repeated in an array of choices is drawn more often.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

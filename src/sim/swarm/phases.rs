@@ -1,10 +1,8 @@
 //! The phases of a randomized simulation, and the liveness rules of `src/properties.md` that each
-//! checks. `et` is the minimum election timeout, and `Calm` ends most faults.
+//! checks.
 //!
 //! Each phase executes commands of the scenario language (`sim/story/command.rs`). A `Require`
-//! command checks a rule, most of them over the given time, and fails with `Violated`. Nodes are
-//! indexes; the first `founders` of them bootstrap the cluster. `micros` rounds a duration to the
-//! resolution of a script.
+//! command checks a rule, most of them over the given time, and fails with `Violated`.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! The marker file of a drained member, one that an operator has told to run no work. Only its
-//! existence counts, so it cannot be torn.
+//! The marker file of a drained member. Only its existence counts, so it cannot be torn.
 
 use std::fs::File;
 use std::io::ErrorKind;

@@ -1,7 +1,7 @@
 //! Inspects a data directory, and recovers a cluster that has lost most of its disks.
 //!
-//! Recovery rewrites one survivor's *record* (the single replicated log entry, which holds the
-//! membership) to list only itself. See the [recovery page](crate::guide::recovery).
+//! Recovery rewrites one survivor's record to list only itself. See the [recovery
+//! page](crate::guide::recovery).
 
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};

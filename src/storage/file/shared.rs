@@ -1,11 +1,10 @@
 //! Saves many groups in one shared file, so that one sync serves them all.
 //!
-//! The file has two slots, which are written in turn: the *newest*, and the *spare* that is written
+//! The file has two slots, which are written in turn: the newest, and the spare that is written
 //! next. Each holds every state as a [log](super::log), so a save appends only what changed.
 //!
-//! A crash can therefore tear only the spare. This *log* is a list of encoded states, not Raft's
-//! log, and its `Head` has a sequence number, length, capacity and checksum. `store.rs` saves with
-//! `prepare` and `write`, and later calls `copy`, so that both slots have the newest states.
+//! A crash can therefore tear only the spare. `store.rs` saves with `prepare` and `write`, and
+//! later calls `copy`, so that both slots have the newest states.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,5 +1,5 @@
-//! One of the two slots of a state file: a checksummed frame around a copy of one hard state (term,
-//! vote and membership record). Pure functions, no I/O.
+//! One of the two slots of a state file: a checksummed frame around a copy of one hard state. Pure
+//! functions, no I/O.
 //!
 //! The frame is the same in every version, so that a release can distinguish a newer file from a
 //! damaged one:

@@ -1,13 +1,4 @@
 //! Tests that on a faulty disk the store finds every acknowledged state or refuses to start.
-//!
-//! A state file has two slots (`store.rs`). `save` writes one, and the state is *acknowledged* if
-//! that returns `Ok`. `settle` copies it to the other. A failed write *poisons* the store until
-//! `start_over` has written a new file.
-//!
-//! `FaultyDisk` (`faults.rs`) simulates a disk and its page cache. `crash_after(n)` fails
-//! everything after n written bytes or other operations. `kill` ends the injected faults and keeps
-//! the cache, while `lose_power` may lose what was not synced. `small(term)` and `largest(term)`
-//! are sample states.
 
 use super::faults::{FaultyDisk, Rng, Unsynced};
 use super::layout::file_name;

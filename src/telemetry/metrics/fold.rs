@@ -1,8 +1,4 @@
 //! Records events and sampled heartbeats in the counters and histograms.
-//!
-//! `to` is always the set of OpenTelemetry instruments to record in. The *downtime* is the time in
-//! which no leader ran the work: from the last contact with the old leader to the start of work on
-//! the new one.
 
 use std::sync::Arc;
 

@@ -1,8 +1,4 @@
 //! Observable instruments, whose callbacks read each node's gauges when metrics are exported.
-//!
-//! A *node* is one member in one group. Its `Gauges` (`observer/gauges.rs`) are shared values that
-//! the driver keeps current. `entry` looks up a metric's unit and meaning in
-//! `telemetry/registry/metrics.rs`.
 
 mod conditions;
 mod jobs;

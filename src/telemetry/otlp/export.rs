@@ -1,7 +1,7 @@
 //! Exports spans and metrics over gRPC or HTTP, from a background thread.
 //!
-//! This file has what the two *signals* share: the type of their destinations, and the runtime.
-//! export/spans.rs and export/metrics.rs do the sending.
+//! This file has what spans and metrics share: the type of their destinations, and the runtime.
+//! `export/spans.rs` and `export/metrics.rs` do the sending.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};

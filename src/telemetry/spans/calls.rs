@@ -1,8 +1,4 @@
-//! Records inbound requests (*calls*) as SERVER spans, renamed by their verdict (granted or not).
-//! An *instant* is all events with one timestamp.
-//!
-//! `Trace` (`trace.rs`) holds a group's open spans, each identified by a `Key`. A `plan` describes
-//! a span to open. `CallId` is this node's id for a request, and `RequestId` the sender's.
+//! Records inbound requests as SERVER spans, renamed by their verdict.
 
 use std::collections::BTreeMap;
 

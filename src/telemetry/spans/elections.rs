@@ -1,10 +1,5 @@
 //! Records this node's elections: `raft.election`, its rounds, and `raft.establish` (the commit of
-//! the no-op). An *instant* is all events with one timestamp; the *budget* is a rate limit.
-//! A method that returns a `TraceContext` returns the one for the event's log line.
-//!
-//! `Trace` (`trace.rs`) is the group's tracing state: `tree` holds the open spans, and `open` (an
-//! `Operations`) names the current ones. Where no election is open, `add_event` attaches the event
-//! to another span. A span's *early end* has the attributes that it gets if it is cut short.
+//! the no-op). A method that returns a `TraceContext` returns the one for the event's log line.
 
 use std::collections::BTreeSet;
 

@@ -1,11 +1,8 @@
-//! Dispatches the events of one group (an independent election) to trackers, each of which owns one
-//! kind of span. An *instant* is all events with one timestamp. To *settle* is to end the spans of
-//! past instants; to *sweep* is to end stale spans and forget them.
+//! Dispatches the events of one group to trackers, each of which owns one kind of span.
 //!
-//! The trackers share `Trace` (`trace.rs`): its `tree` holds the open spans, and `open` those of
-//! the current operations. Events reach `observe` through `group/routine.rs`, which omits routine
-//! commits of the job table. While no tracer provider records spans, the group is *dormant*: it
-//! `skips` the spans, and `follow` only updates the state (`group/dormant.rs`).
+//! Events reach `observe` through `group/routine.rs`, which omits routine commits of the job table.
+//! While no tracer provider records spans, the group is dormant: it `skips` the spans, and `follow`
+//! only updates the state (`group/dormant.rs`).
 
 mod dormant;
 mod routine;

@@ -1,9 +1,6 @@
-//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`. An
-//! *instant* is all events with one timestamp; a *transition* span holds events of no operation.
+//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`.
 //!
-//! `group.rs` calls these trackers: `settle` as time advances, and `sweep` to forget spans that
-//! were ended as stale. In `Trace` (`trace.rs`), `tree` holds the open spans by `Key`, and a *plan*
-//! describes a span before it starts. A returned `TraceContext` is for the event's log line.
+//! A returned `TraceContext` is for the event's log line.
 
 use std::time::Duration;
 

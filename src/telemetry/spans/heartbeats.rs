@@ -1,10 +1,7 @@
-//! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap.
-//! A *round* is one heartbeat to each follower. A *gap* is a silence of more than two intervals.
+//! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap
+//! of more than two intervals.
 //!
 //! The driver chooses the heartbeats to trace, and reports each stage as a `HeartbeatSample`.
-//! `Trace` (`trace.rs`) is the group's tracing state, whose `tree` holds the open spans. A `Plan`
-//! describes a span to start, and a `Key` names an open one. `Requests` matches replies to the
-//! spans of their requests.
 
 use std::time::Duration;
 

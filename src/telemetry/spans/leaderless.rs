@@ -1,9 +1,7 @@
 //! Records the time without a leader (`raft.leaderless`, with `raft.detect` on a candidate), and a
 //! new leader's wait for former leases to expire (`raft.lease_wait`).
 //!
-//! These spans are created only when their period is over, with a start in the past. A `plan`
-//! describes a span to open, and `plan.at` is its start. `Trace` (`trace.rs`) holds a group's
-//! spans.
+//! These spans are created only when their period is over, with a start in the past.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

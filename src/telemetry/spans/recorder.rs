@@ -1,7 +1,7 @@
-//! Records a span in the provider, or in memory until it is known whether to export it.
+//! Records a span in the tracer provider, or in memory until it is known whether to export it.
 //!
-//! The *provider* is OpenTelemetry's tracer provider. Memory is for elections beyond the rate
-//! limit, which are exported only if they turn out to matter (`elections.rs`).
+//! Memory is for elections beyond the rate limit, which are exported only if they turn out to
+//! matter (`elections.rs`).
 
 use std::time::SystemTime;
 

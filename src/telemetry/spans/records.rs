@@ -1,10 +1,5 @@
-//! Traces the replication of a *record*, the single log entry, which holds the membership. A new
-//! leader's no-op joins `raft.establish`; any other gets a `raft.transition` span until it commits.
-//!
-//! `Trace` (`trace.rs`) is one group's tracing state. `trace.open` has the keys of the spans of
-//! operations in progress, such as `establish`, which covers a new leader's first commit.
-//! `add_event_to` adds an event to a given span, and `add_event` finds or opens one for it. Both
-//! return the trace context for the event's log line.
+//! Traces the replication of a record. A new leader's no-op joins `raft.establish`; any other gets
+//! a `raft.transition` span until it commits.
 
 use super::trace::Trace;
 use crate::event::{Event, RecordCause};

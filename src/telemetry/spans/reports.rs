@@ -1,5 +1,4 @@
-//! Records a member's reports (liveness, peers, lasting problems, the leader's work, handovers) as
-//! zero-length spans, so that each is exported at once.
+//! Records a member's reports as zero-length spans, so that each is exported at once.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;

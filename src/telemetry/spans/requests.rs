@@ -1,8 +1,5 @@
 //! Records outbound requests as CLIENT spans, each from the request to its reply. The methods that
 //! open or end a span return the trace context for the log line of that event.
-//!
-//! `Trace` (`trace.rs`) is the group's tracing state, whose `tree` holds the open spans by `Key`. A
-//! span's `EarlyEnd` (`tree.rs`) says how it ends if no reply comes, as when its parent ends first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

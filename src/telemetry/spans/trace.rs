@@ -1,10 +1,6 @@
 //! The state that the span trackers of one group share: the open spans, the node's identity, and
-//! the *operations* (election, transfer, inbound request) that new spans and events attach to.
-//! Other events go into a *transition* span, one per *instant*: all events with one timestamp.
-//!
-//! A *tracker* builds one kind of span, and `group.rs` passes it the events. `Tree` (`tree.rs`)
-//! holds the open spans by `Key`, and starts one from its description, a `Plan`. `Budgets`
-//! (`budget.rs`) are token buckets that limit the rate of traces.
+//! the operations (election, transfer, inbound request) that new spans and events attach to. Other
+//! events go into a transition span, which all events of the same instant share.
 
 use std::sync::Arc;
 use std::time::Duration;

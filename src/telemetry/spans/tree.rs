@@ -1,10 +1,8 @@
-//! Tracks a group's open spans with their parents, and starts and ends them. A *held* trace stays
-//! in memory until it proves worth exporting. An *anchor* maps protocol time to wall-clock time.
+//! Tracks a group's open spans with their parents, and starts and ends them. A held trace stays in
+//! memory until it proves worth exporting.
 //!
-//! *Protocol time* is the monotonic clock of the events. `Source` (`source.rs`) selects the
-//! OpenTelemetry provider: the global one, a given one, or one for each start of the node
-//! (`ByIdentity`). Each span's `Recorder` sends its data to that provider, to memory while the
-//! trace is held, or nowhere.
+//! Each span's `Recorder` sends its data to that provider, to memory while the trace is held, or
+//! nowhere.
 
 mod links;
 mod snapshots;

@@ -1,8 +1,6 @@
 //! Records disk writes: a `raft.hard_state.persist` span under each operation that waits for one.
 //!
-//! An *operation* is the span of an election, a transfer or an inbound request. Events outside any
-//! go into a *transition* span, one per *instant* (timestamp): see `trace.rs`. A `Key` identifies
-//! an open span. `start`, `end` and `fail` return the trace context for the event's log line.
+//! `start`, `end` and `fail` return the trace context for the event's log line.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Paces the connection attempts to one peer, with exponential backoff and jitter. A *sign of
-//! life*, an inbound connection or request from that peer, *prompts* an earlier attempt.
+//! Paces the connection attempts to one peer, with exponential backoff and jitter. An inbound
+//! connection or request from that peer prompts an earlier attempt.
 
 use std::time::Duration;
 

@@ -3,9 +3,6 @@
 //! Requests are buffered until the connection's task runs, so the heartbeats of all election
 //! groups, which are sent together, leave in one write. No task waits for a heartbeat's reply: the
 //! connection's task completes it, and each new heartbeat expires the overdue ones.
-//!
-//! Frames are the members' compact alternative to gRPC. Each request has a *call number*, which its
-//! reply repeats.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;

@@ -1,4 +1,4 @@
-//! `GET /journal`: streams the member's journal, its log of election events as JSON lines.
+//! `GET /journal`: streams the member's journal.
 //!
 //! Each download reads the files on its own thread. The server's thread, which may also send the
 //! heartbeats, copies one chunk at a time and then yields.

@@ -1,9 +1,5 @@
 //! One outbound connection, whose end is detected even while it is idle. Uses the compact framing
 //! if the peer supports it, and gRPC otherwise.
-//!
-//! The *compact framing* (`frames.rs`) is hustings' own protocol on the gRPC port: the client sends
-//! `OFFER`, and a server that supports it answers `ACCEPT`. An `Activity` (`activity.rs`) tracks
-//! whether the other end responds, so that `peer.rs` can replace a dead connection.
 
 use std::future::{Future, poll_fn};
 use std::io;

@@ -1,15 +1,8 @@
 //! One peer: the task that keeps exactly one connection to it, and the calls that use it.
 //!
-//! A *wrong peer* is another node, cluster or program that answers at the peer's address. A *flap*
-//! is a connection that ends too soon to show that the link works.
-//!
-//! When a connection ends, the task *reconnects* at once to the same address, to learn whether the
-//! peer has crashed. If that fails, it *dials*: it retries the known addresses with backoff, and
+//! When a connection ends, the task reconnects at once to the same address, to learn whether the
+//! peer has crashed. If that fails, it dials: it retries the known addresses with backoff, and
 //! resolves the name meanwhile.
-//!
-//! Each connection has an `Activity` (`activity.rs`). It is *verified* once the expected peer has
-//! replied, and its *silence* is the time for which a request has waited without any byte arriving.
-//! The `Inbox` passes news of the connection to this member's driver.
 
 use std::future::pending;
 use std::io;

@@ -1,5 +1,5 @@
-//! The table of peers: the configured ones, and those added since. With an address rule (a function
-//! from node name to address), an unknown peer is added when it is first called.
+//! The table of peers: the configured ones, and those added since. With an address rule, an unknown
+//! peer is added when it is first called.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

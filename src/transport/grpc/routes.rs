@@ -1,9 +1,7 @@
-//! Routes plain HTTP on the members' port: health probes, `/status`, `/metrics` and admin commands
-//! (*orders*).
+//! Routes plain HTTP on the members' port: health probes, `/status`, `/metrics` and admin commands.
 //!
-//! `Rights` (`security.rs`) has three levels: `Probe` gets only a yes or no from the probes, `Read`
-//! also the details, and `Admin` may send commands. The `Inbox` leads to the running member. Its
-//! `admin_service` answers `None` for an unknown group, so `leads` also tests that a group exists.
+//! The inbox's `admin_service` answers `None` for an unknown group, so `leads` also tests that a
+//! group exists.
 
 use std::net::IpAddr;
 use std::sync::Arc;

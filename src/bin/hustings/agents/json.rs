@@ -1,8 +1,4 @@
 //! `--json` of the commands that analyze traces of AI agents. A value that they lack is `null`.
-//!
-//! The types are from `trace/agents.rs`. An `Act` is one operation, such as a model or tool call. A
-//! `Request` has all acts of one task or trace. `has_loss` means that lost work may have made calls
-//! that no span shows, so that totals are lower bounds.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,6 @@
 //! `hustings state`: the members and agents at one moment, or the difference between two.
 //!
-//! A *worker* is an agent that is not a member, and is known only from its spans. An *impasse* is a
-//! deadlock or livelock among agents.
-//!
-//! The states are reconstructed offline, from journals and spans. An *agent* is an AI agent that
-//! reports its state through `hustings::agent`. A `History` has one group's recorded events, and
-//! `span().1` is the time of its last.
+//! The states are reconstructed offline, from journals and spans.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

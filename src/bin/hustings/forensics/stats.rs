@@ -1,10 +1,6 @@
 //! `hustings stats`: failover, latency, job and task statistics, and the check of SLOs.
 //!
-//! It reads journals and spans. An *objective* is one limit from the `--slo` file, and the
-//! `Verdict` becomes the exit status. Task statistics come from the spans of AI agents
-//! (src/trace/agents.rs): an *act* is one operation, such as a model call, and a `Request` has all
-//! acts of one task or trace. A `Loss` is killed or cancelled work, whose calls may lack spans, so
-//! that tokens and costs are only lower bounds.
+//! It reads journals and spans.
 
 mod jobs;
 

@@ -1,8 +1,7 @@
 //! Every command's group, notes, examples and exit codes.
 //!
-//! `help.rs` defines `Entry`, and adds these texts to clap's `--help`. A *group* here is a heading
-//! in the list of commands. An example is a command line and its explanation, which may be empty. A
-//! subcommand has no `summary`, because its parent lists it.
+//! `help.rs` defines `Entry`, and adds these texts to clap's `--help`. A subcommand has no
+//! `summary`, because its parent lists it.
 
 use super::Entry;
 use super::jobs::JOBS;

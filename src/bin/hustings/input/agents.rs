@@ -1,8 +1,4 @@
 //! Reads the spans of LLM agents and their tasks, each as an `Act`, from files and trace backends.
-//!
-//! `Input` (`input.rs`) holds the command line's sources and filters, and its `stores` are the
-//! backends, Jaeger and Tempo. `Notes` has all that is not an act: the *losses* (work that was
-//! killed or cancelled), and agents' plans and events. A `Flaw` is a piece of unusable input.
 
 use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;

@@ -1,8 +1,7 @@
 //! Applies `--since`, `--until` and the present time of running members to corrected clocks.
 //!
-//! A member's wall clock may be off. `Histories` estimates each member's offset from the records,
-//! and a *corrected* time has that offset removed. The offsets are known only after reading, so the
-//! *window* (`--since` to `--until`) cannot be applied while reading.
+//! A member's wall clock may be off. `Histories` estimates each member's offset from the records.
+//! The offsets are known only after reading, so the time filters cannot be applied while reading.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

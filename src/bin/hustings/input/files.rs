@@ -1,8 +1,6 @@
 //! Opens files and directories, and unpacks them until there is text for the reader.
 //!
-//! The `Reader` (`trace/input.rs`) parses journals and exported spans. It passes each record, and
-//! each `Flaw` (unusable input), to the callback `each`. The returned `Visit`s list the files, so
-//! that the caller can say which were skipped and why.
+//! The returned `Visit`s list the files, so that the caller can say which were skipped and why.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};

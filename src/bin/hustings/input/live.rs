@@ -1,7 +1,7 @@
-//! Downloads the journals (event logs) of running members, given the address of any one of them.
+//! Downloads the journals of running members, given the address of any one of them.
 //!
-//! A *survey* (`survey.rs`) first asks the members for their status, which gives each group's
-//! members and addresses. A member that sends no journal is noted for the report, and is no error.
+//! A survey (`survey.rs`) first asks the members for their status, which gives each group's members
+//! and addresses. A member that sends no journal is noted for the report, and is no error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,6 +1,4 @@
 //! One pass over all inputs: filters the events (`Record`), and reports unusable input (`Flaw`).
-//!
-//! The inputs of a report command are running members, files, and *backends* (Jaeger and Tempo).
 
 use std::time::Duration;
 

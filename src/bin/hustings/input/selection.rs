@@ -1,7 +1,4 @@
 //! The filters `--since`, `--until`, `--cluster` and `--group`, and the error if nothing matches.
-//!
-//! A `Record` is one event of a member, and an `Act` one span of an agent. An election ID has the
-//! form `CLUSTER/GROUP/TERM`.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;

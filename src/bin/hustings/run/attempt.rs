@@ -1,10 +1,6 @@
-//! One run of the user's command, as the supervisor (the main process of `hustings run`) sees it:
-//! starts it, renews its deadline, and passes on signals and progress. The *guard* is a child
-//! process that kills the command before the lease ends. If it fails, the supervisor takes over.
-//!
-//! A `Deadline` (`deadline.rs`) is three times just before the lease ends: the guard sends the stop
-//! signal at `terminate` and SIGKILL at `kill`, and the supervisor sends SIGKILL at `backstop`. The
-//! command shows progress, for `work_timeout`, by touching the *alive file*.
+//! One run of the user's command, as the supervisor sees it: starts it, renews its deadline, and
+//! passes on signals and progress. If the guard fails to kill the command in time, the supervisor
+//! does.
 
 use std::io;
 use std::time::Duration;

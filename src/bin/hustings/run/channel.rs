@@ -1,5 +1,4 @@
-//! JSON lines on a Unix socket between the two processes of `hustings run`: the *supervisor*, which
-//! runs the elector, and the *guard*, which kills the user's command before the lease ends.
+//! JSON lines on a Unix socket between the supervisor and the guard of `hustings run`.
 //!
 //! The three standard streams belong to the command, and safe Rust cannot adopt another inherited
 //! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the

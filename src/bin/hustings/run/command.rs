@@ -1,5 +1,5 @@
-//! Checks and starts the user's command. The *guard* process, which enforces the lease, starts it
-//! through a *launcher*: this executable, which on Linux asks to die with the guard, then execs.
+//! Checks and starts the user's command. The guard starts it through this executable as a launcher,
+//! which on Linux asks to die with the guard, then execs.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};

@@ -1,5 +1,5 @@
-//! Deadlines for stopping the command of `hustings run`, on a clock that counts suspend. Its parent
-//! (the *guard*) and the process that runs the elector (the *supervisor*) share that clock.
+//! Deadlines for stopping the command of `hustings run`, on a clock that counts suspend. The guard
+//! and the supervisor share that clock.
 
 use std::time::Duration;
 

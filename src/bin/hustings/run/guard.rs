@@ -1,11 +1,11 @@
-//! The guard process of `hustings run`: the command's parent, which ends it unless the *supervisor*
-//! (the process that runs the elector) renews the lease. To *drain* is to exit after a stop signal.
+//! The guard process of `hustings run`: the command's parent, which ends it unless the supervisor
+//! renews the lease.
 //!
 //! It logs nothing, since a full pipe must not delay a kill.
 //!
 //! The supervisor sends a `Deadline` with each renewal. At its `terminate` the guard sends the stop
 //! signal, and at its `kill` SIGKILL, so the command ends before the lease even if the supervisor
-//! hangs. `Reaper` (`reaper.rs`) collects the exits of the command and its descendants.
+//! hangs.
 
 use std::ffi::OsString;
 use std::io;

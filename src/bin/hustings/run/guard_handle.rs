@@ -1,4 +1,4 @@
-//! Starts and owns the *guard*: the child process that kills the command before the lease ends.
+//! Starts and owns the guard process.
 //!
 //! The guard (`guard.rs`) is this executable, started again in another role. It connects back on a
 //! Unix socket. Other local processes could connect too, so it presents a secret from its

@@ -1,7 +1,6 @@
-//! Reaps child processes, and *sweeps*: kills what the command of `hustings run` leaves behind.
+//! Reaps child processes, and kills what the command of `hustings run` leaves behind.
 //!
-//! Both the main process (the *supervisor*) and its child, the guard, have a `Reaper`. A *group*
-//! here is the command's process group.
+//! Both the supervisor and the guard have a `Reaper`.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -1,18 +1,15 @@
 //! The member's temporary directory, and the locks by which a new process waits for the command of
 //! an earlier one.
 //!
-//! The *supervisor* runs the elector. If it is killed, its child, the *guard*, lives until the
-//! command has ended. A restarted member does not vote for that long, but this does not help a
-//! single member or an emptied data directory. So there are locks:
+//! If the supervisor is killed, the guard lives on as an orphan until the command has ended. A
+//! restarted member does not vote for that long, but this does not help a single member or an
+//! emptied data directory. So there are locks:
 //!
 //! | locked with `flock` | by | so that |
 //! |---|---|---|
 //! | the temporary directory | the supervisor | a running member is not taken for an orphan |
 //! | its subdirectory `guard` | the guard | a successor finds the guard without the data directory |
 //! | `command.lock` in the data directory | the guard | a successor finds the guard without the temporary directory |
-//!
-//! The *command* is the user's program, which `hustings run` runs on the leader. An *orphan* is a
-//! guard whose supervisor has died.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;

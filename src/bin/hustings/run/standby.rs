@@ -1,8 +1,5 @@
 //! `hustings run --standby`: runs the command on every member, leader or not, and restarts it if it
-//! exits. The command asks for leadership on a socket. Its parent process is called the *guard*.
-//!
-//! The guard (`guard.rs`) is a child of this process. It starts, signals and kills the command on a
-//! `GuardCommand`, and answers with `GuardReport`s (`channel.rs`). `Runner` is in `attempt.rs`.
+//! exits. The command asks for leadership on a socket.
 
 use std::future::pending;
 use std::io;

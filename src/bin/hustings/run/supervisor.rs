@@ -1,10 +1,5 @@
 //! Runs the command under each leadership, and reports to the elector how it ended. The elector
-//! decides what follows: a handover, a backoff or another start. The command's parent is the
-//! *guard*, a child process that kills it before the lease ends, even if this process hangs.
-//!
-//! `Runner` (`attempt.rs`) performs one run through the guard, and returns its `Ending`
-//! (`channel.rs`). An *orphan* is a command or guard that has outlived its supervisor. The command
-//! touches the *alive file* to show progress.
+//! decides what follows: a handover, a backoff or another start.
 
 mod scheduled;
 

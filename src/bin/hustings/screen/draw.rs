@@ -1,9 +1,6 @@
-//! Lays out a [`Scene`] as lines, and omits the least important parts when space is short. A *lane*
-//! is the timeline of one member's roles.
+//! Lays out a [`Scene`] as lines, and omits the least important parts when space is short.
 //!
-//! A scene (`screen.rs`) is the content of one frame of the terminal UI. From the top: title,
-//! headline, explanation, member table, note, lanes, *panels* (titled blocks of text, such as a log
-//! or the problems), and footer.
+//! From the top: title, headline, explanation, member table, note, lanes, panels and footer.
 
 use std::borrow::Cow;
 

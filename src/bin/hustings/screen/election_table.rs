@@ -1,6 +1,4 @@
-//! The panel of `hustings sim watch` that shows an election as a table of votes and reasons. A
-//! *campaign* is one member's attempt to be elected, and a *round* one set of its (pre-)vote
-//! requests. A campaign has won once `establishing` (the commit of its no-op) is set.
+//! The panel of `hustings sim watch` that shows an election as a table of votes and reasons.
 
 use hustings::event::{Ballot, Outcome};
 use hustings::message::Verdict;

@@ -1,13 +1,7 @@
 //! `hustings watch --tui`: the view of a real cluster, built from its members' statuses.
 //!
-//! A `Poller` thread sends a *survey*, the statuses of all members, after each poll, and carries
-//! out admin commands. `LiveView` keeps a sample of each survey for the *lanes*, the timelines of
-//! the members, the work and the jobs. A group's *reporter* is its leader, or else another member
-//! that replied.
-//!
-//! A group is `partial` if a missing reply does not mean that the member is down, as through a
-//! forwarded port. The terminal loop calls the `View` methods (`screen.rs`): `advance` takes the
-//! poller's updates, `handle_key` returns whether to quit, and `scene` describes what to draw.
+//! A `Poller` thread sends a `Survey` after each poll, and carries out admin commands. `LiveView`
+//! keeps a sample of each survey for the timelines.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};

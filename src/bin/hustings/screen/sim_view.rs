@@ -1,9 +1,7 @@
 //! `hustings sim watch`: a simulated cluster in slow motion, with keys that inject faults.
 //!
-//! `terminal.rs` calls the `View` methods: `advance` with the elapsed real time, `handle_key`,
-//! which returns whether to quit, and `scene` for the content of a frame. `SimCluster`
-//! (`sim_cluster.rs`) runs the simulation and keeps snapshots of it. Rewinding only shows an older
-//! snapshot.
+//! `SimCluster` (`sim_cluster.rs`) runs the simulation and keeps snapshots of it. Rewinding only
+//! shows an older snapshot.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};

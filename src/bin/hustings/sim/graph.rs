@@ -1,9 +1,5 @@
 //! `hustings sim graph`: checks that a leader emerges in every connectivity graph that allows one.
 //!
-//! A graph says which links work, and a *case* is one simulated run on a graph. A leader is
-//! possible if some node is *quorum-connected*: it has two-way links to a majority, itself
-//! included. A `Survey` sums up the outcomes of the cases.
-//!
 //! A graph has several cases, which differ in the leader before the partition and in the nodes that
 //! lack its newest record. The library's `sim/graph.rs` runs and judges them. This file selects the
 //! cases, and prints the results.

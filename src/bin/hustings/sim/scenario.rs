@@ -1,6 +1,6 @@
-//! `hustings sim run`: runs scenario files, which the library calls *stories*. A scenario is a
-//! script for a simulated cluster, and `Story::tell` runs it. Lines that begin with `|` are its
-//! expected output: a run must reproduce them if there are any, and `--rewrite` updates them.
+//! `hustings sim run`: runs scenario files with `Story::tell`. Lines that begin with `|` are a
+//! file's expected output: a run must reproduce them if there are any, and `--rewrite` updates
+//! them.
 
 use std::fs;
 use std::io::{self, Write};

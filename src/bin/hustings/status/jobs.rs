@@ -1,9 +1,4 @@
 //! The lines of `hustings status` about named jobs.
-//!
-//! A *run* is one due time of a scheduled job, and may take several *attempts*. It *gives up* if it
-//! fails and is not retried: `gave_up` then holds its due time, until a later run succeeds. A
-//! *continuous* job has no schedule, and so no `next_due`. A job is *declared* if the last leader
-//! that ran jobs had it.
 
 use std::io::{self, Write};
 use std::time::Duration;

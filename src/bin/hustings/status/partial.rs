@@ -1,9 +1,5 @@
-//! Describes members that could not be queried, as the *reporter* sees them: the leader if it
-//! replied, or else another member that did.
-//!
-//! `Group` (`survey.rs`) has the `statuses` of the members that replied. Its `partial` is set if a
-//! missing reply does not mean that the member is down: with `--alone`, or behind a forwarded port.
-//! `heard_ms` is the time since the reporter last heard from a member.
+//! Describes members that could not be queried, as the leader sees them, or else another member
+//! that replied.
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;

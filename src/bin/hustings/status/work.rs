@@ -1,7 +1,4 @@
-//! The lines of `hustings status` about the *work*: the application code that only the leader runs.
-//!
-//! A `Group` has the `Status` of each member that replied. In it, `working` says whether work runs
-//! there (`no`, `yes` or `stalled`), and `work.state` gives the detail.
+//! The lines of `hustings status` about the work.
 
 use hustings::status::{FailureStatus, Status};
 use hustings::trace::printable;

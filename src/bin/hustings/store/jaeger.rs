@@ -1,8 +1,7 @@
 //! Searches Jaeger through its v3 API, or where that is absent through the internal API of its UI.
 //!
-//! Jaeger searches one service at a time, and optionally one *operation*, which is a span name. A
-//! *page* is the response to one search. `Pager` repeats a search in shorter ranges until no page
-//! is full.
+//! Jaeger searches one service at a time, and optionally one operation (span name). `Pager` repeats
+//! a search in shorter ranges until no page is full.
 
 mod agents;
 

@@ -1,7 +1,6 @@
 //! Tests of the Jaeger and Tempo clients against fake HTTP servers.
 //!
-//! A running member exports a `raft.alive` span every 5 s, so a day has 17,280. `v3` and `v1` are
-//! Jaeger's two HTTP APIs. The *registry* is the library's list of span and attribute names.
+//! A running member exports a `raft.alive` span every 5 s, so a day has 17,280.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -1,8 +1,7 @@
 //! Turns successive surveys into lines of text, and folds the changes that retries cause.
 //!
-//! A *survey* is one poll of all members, and a *fact* the state of one subject in it, such as a
-//! member's role. Work that keeps failing changes leaders and roles with each retry. To *fold*
-//! those changes is to print a periodic count of the failures instead.
+//! Work that keeps failing changes leaders and roles with each retry. A periodic count of the
+//! failures replaces those changes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

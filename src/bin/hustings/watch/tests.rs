@@ -1,8 +1,4 @@
 //! Tests of plain `hustings watch`, and the fabricated surveys that the screen's tests share.
-//!
-//! A `Survey` is the result of one poll of all members. `ChangeLog::lines` takes one with the time
-//! since the start, and returns the lines to print for what has changed. While the work keeps
-//! failing in the same way, the log *folds* the retries into a periodic count.
 
 use hustings::NodeId;
 use hustings::message::CallError;

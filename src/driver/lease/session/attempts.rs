@@ -1,13 +1,12 @@
 //! The parts of a session that only jobs need: child sessions for their attempts, and the
 //! scheduler's access to an attempt's state and to the job table.
 //!
-//! A *session* (`session.rs`) is one piece of work under a leadership, and ends when its
-//! `OwnedSession` is dropped. The job scheduler runs in one. Each attempt gets a child, which has
-//! its own progress timeout and can be cancelled alone.
+//! The job scheduler runs in a session. Each attempt gets a child, which has its own progress
+//! timeout and can be cancelled alone.
 //!
-//! All sessions of a term share one reference-counted *guard* (`lease/guard.rs`). The driver learns
-//! that the work has ended only when the last reference is dropped. So a handover waits for every
-//! attempt, up to the drain limit, even if the scheduler has returned.
+//! All sessions of a term share one guard. The driver learns that the work has ended only when the
+//! last reference is dropped. So a handover waits for every attempt, up to the drain limit, even if
+//! the scheduler has returned.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};

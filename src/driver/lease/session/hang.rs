@@ -1,7 +1,7 @@
 //! Leaves the handover for hung work to `hustings run`, which may have to kill a web server for it.
 //!
-//! Work *hangs* if it has stalled, or an attempt of one of its jobs is stuck. A `Session` normally
-//! gives up its leadership then. After `defer_hangs` it only records the hang, and keeps leading.
+//! A `Session` normally gives up its leadership if its work has stalled, or an attempt of one of
+//! its jobs is stuck. After `defer_hangs` it only records the hang, and keeps leading.
 
 use std::sync::{MutexGuard, PoisonError};
 

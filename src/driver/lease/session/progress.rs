@@ -1,9 +1,7 @@
-//! Records the progress of work, so that a stall is noticed. A `Session` is one call of
-//! `while_leader` or `campaign` while it leads (a *run*), or one attempt of a job within that run.
+//! Records the progress of work, so that a stall is noticed.
 //!
 //! A session's `Liveness` (`observer/work.rs`) keeps two things apart: `renew` restarts its stall
-//! timeout, and `reported` has the times of real progress, for reports. A *holder* is a program
-//! that has the lease through the socket of `hustings run`, and must keep renewing it.
+//! timeout, and `reported` has the times of real progress, for reports.
 
 use std::time::Duration;
 

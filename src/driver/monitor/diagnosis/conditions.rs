@@ -1,5 +1,5 @@
-//! Tracks the open conditions: lasting problems, such as `no_quorum`. Each is reported once it has
-//! lasted for its grace period, then periodically, and at its end.
+//! Tracks the open conditions. Each is reported once it has lasted for its grace period, then
+//! periodically, and at its end.
 
 use std::sync::Arc;
 use std::time::Duration;

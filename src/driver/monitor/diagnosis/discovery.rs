@@ -1,8 +1,5 @@
-//! Discovers an existing cluster: finds the nodes that hold a record (the replicated member list).
-//! Nodes that the Raft core does not call get a probe, which is a pre-vote that changes no state.
-//!
-//! Such a *holder* shows a node without a record that its cluster exists already. A node is
-//! *unlisted* if its address is known, but the configured member list omits it.
+//! Discovers an existing cluster: finds the nodes that hold a record, also those that the
+//! configured member list omits. Nodes that the Raft core does not call get a probe.
 
 use std::time::Duration;
 

@@ -1,11 +1,7 @@
 //! Derives the conditions of jobs from the job table. It needs no scheduler, so it also notices
 //! that none runs. The table is scanned only after a change, or once one of its times has passed.
 //!
-//! The table (`job_table.rs`) is the group's proclaimed value. A scheduled job has a *run* for each
-//! due time, made of *attempts*, and *gives up* after the last. In an `Entry`, `next` is the first
-//! due time that has not started (`None` for a continuous job), `at` is when the last outcome was
-//! set, and `failures` counts attempts since the last success. `now` is monotonic time, and `date`
-//! wall time. Results are published in `RunningWork`, which other threads read.
+//! Results are published in `RunningWork`, which other threads read.
 
 mod overdue;
 

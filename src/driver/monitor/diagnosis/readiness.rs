@@ -1,11 +1,9 @@
-//! Computes whether a member is ready, and if not, why: see [`Unready`]. The *record* is the
-//! replicated member list. The *quarantine* is the time after a restart in which a member does not
-//! vote. A *probe* is a pre-vote that only tests whether a peer answers.
+//! Computes whether a member is ready, and if not, why: see [`Unready`].
 //!
-//! A member is *ready* if it is a voter with an admitted disk in the committed record, is past its
-//! quarantine, and has seen a leader and reached a quorum at some time since its start. A *rollout*
-//! is a rolling restart that adds a group. The new group may be unable to elect until more members
-//! have restarted, so it must not make this member unready and block their restarts.
+//! A member is ready if it is a voter with an admitted disk in the committed record, is past its
+//! quarantine, and has seen a leader and reached a quorum at some time since its start. A group
+//! that a rolling restart adds may be unable to elect until more members have restarted, so it must
+//! not make this member unready and block their restarts.
 
 use crate::driver::peers::Peers;
 use crate::event::Role;

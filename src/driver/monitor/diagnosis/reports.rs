@@ -1,5 +1,5 @@
-//! Builds a group's reports for the journal and other observers: conditions (lasting problems) that
-//! begin or end, and *signs of life*, which are periodic reports of the member's state.
+//! Builds a group's reports for the journal and other observers: conditions that begin or end, and
+//! signs of life.
 
 use std::time::Duration;
 

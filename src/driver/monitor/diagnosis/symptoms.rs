@@ -1,9 +1,7 @@
-//! Tracks this node's own problems from its events, and derives the conditions (lasting problems to
-//! log) that hold. The *record* is the replicated member list, *work* the leader-only user code.
+//! Tracks this node's own problems from its events, and derives the conditions that hold.
 //!
 //! The `record_*` methods collect facts, and `findings` turns them into one `Finding`
-//! (`conditions.rs`) for each condition. On a finding, `after` sets how long it must last before it
-//! is reported, and `about` names the peers concerned.
+//! (`conditions.rs`) for each condition.
 
 use std::time::Duration;
 

@@ -1,9 +1,4 @@
 //! Tests of when conditions are reported, and of the messages that raise them.
-//!
-//! `Diagnosis::new(1, false)` is for a process with one group, which was not added later.
-//! `update_conditions` returns the conditions that began, ended or are due to be repeated. Its last
-//! argument is the reason why this node leads without work, if it does. An *anomaly* is an
-//! unexpected message: from another cluster, for another node, or with another timing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! The thread that runs the user's observers and trace propagator. Any that panics is dropped.
 //!
-//! The *propagator* (`observer.rs`) supplies the trace contexts that outgoing requests carry. The
-//! driver's loop must not call it. It queues an `Item` instead, or reads the `Tracing` that this
-//! thread last published for the group.
+//! The driver's loop must not call the propagator. It queues an `Item` instead, or reads the
+//! `Tracing` that this thread last published for the group.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,12 +1,11 @@
 //! Tracks whether a member's application is there to run the work, also while the member follows.
 //!
 //! A follower runs no work, so a broken release shows only in three ways: nothing waits for
-//! leadership, waiting clients crash, or the *command* that `hustings run --standby`
-//! keeps running exits.
+//! leadership, waiting clients crash, or the command that `hustings run --standby` keeps running
+//! exits.
 //!
-//! A *client* is a program that asks for leadership on the socket of `hustings run`; the *holder*
-//! is the one that has it. `record` takes the events that `hustings run` reports, and `update`
-//! derives the answer of the readiness probe, with which a rollout stops at a broken release.
+//! `record` takes the events that `hustings run` reports, and `update` derives the answer of the
+//! readiness probe, with which a rollout stops at a broken release.
 
 use std::sync::Arc;
 use std::time::Duration;

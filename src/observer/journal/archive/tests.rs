@@ -1,9 +1,4 @@
 //! Tests that a journal keeps its history, within its size limit, through rotations and faults.
-//!
-//! Lines move from the `current` file to the `rotated` one, and then into the gzip `archive`, which
-//! is first written as `unfinished`. On the way they are *thinned*: markers replace repetitive
-//! lines, such as those of a *loop* (a recurring failure). `original_lines` also counts the
-//! replaced lines, so it shows any loss. `Recording` (`thinning/recording.rs`) generates the lines.
 
 use tempfile::TempDir;
 

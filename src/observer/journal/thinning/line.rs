@@ -1,11 +1,9 @@
 //! Parses the fields of a journal line that thinning depends on. Other fields, such as durations
 //! and progress, may differ between lines that count as repeats.
 //!
-//! *Thinning* replaces repetitive lines with markers. Lines repeat each other if they have the same
-//! *kind*, which is a *key*: a hash of the words that matter.
+//! Lines repeat each other if the words that matter have the same hash.
 //!
-//! A line holds an *event* of the core, a count of repeated events, or a *report* of the driver,
-//! which has a `run` object that identifies the process. `thinning.rs` decides which lines stay.
+//! `thinning.rs` decides which lines stay.
 
 use std::borrow::Cow;
 

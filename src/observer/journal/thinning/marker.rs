@@ -1,13 +1,5 @@
 //! The line that stands for a thinned range. It is a `run` without a term field, which earlier
 //! releases skip. Their `check` then reports the missing events.
-//!
-//! A *thinned range* is a stretch of repetitive journal lines that were omitted, and an `Item`
-//! describes one line. The range is *steady* if none of them shows a change, and otherwise a
-//! *loop*. A `run` line is the header that identifies a member's process.
-//!
-//! In an `Item` (`stream.rs`), `start_id` identifies the process, `sequences` are the numbers of
-//! the line's first and last event, and `offset` is wall time minus monotonic time. It `has_events`
-//! if it stands for more than *routine commits*, the regular commits of the job table.
 
 use std::collections::BTreeMap;
 

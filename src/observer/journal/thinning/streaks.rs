@@ -1,9 +1,7 @@
 //! Tracks the kinds of line that keep occurring. The archive stores this between rotations, so that
 //! a loop is still known in the next file, and after a restart. Times here are Unix seconds.
 //!
-//! A *kind* is a hash of what a journal line reports, such as "lost peer b", and a *streak* a
-//! series of its occurrences without a long pause. Thinning keeps the ends of a streak, and omits
-//! its middle.
+//! Thinning keeps the ends of a streak, and omits its middle.
 
 use std::collections::BTreeMap;
 

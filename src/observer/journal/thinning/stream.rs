@@ -1,12 +1,9 @@
 //! Decides which lines of one member in one group must stay.
 //!
-//! A journal line that shows a change has a *kind*, and a kind that keeps occurring forms a
-//! *streak*. A line is *notable* near either end of a streak, or beside a break such as a clock
-//! step or a missing *sign of life* (the member's periodic report). Notable lines stay, with those
-//! around them. A *marker* line replaces the others. Times are in nanoseconds.
+//! Lines stay near either end of a streak, and around a break such as a clock step or a missing
+//! sign of life. Times are in nanoseconds.
 //!
-//! `thinning.rs` calls `add` for each line, then `finish`, and writes the markers. A kind is a hash
-//! of words, made by `key`. `EDGE` is the time that stays at each end of a streak, in seconds.
+//! `thinning.rs` calls `add` for each line, then `finish`, and writes the markers.
 
 use std::collections::BTreeMap;
 

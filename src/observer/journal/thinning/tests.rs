@@ -1,9 +1,4 @@
-//! Tests of thinning, which replaces a journal's repetitive lines with *markers* that count them.
-//!
-//! A `Recording` (`recording.rs`) writes one member's journal, with times in seconds. Every five
-//! seconds, `repeat` writes a *sign of life* (the periodic report) and the lines of a `Round`.
-//! `idle` only runs a job every five minutes, and `capture` returns the lines that its closure
-//! adds. `LOOPS` are the rounds of recurring faults, and `total` sums a field over all markers.
+//! Tests of thinning, on journals that a `Recording` generates.
 
 use super::recording::{HOUR, LOOPS, MINUTE, Recording, Round, markers, original_lines, total};
 use super::*;

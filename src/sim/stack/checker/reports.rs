@@ -1,10 +1,5 @@
-//! Checks that simulated members report the truth about their readiness, their *conditions*
-//! (lasting problems, such as no quorum) and the leader. The *record* is the single log entry,
-//! which lists the members and their disks. Rule ids refer to `src/properties.md`.
-//!
-//! `Snapshot` and `Status` are in `sim/stack/checker.rs`, and `at` is a host's index. A member is
-//! *unstalled* while none of its driver, writer and application is paused, and *serves* while its
-//! health is `Serving`. `history.report` records a violation.
+//! Checks that simulated members report the truth about their readiness, their conditions and the
+//! leader.
 
 use std::time::Duration;
 

@@ -1,8 +1,6 @@
-//! Setup and checks for the simulations in which *work*, the application code that runs on the
-//! leader, fails, finishes or hangs. A member without work is a *witness*, which only votes.
+//! Setup and checks for the simulations in which the work fails, finishes or hangs.
 //!
 //! Only these simulations set `options.work_timeout`, so both methods do nothing in the others.
-//! `at` is a member's index, and `options.usage[at]` describes its simulated application.
 
 use super::Simulation;
 use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};

@@ -1,7 +1,4 @@
 //! The main loop of an endurance run: varies network delay and CPU throttling, without crashes.
-//!
-//! `Surroundings` (`stack/endurance.rs`) names the network and CPU conditions. They may change in
-//! turn, so `after` returns those in effect at a time. A *lane* is a simulated thread.
 
 use std::time::Duration;
 

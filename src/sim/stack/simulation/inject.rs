@@ -1,6 +1,4 @@
-//! Injects the planned faults into a full-stack simulation, and ends them when they are due. In all
-//! methods `at` is the index of the affected host, and `span` the duration of the fault. A *lane*
-//! is a simulated thread, and the *user* is the simulated application.
+//! Injects the planned faults into a full-stack simulation, and ends them when they are due.
 
 use std::future::poll_fn;
 use std::pin::pin;

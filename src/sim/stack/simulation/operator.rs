@@ -1,11 +1,7 @@
 //! A simulation in which an operator changes the cluster: the configuration of hosts, and the steps
-//! that its actions consist of. A *group* is one of several independent elections (`main` is the
-//! default), *work* is the application code on its leader, and a *fence* is a fencing token.
+//! that its actions consist of.
 //!
-//! The actions themselves are in `operator/procedures.rs`. A `Schedule` (`sim/stack/actions.rs`)
-//! has a seed for each, and the `Deployment`: whether members are configured by names, by addresses
-//! or as pods. A `History` records one group's run, and any violated rule. `at` is the index of a
-//! host.
+//! The actions themselves are in `operator/procedures.rs`.
 
 mod procedures;
 

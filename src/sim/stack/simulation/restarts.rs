@@ -1,5 +1,4 @@
-//! Simulates two things: *work* (the leader's application code) that outlives its killed member,
-//! and members that restart with other timings.
+//! Simulates work that outlives its killed member, and members that restart with other timings.
 
 use std::time::Duration;
 

@@ -1,12 +1,11 @@
 //! Chooses the term at which a member continues alone after most disks were lost. Terms serve as
-//! fencing tokens, so it must exceed every used term and the operator's lower bound, the *floor*.
+//! fencing tokens, so it must exceed every used term and the operator's lower bound, the floor.
 //!
 //! Terms are divided into ranges, and range `n` belongs to lane `n % LANES`. Each member has a lane
 //! and recovers to the start of one of its ranges. Members of different lanes therefore never share
-//! a range, whatever their terms and floors are. The *record* is the stored list of members.
+//! a range, whatever their terms and floors are.
 //!
 //! Two members may be recovered without knowing of each other, and must not issue the same tokens.
-//! A `Slot` is the stored state of the member that is being recovered.
 
 use super::super::slot::Slot;
 use crate::config::FENCE_FLOOR_MAX;

@@ -1,13 +1,4 @@
 //! Tests the shared file on a faulty disk: the cost of saves, and their durability.
-//!
-//! The file (`NAME`) holds the states of many groups; up to `SEPARATE_GROUPS_MAX` have a file each.
-//! Each of its two *slots* has a *log* of states, and a *head* with that log's length and checksum.
-//! `save` writes one slot, and `settle` copies it to the other. A failed sync *poisons* the store,
-//! which refuses saves until `start_over` has written a new file.
-//!
-//! `FaultyDisk` (`faults.rs`) is in memory. `crash_after(n)` fails everything after `n` bytes or
-//! operations, `kill` ends the faults and keeps unsynced data, `lose_power` may drop that data, and
-//! `fork` copies the disk. `small` and `largest` build a state with the given term.
 
 use std::ops::Range;
 

@@ -2,10 +2,6 @@
 //! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. For
 //! HTTP, that crate builds the request, and `Post` sends it and reads the response. The crate has
 //! no such hook for gRPC, so this module calls the generated gRPC clients directly.
-//!
-//! A `Route` (`otlp/settings/route.rs`) has the export settings of one signal, spans or metrics. A
-//! `Destination` (`otlp/export.rs`) holds it with its `Transport`. `Secret` hides a value from
-//! `Debug`.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};

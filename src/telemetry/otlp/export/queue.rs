@@ -1,5 +1,5 @@
-//! A memory-bounded queue of the spans that no collector has acknowledged yet. A *sender* is the
-//! index of the tracer provider that a span came from; a batch holds the spans of one sender.
+//! A memory-bounded queue of the spans that no collector has acknowledged yet. A batch holds the
+//! spans of one sending tracer provider.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,4 @@
 //! Logs failed exports at a limited rate, and counts the lost items.
-//!
-//! A *signal* is a kind of OpenTelemetry data, such as spans or metrics. An `Outage`
-//! (`otlp/outage.rs`) is the rate limiter: `fail` returns `Some` only when a line is due, and
-//! `succeed` only if a logged failure has now ended.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};

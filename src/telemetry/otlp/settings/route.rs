@@ -1,9 +1,5 @@
 //! Resolves the OTLP endpoint, protocol, headers and certificates of one signal (traces or metrics)
 //! from the `OTEL_*` variables.
-//!
-//! `env.of_signal` (`environment.rs`) returns the name and value of
-//! `OTEL_EXPORTER_OTLP_{SIGNAL}_{SUFFIX}`, or else of the *general* variable, without the signal.
-//! `env.note` keeps a message for the user about a setting that does not prevent the export.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,8 +1,4 @@
 //! Tests of how the `OTEL_*` variables become the exporter's settings, a `Resolved`.
-//!
-//! `Resolved::from` takes the service, an optional endpoint given in code, and a lookup of
-//! variables. A *signal* is traces or metrics, and its *route* says where and how it is sent.
-//! `endpoint()` is that of the traces. *Notes* are warnings about settings that are not fatal.
 
 use super::*;
 

@@ -1,9 +1,5 @@
 //! Reads the `OTEL_*` variables for the sampling, limits and batching of spans. The OpenTelemetry
 //! SDK reads only some of them, accepts only lower-case values, and ignores invalid ones silently.
-//!
-//! `env.number` and `env.positive` (`environment.rs`) return `None` for an unset or invalid
-//! variable. Their last two arguments only word the note to the user: what was expected, and what
-//! is used instead.
 
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
-//! Reduces a routine commit of the job table to one span on the leader, and none on a follower.
-//! The driver announces which events are *routine* before they arrive. Of those that are omitted,
-//! the newest commit and an unfinished write are kept, and recorded if any other event follows.
+//! Reduces a routine commit of the job table to one span on the leader, and none on a follower. The
+//! driver announces which events are routine before they arrive. Of those that are omitted, the
+//! newest commit and an unfinished write are kept, and recorded if any other event follows.
 //!
-//! The *job table* (`job_table.rs`) is the replicated state of scheduled jobs. Each run changes it,
-//! so tracing its commits in full would produce many spans of little use.
+//! Each run changes the job table, so tracing its commits in full would produce many spans of
+//! little use.
 
 use super::Group;
 use crate::event::{Event, EventKind, Role};

@@ -1,8 +1,4 @@
 //! HTTP bodies that enforce the server's time and memory limits.
-//!
-//! The permits are from `client.rs`. A `BytePermit` counts a request's bytes against the server's
-//! limit for partly received requests, from which members are exempt. A `RequestPermit` counts one
-//! open request. Both give their share back when dropped.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

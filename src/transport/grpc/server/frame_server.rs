@@ -3,10 +3,6 @@
 //!
 //! Non-members have the same limits as with gRPC. Reading pauses while a client is at its request
 //! limit or does not read its replies.
-//!
-//! Frames are the members' compact alternative to gRPC. `Session` (`server.rs`) authenticates
-//! requests and leads to the driver's inbox. `Client` (`client.rs`) enforces the limits: a *permit*
-//! counts a request or some bytes against them until it is dropped.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -1,9 +1,6 @@
 //! Serves one client of the socket: answers it while it is idle, and campaigns for it in its turn.
 //!
-//! A client is a local program that asks `hustings run` for leadership (`docs/socket.md`). It may
-//! declare jobs, and then sends `lead`. While it leads it is the *holder*, and `holder.rs` serves
-//! it until it *releases*, which says that its work has ended. The response `Idle` means that the
-//! client neither leads nor waits to.
+//! A client may declare jobs, and then sends `lead`. While it leads, `holder.rs` serves it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! The Unix socket on which `hustings run` grants leases to local clients, and the lock file that
 //! keeps other members off it. Both are made again if a cleaner of temporary files removes them.
 //!
-//! The lock file also stores the `LeaseRecord` (`lease_record.rs`): the longest lease granted to a
-//! client, for which the next member waits after a crash.
+//! The lock file also stores the `LeaseRecord`.
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;

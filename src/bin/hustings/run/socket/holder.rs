@@ -1,15 +1,12 @@
-//! Serves the *holder*, the socket client of `hustings run` that has leadership: renews its lease,
-//! and determines when its *work* (what it does as leader) has ended.
+//! Serves the socket client that holds leadership: renews its lease, and determines when its work
+//! has ended.
 //!
 //! Renewals are long polls: the client renews as soon as it has a response, and the member holds
 //! the next response back until the lease has grown or there is an order for the client.
 //!
-//! An *order* concerns an attempt of one of the client's jobs (`jobs.rs`). A lease is a `Deadline`
-//! (`run/deadline.rs`): the client learns that it ends at `terminate`, and the member assumes that
-//! the work may run until the later `kill`. So only a release or the end of the client's process
-//! ends the work sooner; a closed connection does not. `Response::Idle` says that the client does
-//! not lead. `lead.is_valid()` is false once the work is asked to stop, while `holds_lease()` stays
-//! true as it drains.
+//! A lease is a `Deadline` (`run/deadline.rs`): the client learns that it ends at `terminate`, and
+//! the member assumes that the work may run until the later `kill`. So only a release or the end of
+//! the client's process ends the work sooner; a closed connection does not.
 
 use std::future::pending;
 use std::time::Duration;

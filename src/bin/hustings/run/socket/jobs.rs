@@ -1,6 +1,6 @@
-//! Runs jobs in the *holder*, the socket client that has leadership. The scheduler runs in this
-//! process: its *attempts* (single runs of a job) become orders to the client to start or cancel,
-//! and the client's reports of progress and outcomes go back to it.
+//! Runs jobs in the socket client that holds leadership. The scheduler runs in this process: its
+//! attempts become orders to the client to start or cancel, and the client's reports of progress
+//! and outcomes go back to it.
 //!
 //! The scheduler cancels an attempt, for example at its timeout, by ending the attempt's own
 //! `Leadership`. So `!attempt.lead.holds_lease()` means that the attempt is cancelled. A

@@ -1,7 +1,7 @@
 //! The process of a socket's client: detects its exit, and kills it for the setting `kill_holder`.
 //!
-//! The *holder* is the client that has leadership. It *releases* that to say that its work has
-//! ended. With `kill_holder`, one that fails to release is killed, because its work may still run.
+//! With that setting, a holder that fails to release its leadership is killed, because its work may
+//! still run.
 
 use std::future::pending;
 use std::io;

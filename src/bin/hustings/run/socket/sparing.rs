@@ -1,8 +1,8 @@
 //! Keeps `kill_holder` from killing the last application that is up.
 //!
-//! When a database stalls, the work hangs wherever it moves, and a killed application (a *victim*)
-//! cannot start again. So while a victim is down and no other member's application is up, the
-//! *holder* (the client that leads) is spared.
+//! When a database stalls, the work hangs wherever it moves, and a killed application cannot start
+//! again. So while one victim is down and no other member's application is up, the holder is
+//! spared.
 //!
 //! It is the handover that waits, and the kill follows that as usual. A spared holder keeps its
 //! leadership, so no other holder works beside it, and its renewals show that it still responds.

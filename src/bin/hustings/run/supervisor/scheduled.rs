@@ -1,9 +1,9 @@
 //! `hustings run --schedule`: runs the command once for each attempt that the scheduler hands out.
 //!
-//! A *run* is one due time of the schedule, and may take several *attempts*. There are three kinds
-//! of outcome: `Ending` says how the command's process ended, `jobs::Ending` tells the scheduler
-//! about one attempt, and `WorkEnd` tells the elector about the whole work of this leadership.
-//! `attempt.lead` is a child of `lead` that is also lost if only the attempt is cancelled.
+//! There are three kinds of outcome: `Ending` says how the command's process ended, `jobs::Ending`
+//! tells the scheduler about one attempt, and `WorkEnd` tells the elector about the whole work of
+//! this leadership. `attempt.lead` is a child of `lead` that is also lost if only the attempt is
+//! cancelled.
 
 use std::time::Duration;
 

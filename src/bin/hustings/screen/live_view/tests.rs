@@ -1,8 +1,4 @@
 //! Tests of `hustings watch --tui` with fabricated member statuses.
-//!
-//! A `Survey` is the result of one poll of all members. `drawn` renders the view as lines of text.
-//! `attempt(term, error)` is a survey in which the work runs in `term`, and has failed in each
-//! earlier one.
 
 use hustings::message::CallError;
 use hustings::status::Status;

@@ -1,11 +1,5 @@
 //! The simulated operator's actions, step by step as the operations and recovery guides describe
-//! them. The *record* is the single log entry, which holds the membership. *Work* is the
-//! application code that runs on the leader, and *pods* are members deployed as a `StatefulSet`.
-//!
-//! `at` is a host's index. Deployments other than pods give each host a list of its peers.
-//! `write_configuration(at, joins)` in `operator.rs` writes the current list and groups: with
-//! `true` the host only joins an existing cluster, and with `false` it may bootstrap one.
-//! `first_members` is the number of bootstrap members, and `change` adds or removes a member.
+//! them.
 
 use std::time::Duration;
 
