@@ -119,15 +119,18 @@ impl fmt::Display for MemberState {
         let role = self.role.map_or("unknown", Role::code);
         let voter = if self.voter { "voter" } else { "non_voter" };
         write!(f, "{} {role} {voter}", self.node)?;
+
         match self.in_contact {
             Some(true) => f.write_str(" in_contact")?,
             Some(false) => f.write_str(" silent")?,
             None => {}
         }
+
         write!(f, " disk={}", self.disk.code())?;
         if let Some(RecordId { term, index }) = self.durable {
             write!(f, " durable={},{index}", term.0)?;
         }
+
         if let Some(willingness) =
             self.willingness.filter(|willingness| *willingness != Willingness::Willing)
         {

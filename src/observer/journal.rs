@@ -274,11 +274,13 @@ impl Journal {
             wake_writer: Condvar::new(),
             wake_flushers: Condvar::new(),
         });
+
         let thread = {
             let shared = Arc::clone(&shared);
             let run = move || writer::run(&shared, sink, torn);
             std::thread::Builder::new().name("hustings-journal".to_owned()).spawn(run)
         };
+
         match thread {
             Ok(thread) => Ok(Journal {
                 handle: Arc::new(Handle { shared, thread: Some(thread) }),

@@ -94,6 +94,7 @@ impl Log {
         let lasted = Millis(std::time::Duration::from_millis(
             u64::try_from(news.lasted().as_millis()).unwrap_or(u64::MAX),
         ));
+
         macro_rules! log_stage {
             ($level:ident, $stage:literal, $($text:tt)+) => {
                 tracing::event!(
@@ -109,6 +110,7 @@ impl Log {
                 )
             };
         }
+
         match news.stage {
             ConditionStage::Began => log_stage!(WARN, "began", "{condition}"),
             ConditionStage::Lasts => log_stage!(WARN, "lasts", "{condition}, for {lasted} now"),

@@ -219,7 +219,9 @@ impl EventKey {
             | EventKind::PersistFailed { .. } => (None, [""; 2]),
             _ => return None,
         };
-        let (kind, peer) = (std::mem::discriminant(kind), peer(kind).cloned());
+
+        let peer = peer(kind).cloned();
+        let kind = std::mem::discriminant(kind);
         Some(EventKey { kind, peer, request, codes })
     }
 }

@@ -30,6 +30,8 @@ fn span(span: &SpanData) -> Json {
             "attributes": attributes(&link.attributes),
         })
     };
+
+    // OTLP's JSON encoding gives enums as their protobuf numbers.
     let kind = match span.span_kind {
         SpanKind::Internal => 1,
         SpanKind::Server => 2,
@@ -42,6 +44,7 @@ fn span(span: &SpanData) -> Json {
         Status::Ok => json!({ "code": 1 }),
         Status::Error { description } => json!({ "code": 2, "message": description }),
     };
+
     json!({
         "traceId": span.span_context.trace_id().to_string(),
         "spanId": span.span_context.span_id().to_string(),

@@ -163,6 +163,7 @@ impl TelemetryProbe for SetupCheck {
         if let Some(problem) = exporter_problem(self.origin, finding) {
             return TelemetryStatus::not_exported("exporter", problem);
         }
+
         match finding {
             Finding::NoProvider if LACKS_ENDPOINT.load(Ordering::Relaxed) => {
                 TelemetryStatus::not_exported("off", NO_ENDPOINT)

@@ -292,6 +292,7 @@ impl Observer for Spans {
         if let Some(metrics) = &self.shared.metrics {
             metrics.record_notice(notice);
         }
+
         match notice {
             Notice::Heartbeat(sample) => {
                 self.with_group(&sample.who.group, |group| group.record_heartbeat(sample));
@@ -464,6 +465,7 @@ impl SpansBuilder {
             rpc_system: self.rpc_system,
             elections_per_minute: self.elections_per_minute,
         };
+
         Spans {
             shared: Arc::new(Shared {
                 metrics: self.metrics,

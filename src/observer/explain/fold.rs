@@ -78,6 +78,7 @@ impl GroupHistory {
         else {
             return;
         };
+
         let campaign = Campaign {
             attempt: *attempt,
             trigger: *trigger,
@@ -93,6 +94,7 @@ impl GroupHistory {
             leader: None,
             leadership_ended: None,
         };
+
         self.own = Some(self.push(
             new_summary(
                 event,
@@ -119,6 +121,7 @@ impl GroupHistory {
         let Some((_, causes)) = self.write.take_if(|(started, _)| *started <= write) else {
             return;
         };
+
         self.vote_writes.clear();
         for cause in causes {
             match cause {
@@ -315,11 +318,13 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
         return;
     };
     *term = *asked_term;
+
     if campaign.rounds.len() >= ROUNDS_MAX {
         // Drop a middle round, to keep both the start and the end of the campaign.
         campaign.rounds.remove(ROUNDS_MAX / 2);
         campaign.rounds_left_out += 1;
     }
+
     campaign.rounds.reserve_exact(1);
     campaign.rounds.push(Round {
         ballot: *ballot,

@@ -218,6 +218,7 @@ impl Feeder {
 fn a_won_election() -> Feeder {
     let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 1, Trigger::ConnectionLost);
+
     n2.round(10_010, Ballot::PreVote, 1);
     n2.ask(10_020, 1, "n0", RequestKind::PreVote);
     n2.ask(10_020, 2, "n1", RequestKind::PreVote);
@@ -233,6 +234,7 @@ fn a_won_election() -> Feeder {
     );
     n2.reply(10_660, 1, "n0", Verdict::Granted, 400, Counted::Yes);
     n2.round_over(11_040, Ballot::PreVote, 1, RoundOutcome::Won, 2, 0);
+
     n2.term = 4;
     n2.emit(
         11_050,
@@ -245,6 +247,7 @@ fn a_won_election() -> Feeder {
     n2.emit(11_340, EventKind::PersistEnded { write: WriteId(5), took: us(290) });
     n2.reply(12_940, 4, "n0", Verdict::Granted, 1570, Counted::Yes);
     n2.round_over(13_260, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
+
     n2.emit(13_260, EventKind::Elected { barrier: us(9000) });
     n2.emit(
         13_270,
@@ -254,6 +257,7 @@ fn a_won_election() -> Feeder {
     n2.ask(13_280, 7, "n3", RequestKind::AppendEntries);
     n2.emit(13_770, EventKind::PersistEnded { write: WriteId(6), took: us(500) });
     n2.reply(14_840, 6, "n0", Verdict::Granted, 1300, Counted::Yes);
+
     let (time_to_election, time_to_leadership) = (us(3260), us(3770));
     let leaderless = Some(us(6200));
     n2.emit(
@@ -271,8 +275,10 @@ fn a_won_election() -> Feeder {
             evidence: evidence(&[("n0", VoterAnswer::Granted), ("n3", VoterAnswer::Late)]),
         },
     );
+
     n2.ask(15_000, 8, "n0", RequestKind::AppendEntries);
     n2.emit(22_260, EventKind::BecameExclusive { after: us(9000) });
+
     // A later leader must not change this election's summary.
     n2.term = 5;
     n2.leader(900_000, "n0");
@@ -331,6 +337,7 @@ fn the_phases_of_a_campaign_add_up() {
 fn a_refused_campaign_shows_the_refusals_and_the_next_leader() {
     let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 2, Trigger::ElectionTimeout);
+
     n2.round(10_000, Ballot::PreVote, 1);
     n2.ask(10_000, 1, "n0", RequestKind::PreVote);
     n2.ask(10_000, 2, "n1", RequestKind::PreVote);
@@ -341,6 +348,7 @@ fn a_refused_campaign_shows_the_refusals_and_the_next_leader() {
     );
     n2.reply(10_600, 2, "n1", Verdict::Refused(Reason::LeaderAlive), 100, Counted::Yes);
     n2.round_over(10_600, Ballot::PreVote, 1, RoundOutcome::NotWon, 1, 2);
+
     let retry_in = Some(us(42_000));
     let refused = |reason| VoterAnswer::Refused { reason, voted_for: None };
     n2.emit(
@@ -358,6 +366,7 @@ fn a_refused_campaign_shows_the_refusals_and_the_next_leader() {
         },
     );
     n2.leader(12_000, "n0");
+
     assert_tree(
         &n2.only(),
         "
@@ -402,6 +411,7 @@ fn a_voter_shows_its_answers_and_reasons() {
     let mut n3 = Feeder::new("n3", 16);
     n3.asked(10_000, 1, "n2", RequestKind::PreVote);
     n3.answer(10_100, 1, "n2", RequestKind::PreVote, Verdict::Refused(Reason::LeaderAlive), 42_000);
+
     n3.term = 4;
     n3.asked(52_000, 2, "n2", RequestKind::RequestVote);
     n3.emit(
@@ -414,6 +424,7 @@ fn a_voter_shows_its_answers_and_reasons() {
     n3.emit(53_300, EventKind::PersistEnded { write: WriteId(1), took: us(1200) });
     n3.answer(53_400, 2, "n2", RequestKind::RequestVote, Verdict::Granted, 0);
     n3.leader(54_000, "n2");
+
     assert_tree(
         &n3.only(),
         "

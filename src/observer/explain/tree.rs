@@ -36,6 +36,7 @@ impl ElectionSummary {
             Some(summary) => f.write_str(summary)?,
             None => write!(f, "{} of {}: open", self.term, self.candidate)?,
         }
+
         f.write_str(" (")?;
         if campaign.attempt > 1 {
             write!(f, "attempt {}; ", campaign.attempt)?;
@@ -46,9 +47,10 @@ impl ElectionSummary {
             (Some(waited), _) => write!(f, " after {waited}")?,
             (None, _) => {}
         }
+
         // A finished campaign's summary already names the previous leader.
-        if let Some((leader, term)) =
-            campaign.previous.as_ref().filter(|_| campaign.summary.is_none())
+        if campaign.summary.is_none()
+            && let Some((leader, term)) = &campaign.previous
         {
             write!(f, "; leader {leader} of {term}")?;
             if let Some(contact) = campaign.last_contact {
@@ -59,6 +61,7 @@ impl ElectionSummary {
             write!(f, "; leaderless {}", Millis(gap))?;
         }
         f.write_str(")")?;
+
         match &campaign.leader {
             Some((leader, term, at)) if *leader != self.candidate => {
                 write!(f, ", {leader} leads {term} after {}", Millis(at.since(self.started)))
@@ -89,6 +92,7 @@ struct Branch {
 fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
     let mut branches: Vec<Branch> =
         campaign.rounds.iter().map(|round| round_branch(node, round)).collect();
+
     // A long campaign keeps only its first and last rounds, so the gap is in the middle.
     if campaign.rounds_left_out > 0 {
         let text = format!("{} in between", campaign.rounds_left_out);
@@ -98,6 +102,7 @@ fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
             Branch { columns: ["rounds left out".into(), String::new(), text], leaves: Vec::new() },
         );
     }
+
     if let Some(establishing) = &campaign.establishing {
         branches.push(establish_branch(node, establishing, campaign));
         branches.extend(exclusive_branch(establishing));
@@ -123,6 +128,7 @@ fn round_branch(node: &NodeId, round: &Round) -> Branch {
         }
         None => format!("open: {needed}"),
     };
+
     let own = round.own_vote.map(|took| own_write_leaf(node, "own vote on disk", took));
     let asked = round
         .requests
@@ -135,6 +141,7 @@ fn round_branch(node: &NodeId, round: &Round) -> Branch {
             String::new(),
         ]
     });
+
     Branch {
         columns: [format!("{} {}", round.ballot, round.asked_term), millis(round.took()), text],
         leaves: own.into_iter().chain(asked).chain(adopted).collect(),

@@ -128,6 +128,7 @@ impl Archive {
         let bytes = read_start(path, u64::MAX)?;
         let mut archive = Archive::default();
         let mut rest = &bytes[..];
+
         while !rest.is_empty() {
             let mut decoder = GzDecoder::new(rest);
             match io::copy(&mut decoder, &mut io::sink()) {

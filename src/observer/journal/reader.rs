@@ -175,6 +175,7 @@ fn parse(bytes: &[u8]) -> Result<Line, ParseError> {
             ParseError::Malformed(format!("is not a journal line: {error}"))
         }
     };
+
     let head: Head = serde_json::from_slice(text).map_err(invalid)?;
     let body: Body = match head.v {
         Some(JOURNAL_VERSION) => serde_json::from_slice(text).map_err(invalid)?,
@@ -186,6 +187,7 @@ fn parse(bytes: &[u8]) -> Result<Line, ParseError> {
         Some(found) => return Err(ParseError::Version(found)),
         None => return Err(ParseError::Malformed("has no version: not a journal line".to_owned())),
     };
+
     match body {
         Body { run: Some(run), .. } => Ok(Line::Run(run)),
         Body { event: Some(event), .. } => Ok(Line::Event(event)),

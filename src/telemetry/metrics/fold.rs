@@ -121,6 +121,7 @@ impl Fold {
 
     pub(super) fn record(&mut self, event: &Event, to: &Instruments) {
         self.record_gaps(event, to);
+
         match &event.kind {
             EventKind::Started { .. } => self.started = Some(event.at),
             EventKind::ElectionEnded { outcome, trigger, took, rounds, .. } => {

@@ -81,6 +81,7 @@ impl Instruments {
         let meter = provider.meter_with_scope(scope());
         let nodes = Nodes::default();
         observed::observe(&meter, &nodes);
+
         let seconds = |name, bounds| histogram(&meter, name, bounds);
         let rounds = entry("raft.election.rounds");
         Instruments {

@@ -196,6 +196,7 @@ fn observe_state(meter: &Meter, nodes: &Nodes) {
             read(instrument);
         })
         .build();
+
     let term = entry("raft.node.term");
     meter
         .u64_observable_gauge(term.name)
@@ -239,6 +240,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+
     register_gauge(
         meter,
         "raft.peer.contact.age",
@@ -249,6 +251,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+
     register_gauge(
         meter,
         "raft.peer.clock.offset",
@@ -258,6 +261,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+
     register_gauge(
         meter,
         "raft.members.voting",
@@ -273,6 +277,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
         "raft.members.can_vote",
         nodes.reader(|node, members| members.put(f64::from(node.gauges.able_voters(clock::now())))),
     );
+
     register_gauge(
         meter,
         "raft.quorum.contact.age",
@@ -314,6 +319,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             }),
         );
     }
+
     register_gauge(
         meter,
         "raft.work.stuck",
@@ -321,6 +327,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             holds.put(f64::from(u8::from(node.gauges.running_work().summary().is_stuck)));
         }),
     );
+
     register_gauge(
         meter,
         "raft.work.status",
@@ -332,6 +339,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+
     register_counter(
         meter,
         "raft.work.failures",
@@ -346,6 +354,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             failing.put(f64::from(u8::from(is_failing)));
         }),
     );
+
     register_gauge(
         meter,
         "raft.work.running",
@@ -390,6 +399,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             lag.put_seconds(driver.lag().largest_lately(clock::now()));
         }),
     );
+
     register_gauge(
         meter,
         "raft.certificate.remaining",
@@ -408,6 +418,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+
     register_counter(
         meter,
         "raft.rpc.bytes",
@@ -416,11 +427,13 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             bytes.put_with(driver.traffic().received(), &[direction("receive")]);
         }),
     );
+
     register_seconds_counter(
         meter,
         "raft.driver.busy",
         nodes.driver_reader(|driver, busy| busy.put_seconds(driver.busy())),
     );
+
     register_gauge(
         meter,
         "raft.driver.observers.waiting",
@@ -440,6 +453,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             dropped.put_with(crate::logging::lines_dropped(), &[dropped_item("log_line")]);
         }),
     );
+
     register_counter(
         meter,
         "raft.driver.turned_away",

@@ -236,13 +236,17 @@ impl fmt::Display for Resolved {
             (None, Some(metrics)) => write!(f, "metrics go to {} ({metrics})", metrics.endpoint)?,
             (None, None) => f.write_str("nothing is exported")?,
         }
+
         write!(f, ", service {}", self.service())?;
-        if let Some(delay) = self.tracing.delay.filter(|_| self.traces.is_some()) {
+        if self.traces.is_some()
+            && let Some(delay) = self.tracing.delay
+        {
             write!(f, ", traces every {delay} ms")?;
         }
         if let Some(interval) = self.interval {
             write!(f, ", metrics every {interval} ms")?;
         }
+
         for note in &self.notes {
             write!(f, "; {note}")?;
         }

@@ -85,6 +85,7 @@ fn spans(page: &mut String) {
             ],
         );
     }
+
     let every = format!(
         "Every span also has {}. Any span can have {}. A span with links repeats each \
          link as an attribute.",

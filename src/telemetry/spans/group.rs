@@ -263,19 +263,25 @@ impl Group {
         let trace = &self.trace;
         let caller = self.command.caller(UserCommandKind::Campaign);
         let triggering_call = call.and_then(|call| self.calls.context(trace, call));
+
         let lost_in = std::mem::take(&mut self.lost_in);
         // With a tolerance, the evidence of a crash is in an earlier span than the leader's loss.
         let lost_in = match self.evidence.take() {
             Some((_, found_in)) if trigger == Trigger::ConnectionLost && attempt == 1 => found_in,
             _ => lost_in,
         };
-        let triggered_by = || (link::TRIGGERED_BY, triggering_call.unwrap_or(lost_in));
+
+        let triggered_by = match caller {
+            Some(caller) if trigger == Trigger::Manual => caller,
+            _ => (link::TRIGGERED_BY, triggering_call.unwrap_or(lost_in)),
+        };
         let previous_attempt = if attempt > 1 { trace.newest_election } else { TraceContext::NONE };
         let mut links = vec![
             (link::PREVIOUS_ELECTION, trace.leaders_election),
             (link::PREVIOUS_ATTEMPT, previous_attempt),
-            caller.filter(|_| trigger == Trigger::Manual).unwrap_or_else(triggered_by),
+            triggered_by,
         ];
+
         // A dropped trace cannot be linked to.
         links.retain(|(_, context)| context.is_valid() && context.is_sampled());
         links

@@ -79,6 +79,7 @@ impl Client {
                     if self.to.route.gzip {
                         client = client.send_compressed(Gzip).accept_compressed(Gzip);
                     }
+
                     let resource_spans = group_spans_by_resource_and_scope(spans, &resource.into());
                     let request = self.request(ExportTraceServiceRequest { resource_spans });
                     let response =

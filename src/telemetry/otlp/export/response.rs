@@ -85,7 +85,9 @@ impl Failure {
 
 pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
-    let (status, body) = (response.status(), response.body());
+    let status = response.status();
+    let body = response.body();
+
     let kind = match status.as_u16() {
         200..300 if header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with("text/html")) => {
             if body.is_empty() {
@@ -107,6 +109,7 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
         404 => FailureKind::NotFound,
         _ => FailureKind::Permanent,
     };
+
     let message = message_of(header(CONTENT_TYPE).unwrap_or_default(), body);
     let reason = match message.as_deref().map(str::trim) {
         None | Some("") => format!("the collector answers {status}"),
@@ -137,6 +140,7 @@ pub(super) fn of_grpc(status: &Status) -> Failure {
     if let Some(source) = status.source() {
         return Failure::of_transport(source);
     }
+
     let throttle = status.get_details_retry_info();
     let throttle = throttle.map(|info| info.retry_delay.unwrap_or_default().min(THROTTLE_MAX));
     let kind = match (status.code(), throttle) {
@@ -156,6 +160,7 @@ pub(super) fn of_grpc(status: &Status) -> Failure {
         (Code::Unimplemented, _) => FailureKind::NotFound,
         _ => FailureKind::Permanent,
     };
+
     let reason = format!("the collector answers {:?} {}", status.code(), status.message());
     Failure { kind, reason: reason.trim_end().to_owned() }
 }

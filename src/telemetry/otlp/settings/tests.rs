@@ -35,8 +35,10 @@ fn election_spans_wait_100_ms_unless_a_delay_is_set() {
 fn a_signal_endpoint_overrides_the_general_one_and_needs_no_scheme() {
     let general = ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://a:4317");
     assert_eq!(resolved(&[general]).endpoint(), Some("http://a:4317"));
+
     let traces = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "b:4317");
     assert_eq!(resolved(&[general, traces]).endpoint(), Some("http://b:4317"));
+
     let metrics = ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "https://m:1");
     let both = resolved(&[general, metrics]);
     assert_eq!(
@@ -47,10 +49,12 @@ fn a_signal_endpoint_overrides_the_general_one_and_needs_no_scheme() {
         both.to_string().starts_with("traces go to http://a:4317, metrics to https://m:1 ("),
         "{both}"
     );
+
     assert_eq!(
         resolved(&[("OTEL_EXPORTER_OTLP_ENDPOINT", " ")]).endpoint(),
         Some("http://localhost:4317")
     );
+
     let given = Resolved::from(Service::new("planner"), Some("c:1"), |name| {
         (name == general.0).then(|| general.1.to_owned())
     })
@@ -68,8 +72,10 @@ fn http_appends_the_signal_path_to_the_general_endpoint() {
         "traces go to http://localhost:4318/v1/traces, metrics to http://localhost:4318/v1/metrics (OTLP over HTTP), \
          service planner"
     );
+
     let general = resolved(&[http, ("OTEL_EXPORTER_OTLP_ENDPOINT", "https://a/otlp/")]);
     assert_eq!(general.metrics_endpoint(), Some("https://a/otlp/v1/metrics"));
+
     // A signal's own endpoint is used unchanged.
     let prometheus = "http://127.0.0.1:9090/api/v1/otlp/v1/metrics";
     let mixed = resolved(&[
@@ -87,6 +93,7 @@ fn http_appends_the_signal_path_to_the_general_endpoint() {
             "traces go to http://a:4317 (OTLP over gRPC), metrics to {prometheus} (OTLP over HTTP), service planner"
         )
     );
+
     let given = Resolved::from(Service::new("p"), Some("c:1"), |name| {
         (name == http.0).then(|| http.1.to_owned())
     })
@@ -105,6 +112,7 @@ fn settings_are_displayed_without_secrets() {
         ("OTEL_EXPORTER_OTLP_TIMEOUT", "2500"),
         ("OTEL_EXPORTER_OTLP_HEADERS", "api-key=s3cret,tenant=a,s3cret2"),
     ]);
+
     assert_eq!(
         all.to_string(),
         "traces and metrics go to https://collector:4317 (OTLP over gRPC, gzip, at most 2500 ms, headers api-key tenant, \
@@ -112,10 +120,12 @@ fn settings_are_displayed_without_secrets() {
          OTEL_EXPORTER_OTLP_HEADERS: entry 3 is not of the form key=value, and is ignored"
     );
     assert!(all.traces.unwrap().is_secure(), "certificates mean TLS");
+
     assert_eq!(
         resolved(&[("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "0")]).notes,
         ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT=0 would make every export time out: 10000 is used"]
     );
+
     let insecure = ("OTEL_EXPORTER_OTLP_INSECURE", "false");
     let address = ("OTEL_EXPORTER_OTLP_ENDPOINT", "a:1");
     assert_eq!(resolved(&[insecure, address]).endpoint(), Some("https://a:1"));
@@ -123,6 +133,7 @@ fn settings_are_displayed_without_secrets() {
         resolved(&[("OTEL_EXPORTER_OTLP_INSECURE", "true"), address]).endpoint(),
         Some("http://a:1")
     );
+
     let plain = resolved(&[
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "ca.pem"),
         ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://a:1"),
@@ -192,6 +203,7 @@ fn unsupported_values_are_noted_with_their_fallbacks() {
         ("OTEL_TRACES_SAMPLER", "xray"),
         ("OTEL_LOGS_EXPORTER", "otlp"),
     ]);
+
     assert_eq!(odd.propagators, [Propagation::TraceContext]);
     assert_eq!(
         odd.to_string(),

@@ -84,6 +84,7 @@ fn sampler(env: &mut Environment<'_>) -> (bool, f64) {
     let Some(name) = env.get("OTEL_TRACES_SAMPLER") else { return (true, 1.0) };
     let lower = name.to_ascii_lowercase();
     let root = lower.strip_prefix("parentbased_");
+
     let share = match root.unwrap_or(&lower) {
         "always_on" => 1.0,
         "always_off" => 0.0,
@@ -104,5 +105,6 @@ fn sampler(env: &mut Environment<'_>) -> (bool, f64) {
             return (true, 1.0);
         }
     };
+
     (root.is_some(), share)
 }

@@ -32,6 +32,7 @@ impl Group {
             | EventKind::PersistEnded { .. } => self.trace.tree.is_dormant(),
             _ => self.trace.tree.stays_dormant(),
         };
+
         self.skips_election &= !matches!(event.kind, EventKind::ElectionEnded { .. });
         is_skipped
     }

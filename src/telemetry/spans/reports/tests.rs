@@ -143,6 +143,7 @@ fn of_members() -> Vec<ReportKind> {
         has_custom_transport: true,
         ..plain_sign()
     };
+
     let reason = HandoverReason::Failure;
     vec![
         ReportKind::Alive(plain_sign()),
@@ -183,6 +184,7 @@ fn of_work() -> Vec<ReportKind> {
         ReportKind::CommandStarted,
         ReportKind::StepLost { task: "t".into(), step: "plan".into(), attempt: 2, gave_up: true },
     ];
+
     for exit in [WorkFailure::Exit(-3), WorkFailure::Signal(9), WorkFailure::of_error("\"a\"\n")] {
         let failure = Some(exit.clone());
         kinds.push(ReportKind::WorkOutcome { work_term, ran, failure, progress });
