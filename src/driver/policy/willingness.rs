@@ -18,9 +18,18 @@ pub(crate) struct WillingnessTracker {
     standby: Option<Standby>,
     /// This member's work has failed recently.
     pub(crate) has_failed: bool,
-    /// When to report `Idle`, which means that no call waits or works. The delay hides a short gap
-    /// between two calls. `NEVER` if none is pending; `ZERO` at the start, for no delay.
-    idle_at: Time,
+    idle_report: IdleReport,
+}
+
+/// When a willing member reports `Idle`, once no call waits or works.
+#[derive(Debug, Clone, Copy)]
+enum IdleReport {
+    /// At the start, when there is no gap between two calls to hide.
+    Immediately,
+    /// After a delay that has not begun yet. It hides a short gap between two calls.
+    AfterDelay,
+    /// At this time, unless a call arrives first.
+    At(Time),
 }
 
 impl WillingnessTracker {
@@ -30,7 +39,7 @@ impl WillingnessTracker {
             unfit: None,
             standby: None,
             has_failed: false,
-            idle_at: Time::ZERO,
+            idle_report: IdleReport::Immediately,
         }
     }
 
@@ -44,13 +53,15 @@ impl WillingnessTracker {
 
     /// Reports `Idle` without delay, because the waiting call did not accept the leadership.
     pub(crate) fn decline(&mut self, now: Time) {
-        self.idle_at = now;
+        self.idle_report = IdleReport::At(now);
     }
 
     /// When a delayed `Idle` is due. The first needs no deadline: `Driver::add_group` reports it.
     pub(crate) fn due(&self) -> Time {
-        let is_delayed = self.reported.is_willing() && self.idle_at > Time::ZERO;
-        if is_delayed { self.idle_at } else { Time::NEVER }
+        match self.idle_report {
+            IdleReport::At(due) if self.reported.is_willing() => due,
+            _ => Time::NEVER,
+        }
     }
 
     /// Returns an input if the core's value is outdated. `wanted`: a call waits or works.
@@ -60,36 +71,44 @@ impl WillingnessTracker {
         wanted: bool,
         idle_delay: Duration,
     ) -> Option<Input> {
-        if let Some(standby) = self.standby {
-            let willingness = standby.willingness();
-            self.idle_at = Time::NEVER;
-            let is_new = std::mem::replace(&mut self.reported, willingness) != willingness;
-            return is_new.then_some(Input::SetWillingness(willingness, None));
-        }
+        let willingness = self.current(wanted);
 
-        let willingness = match (&self.unfit, wanted) {
+        // A willing member becomes idle only after the delay. Every other change is immediate.
+        if willingness == Willingness::Idle && self.reported.is_willing() {
+            let due = match self.idle_report {
+                IdleReport::Immediately => now,
+                IdleReport::AfterDelay => now + idle_delay,
+                IdleReport::At(due) => due,
+            };
+            if now < due {
+                self.idle_report = IdleReport::At(due);
+                return None;
+            }
+        }
+        self.idle_report = IdleReport::AfterDelay;
+
+        if willingness == self.reported {
+            return None;
+        }
+        self.reported = willingness;
+
+        let why = match willingness {
+            Willingness::Unfit => self.unfit.clone().filter(|why| !why.is_empty()),
+            _ => None,
+        };
+        Some(Input::SetWillingness(willingness, why))
+    }
+
+    fn current(&self, wanted: bool) -> Willingness {
+        if let Some(standby) = self.standby {
+            return standby.willingness();
+        }
+        match (&self.unfit, wanted) {
             (Some(_), _) => Willingness::Unfit,
             (None, true) if self.has_failed => Willingness::WorkFailed,
             (None, true) => Willingness::Willing,
             (None, false) => Willingness::Idle,
-        };
-
-        // A willing member becomes idle only after the delay. Every other change is immediate.
-        if willingness != Willingness::Idle || self.reported == Willingness::Idle {
-            self.idle_at = Time::NEVER;
-        } else if self.idle_at == Time::NEVER {
-            self.idle_at = now + idle_delay;
         }
-        let waits =
-            willingness == Willingness::Idle && now < self.idle_at && self.reported.is_willing();
-        if willingness == self.reported || waits {
-            return None;
-        }
-
-        self.reported = willingness;
-        self.idle_at = Time::NEVER;
-        let why = self.unfit.clone().filter(|why| !why.is_empty());
-        Some(Input::SetWillingness(willingness, why))
     }
 }
 
