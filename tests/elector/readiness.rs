@@ -32,11 +32,15 @@ fn timing() -> Timing {
     Timing::of(Duration::from_millis(100))
 }
 
+/// The addresses and data directories of three members, and their events across restarts.
 struct Rollout {
     root: tempfile::TempDir,
     peers: Peers,
-    place: fn(ElectorBuilder) -> ElectorBuilder,
-    founded: Arc<Mutex<BTreeSet<u64>>>,
+    /// Selects virtual time, or real sockets and threads.
+    environment: fn(ElectorBuilder) -> ElectorBuilder,
+    /// One hash for each cluster that was bootstrapped.
+    cluster_hashes: Arc<Mutex<BTreeSet<u64>>>,
+    /// The fencing token of each established leader.
     fences: Arc<Mutex<BTreeSet<u64>>>,
     /// Changes when a record that admits a disk is appended.
     admissions: watch::Sender<()>,
@@ -48,30 +52,32 @@ impl Rollout {
         Rollout {
             root,
             peers: free_addresses(),
-            place: virtual_time::apply,
-            founded: Arc::default(),
+            environment: virtual_time::apply,
+            cluster_hashes: Arc::default(),
             fences: Arc::default(),
             admissions: watch::Sender::new(()),
         }
     }
 
-    fn disk(&self, at: usize) -> PathBuf {
+    fn data_dir(&self, at: usize) -> PathBuf {
         self.root.path().join(NAMES[at])
     }
 
     fn builder(&self, at: usize, list: &Peers) -> ElectorBuilder {
-        let (founded, fences, admissions) =
-            (self.founded.clone(), self.fences.clone(), self.admissions.clone());
-        (self.place)(Elector::builder())
+        let cluster_hashes = self.cluster_hashes.clone();
+        let fences = self.fences.clone();
+        let admissions = self.admissions.clone();
+
+        (self.environment)(Elector::builder())
             .cluster("readiness")
             .node(NAMES[at])
             .listen(self.peers[at].1.clone())
             .peers(list.clone())
             .timing(timing())
-            .data_dir(self.disk(at))
+            .data_dir(self.data_dir(at))
             .observer(move |event: &Event| match event.kind {
                 EventKind::Bootstrapped { cluster_hash, .. } => {
-                    founded.lock().unwrap().insert(cluster_hash.0);
+                    cluster_hashes.lock().unwrap().insert(cluster_hash.0);
                 }
                 EventKind::Established { .. } => drop(fences.lock().unwrap().insert(event.term.0)),
                 EventKind::RecordAppended { cause: RecordCause::DiskAdmission, .. } => {
@@ -82,27 +88,26 @@ impl Rollout {
     }
 
     async fn start(&self, at: usize, list: &Peers) -> Elector {
-        self.builder(at, list).start().await.expect("it starts")
+        self.builder(at, list).start().await.expect("the member starts")
     }
 
-    async fn all(&self) -> Vec<Elector> {
+    async fn start_all(&self) -> Vec<Elector> {
         let mut electors = Vec::new();
         for at in 0..NAMES.len() {
             electors.push(self.start(at, &self.peers).await);
         }
         for elector in &electors {
-            ready(elector).await;
+            wait_until_ready(elector).await;
         }
         electors
     }
 }
 
-/// The only gate of a rollout.
-async fn ready(elector: &Elector) {
-    becomes(elector, None).await;
+async fn wait_until_ready(elector: &Elector) {
+    wait_for_reason(elector, None).await;
 }
 
-async fn becomes(elector: &Elector, wanted: Option<Unready>) {
+async fn wait_for_reason(elector: &Elector, wanted: Option<Unready>) {
     let end = Instant::now() + PATIENCE;
     while elector.readiness().reason != wanted {
         assert!(
@@ -115,81 +120,102 @@ async fn becomes(elector: &Elector, wanted: Option<Unready>) {
     }
 }
 
-async fn somebody_works(electors: &[Elector]) -> u64 {
+/// Waits until `elector` knows a leader, and returns that leader's index in `NAMES`.
+async fn leader_index(elector: &Elector) -> usize {
+    let view =
+        elector.watch().wait_for(|view| view.leader.is_some()).await.expect("the member runs");
+    let leader = view.leader.expect("a leader");
+    NAMES.iter().position(|name| *name == leader.as_str()).expect("a member")
+}
+
+/// Waits until a member leads, and returns its fencing token.
+async fn wait_for_leadership(electors: &[Elector]) -> u64 {
     first_to_lead(electors).await.1.fence().get()
 }
 
-/// A rolling restart on disks that are emptied with each restart, three times round, each step as
-/// soon as the member before it is ready: it ends with a leader, one founding, and fences that only
-/// rise.
+/// Three rolling restarts wipe each disk, and wait only for readiness between members. The cluster
+/// must not bootstrap again, and its fencing token must not fall.
 #[tokio::test]
 async fn nine_emptied_disks_in_a_row_leave_one_cluster_with_a_leader() {
     // With real sockets and threads.
-    let rollout = Rollout { place: |builder| builder, ..Rollout::new() };
-    let mut electors = rollout.all().await;
+    let rollout = Rollout { environment: |builder| builder, ..Rollout::new() };
+    let mut electors = rollout.start_all().await;
+
     for round in 0..3 {
         for (at, elector) in electors.iter_mut().enumerate() {
             elector.shutdown().await;
-            std::fs::remove_dir_all(rollout.disk(at)).expect("its disk is emptied");
+            std::fs::remove_dir_all(rollout.data_dir(at)).expect("its disk is emptied");
             *elector = rollout.start(at, &rollout.peers).await;
             assert!(!elector.readiness().is_ready(), "an empty disk has no vote, round {round}");
-            ready(elector).await;
+            wait_until_ready(elector).await;
         }
     }
-    let before = rollout.fences.lock().unwrap().last().copied().expect("somebody led");
-    let fence = somebody_works(&electors).await;
+
+    let before = rollout.fences.lock().unwrap().last().copied().expect("a leader was established");
+    let fence = wait_for_leadership(&electors).await;
     assert!(fence >= before, "{fence} after {before}");
-    assert_eq!(rollout.founded.lock().unwrap().len(), 1, "one founding");
+    assert_eq!(
+        rollout.cluster_hashes.lock().unwrap().len(),
+        1,
+        "the cluster was bootstrapped once"
+    );
     for elector in &electors {
         assert_eq!(elector.members().iter().filter(|member| member.voter).count(), 3);
         elector.shutdown().await;
     }
 }
 
-/// A version whose list has the others' ports wrong: the others call it, so that it knows a leader,
-/// and it reaches nobody.
+/// The member has wrong ports for its peers. It receives the leader's heartbeats, but its own
+/// requests reach no member.
 #[tokio::test]
 async fn a_member_whose_list_is_wrong_is_never_ready() {
     let rollout = Rollout::new();
-    let mut electors = rollout.all().await;
+    let mut electors = rollout.start_all().await;
+
     let mut wrong = free_addresses();
     wrong[2].1 = rollout.peers[2].1.clone();
     electors[2].shutdown().await;
     electors[2] = rollout.start(2, &wrong).await;
-    let misled = &electors[2];
-    becomes(misled, Some(Unready::QuorumUnreached)).await;
-    assert!(misled.view().leader.is_some(), "it is called");
-    // As long as a dozen of the rounds in which a right one becomes ready.
+    let misconfigured = &electors[2];
+    wait_for_reason(misconfigured, Some(Unready::QuorumUnreached)).await;
+    assert!(misconfigured.view().leader.is_some(), "it receives heartbeats");
+
+    // A member with correct addresses would become ready many times over in this period.
     let end = Instant::now() + timing().election_timeout_max * 4;
     while Instant::now() < end {
-        assert!(!misled.readiness().is_ready(), "{}", misled.readiness().to_json());
+        assert!(!misconfigured.readiness().is_ready(), "{}", misconfigured.readiness().to_json());
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert_eq!(
-        (misled.health(), misled.readiness().http_status()),
+        (misconfigured.health(), misconfigured.readiness().http_status()),
         (Health::Serving, 503),
         "no restart would help"
     );
-    // The same disk with the right list.
+
+    // Correcting the addresses is enough: the disk stays the same.
     electors[2].shutdown().await;
     electors[2] = rollout.start(2, &rollout.peers).await;
-    ready(&electors[2]).await;
+    wait_until_ready(&electors[2]).await;
     stop(&electors).await;
 }
 
-/// Addresses swapped between the other two: they answer, and not for whom they are asked.
+/// The member has its peers' addresses swapped, so each request is answered by the wrong peer.
 #[tokio::test]
 async fn a_member_that_reaches_the_wrong_members_is_not_ready() {
     let rollout = Rollout::new();
-    let mut electors = rollout.all().await;
+    let mut electors = rollout.start_all().await;
+
     let mut swapped = rollout.peers.clone();
-    (swapped[0].1, swapped[1].1) = (rollout.peers[1].1.clone(), rollout.peers[0].1.clone());
+    swapped[0].1 = rollout.peers[1].1.clone();
+    swapped[1].1 = rollout.peers[0].1.clone();
     electors[2].shutdown().await;
     electors[2] = rollout.start(2, &swapped).await;
-    becomes(&electors[2], Some(Unready::QuorumUnreached)).await;
+    wait_for_reason(&electors[2], Some(Unready::QuorumUnreached)).await;
+
     let text = until("the condition names who answers", || {
-        let told: Vec<String> = electors[2].conditions().iter().map(ToString::to_string).collect();
-        Some(told.join("\n"))
+        let conditions: Vec<String> =
+            electors[2].conditions().iter().map(ToString::to_string).collect();
+        Some(conditions.join("\n"))
             .filter(|it| it.contains("that address is answered by b of this cluster"))
     })
     .await;
@@ -198,80 +224,82 @@ async fn a_member_that_reaches_the_wrong_members_is_not_ready() {
     stop(&electors).await;
 }
 
-/// A leader that is told to leave while it names a disk leaves a cluster that goes on without it.
+/// The other two members can elect a leader only if the wiped disk's admission completes.
 #[tokio::test]
 async fn a_leader_that_shuts_down_during_a_disk_admission_leaves_a_quorum() {
     let rollout = Rollout::new();
-    let mut electors = rollout.all().await;
+    let mut electors = rollout.start_all().await;
+
     for round in 0..3 {
-        let view =
-            electors[0].watch().wait_for(|view| view.leader.is_some()).await.expect("it runs");
-        let leader = view.leader.expect("asked for");
-        let leader = NAMES.iter().position(|name| *name == leader.as_str()).expect("a member");
+        let leader = leader_index(&electors[0]).await;
         let wiped = (leader + 1) % 3;
         let mut admissions = rollout.admissions.subscribe();
         electors[wiped].shutdown().await;
-        std::fs::remove_dir_all(rollout.disk(wiped)).expect("its disk is emptied");
+        std::fs::remove_dir_all(rollout.data_dir(wiped)).expect("its disk is emptied");
         electors[wiped] = rollout.start(wiped, &rollout.peers).await;
-        // As soon as the leader has begun, and before the disk has its vote.
+
+        // Stop the leader once the admission is appended, before the new disk may vote.
         patiently(admissions.changed()).await.expect("the leader admits the disk");
         electors[leader].shutdown().await;
         let rest: Vec<Elector> =
             (0..3).filter(|at| *at != leader).map(|at| electors[at].clone()).collect();
-        somebody_works(&rest).await;
+        wait_for_leadership(&rest).await;
+
         electors[leader] = rollout.start(leader, &rollout.peers).await;
         for elector in &electors {
-            ready(elector).await;
+            wait_until_ready(elector).await;
         }
-        assert_eq!(rollout.founded.lock().unwrap().len(), 1, "round {round}");
+        assert_eq!(rollout.cluster_hashes.lock().unwrap().len(), 1, "round {round}");
     }
     stop(&electors).await;
 }
 
-/// While the record that names it cannot be committed, since the only other disk that remembers
-/// writes nothing.
+/// The admission cannot be committed while the disk of the other follower hangs.
 #[tokio::test]
 async fn an_emptied_disk_is_not_ready_until_its_admission_is_committed() {
-    let (network, disks) = (MemoryNetwork::new(3), <[Faults; 3]>::default());
+    let network = MemoryNetwork::new(3);
+    let disks = <[Faults; 3]>::default();
     let root = tempfile::tempdir().expect("a directory");
     let start = async |at: usize, directory: &str| {
-        let (cluster, node) = ("naming".parse().expect("a name"), NodeId::new(NAMES[at]));
-        let files =
-            FileStorage::open(root.path().join(directory), &cluster, &node.expect("a name"));
+        let cluster = "naming".parse().expect("a name");
+        let node = NodeId::new(NAMES[at]).expect("a name");
+        let files = FileStorage::open(root.path().join(directory), &cluster, &node);
         let disk = disks[at].wrap(files.expect("a storage"));
-        let transport = network.transport(&NodeId::new(NAMES[at]).expect("a name"));
+        let transport = network.transport(&node);
         let builder =
             Elector::builder().cluster("naming").node(NAMES[at]).members(NAMES).timing(timing());
-        builder.storage(disk).transport(transport).start().await.expect("it starts")
+        builder.storage(disk).transport(transport).start().await.expect("the member starts")
     };
+
     let mut electors = Vec::new();
     for (at, name) in NAMES.iter().enumerate() {
         electors.push(start(at, name).await);
     }
     for elector in &electors {
-        ready(elector).await;
+        wait_until_ready(elector).await;
     }
-    let view = electors[0].watch().wait_for(|view| view.leader.is_some()).await.expect("it runs");
-    let leader = view.leader.expect("asked for");
-    let leader = NAMES.iter().position(|name| *name == leader.as_str()).expect("a member");
-    let [emptied, other] = [(leader + 1) % 3, (leader + 2) % 3];
+
+    let leader = leader_index(&electors[0]).await;
+    let emptied = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     electors[emptied].shutdown().await;
     disks[other].set(&[Call::Save], Fault::Hangs);
     electors[emptied] = start(emptied, "empty").await;
-    becomes(&electors[emptied], Some(Unready::DiskNotAdmitted)).await;
+
+    wait_for_reason(&electors[emptied], Some(Unready::DiskNotAdmitted)).await;
     let end = Instant::now() + timing().election_timeout_max * 4;
     while Instant::now() < end {
         let readiness = electors[emptied].readiness();
         assert_eq!(readiness.reason, Some(Unready::DiskNotAdmitted), "{}", readiness.to_json());
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+
     disks[other].clear();
-    ready(&electors[emptied]).await;
+    wait_until_ready(&electors[emptied]).await;
     stop(&electors).await;
 }
 
-/// What each step on the way lacks, over the network in memory: a transport that reports
-/// connections to nobody who counts them.
+/// Uses the in-memory transport, to show that the reasons do not depend on gRPC.
 #[tokio::test]
 async fn readiness_gives_the_reason_at_each_stage() {
     let network = MemoryNetwork::new(7);
@@ -285,11 +313,13 @@ async fn readiness_gives_the_reason_at_each_stage() {
             .timing(timing)
             .transport(transport)
     };
-    let a = builder("a", timing()).start().await.expect("it starts");
-    becomes(&a, Some(Unready::NoLeaderHeard)).await;
-    let b = builder("b", timing()).start().await.expect("it starts");
-    ready(&a).await;
-    ready(&b).await;
+
+    let a = builder("a", timing()).start().await.expect("the member starts");
+    wait_for_reason(&a, Some(Unready::NoLeaderHeard)).await;
+
+    let b = builder("b", timing()).start().await.expect("the member starts");
+    wait_until_ready(&a).await;
+    wait_until_ready(&b).await;
     let json = a.readiness().to_json();
     assert!(
         json.starts_with(
@@ -298,16 +328,19 @@ async fn readiness_gives_the_reason_at_each_stage() {
         "{json}"
     );
 
-    let c = builder("c", Timing::of(Duration::from_millis(130))).start().await.expect("it starts");
-    becomes(&c, Some(Unready::OtherTiming)).await;
+    let c = builder("c", Timing::of(Duration::from_millis(130)))
+        .start()
+        .await
+        .expect("the member starts");
+    wait_for_reason(&c, Some(Unready::OtherTiming)).await;
     let text = condition(&c, ConditionKind::OtherTiming).await;
     assert!(text.contains("has a heartbeat of 100ms, this node has 130ms"), "{text}");
     c.shutdown().await;
     assert_eq!((c.readiness().reason, c.readiness().http_status()), (Some(Unready::Stopped), 503));
 
-    // Ready once, it stays so: nothing is cured by taking it out of service.
+    // A member stays ready without a leader, because taking it out of service would not help.
     a.shutdown().await;
-    b.watch().wait_for(|view| view.leader.is_none()).await.expect("it runs");
+    b.watch().wait_for(|view| view.leader.is_none()).await.expect("the member runs");
     assert!(b.readiness().is_ready());
     b.shutdown().await;
 }

@@ -14,6 +14,7 @@ mod tests;
 /// The allowed difference between an event's time and the work's record of it on another thread.
 const SLACK_S: f64 = 0.05;
 const UNKNOWN: &str = "unknown";
+const COLD_START: &str = "cold_start";
 
 /// The accuracy of an explanation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,11 +32,13 @@ pub struct Verdict {
     pub unknowns: Vec<String>,
 }
 
+/// The fields of `why --json` that are graded.
 #[derive(Debug, Deserialize)]
 struct Answer {
     cause: Option<Finding>,
     trigger: Option<Finding>,
     also: Vec<Finding>,
+    /// The end of the incident, if it is over.
     to: Option<Value>,
     leaderless_s: Option<f64>,
     leaderless_min_s: Option<f64>,
@@ -46,7 +49,9 @@ struct Answer {
 #[derive(Debug, Deserialize)]
 struct Finding {
     cause: String,
+    /// Lists of members. A one-way cut has two: the senders and the receivers.
     about: Vec<String>,
+    /// The possible causes, if `cause` is `unknown`.
     candidates: Vec<String>,
 }
 
@@ -57,24 +62,35 @@ struct State {
     missing: Names,
 }
 
+/// A member or a link that a fault affects.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Target {
+    member: String,
+    /// For a one-way cut, the receiver that the member cannot reach.
+    receiver: Option<String>,
+}
+
 impl Verdict {
     /// Judges the output of `why --json`.
     pub fn of(json: &Value, truth: &Truth) -> Verdict {
         let mut verdict = Verdict::default();
-        match Answer::deserialize(json) {
-            Ok(answer) => {
-                answer.findings().for_each(|finding| verdict.check_finding(finding, truth));
-                truth
-                    .faults
-                    .iter()
-                    .for_each(|fault| verdict.check_fault_is_named(fault, &answer, truth));
-                verdict.check_end_state(&answer, truth);
-                verdict.check_times(&answer, truth);
-            }
+        let answer = match Answer::deserialize(json) {
+            Ok(answer) => answer,
             Err(error) => {
-                verdict.falsehoods.push(format!("the JSON is not as documented: {error}"))
+                verdict.falsehoods.push(format!("the JSON is not as documented: {error}"));
+                return verdict;
             }
+        };
+
+        for finding in answer.findings() {
+            verdict.check_finding(finding, truth);
         }
+        for fault in &truth.faults {
+            verdict.check_fault_is_named(fault, &answer, truth);
+        }
+        verdict.check_end_state(&answer, truth);
+        verdict.check_is_over(&answer, truth);
+        verdict.check_outage_length(&answer, truth);
         verdict
     }
 
@@ -88,53 +104,76 @@ impl Verdict {
 
     /// Checks that a finding matches a real fault.
     fn check_finding(&mut self, finding: &Finding, truth: &Truth) {
-        let true_faults = || truth.faults.iter().chain(&truth.implied).chain(&truth.unseen);
-        let is_true = if finding.cause == UNKNOWN {
-            // Every cluster had a cold start, which must not excuse a suspicion of a member.
-            let fitting = true_faults().filter(|it| finding.candidates.contains(&it.cause));
-            let fitting: Vec<&Fault> = fitting.filter(|it| it.cause != "cold_start").collect();
-            let involved: Names = fitting.iter().flat_map(|it| it.involved()).cloned().collect();
-            let may_be_start = finding.candidates.iter().any(|it| it == "cold_start");
-            if fitting.is_empty() && may_be_start {
-                self.unknowns.push("the cold start is only a candidate".to_owned());
-            }
-            (may_be_start || !fitting.is_empty()) && finding.members().is_subset(&involved)
-        } else {
-            let same: Vec<&Fault> = true_faults().filter(|it| it.cause == finding.cause).collect();
-            let parts: BTreeSet<Part> = same.iter().flat_map(|it| parts(it)).collect();
-            !same.is_empty() && finding.parts().is_subset(&parts)
-        };
+        let Finding { cause, about, .. } = finding;
+        if cause == UNKNOWN {
+            self.check_candidates(finding, truth);
+            return;
+        }
 
-        if !is_true {
-            let Finding { cause, about, candidates } = finding;
-            let among =
-                if cause == UNKNOWN { format!(" among {candidates:?}") } else { String::new() };
-            self.falsehoods.push(format!("{cause} of {about:?}{among} did not happen"));
+        let faults: Vec<&Fault> =
+            real_faults(truth).filter(|fault| fault.cause == *cause).collect();
+        let affected: BTreeSet<Target> = faults.iter().flat_map(|fault| targets(fault)).collect();
+        if faults.is_empty() || !finding.targets().is_subset(&affected) {
+            self.falsehoods.push(format!("{cause} of {about:?} did not happen"));
+        }
+    }
+
+    /// Checks that an undecided finding lists a real cause, and suspects only members involved.
+    fn check_candidates(&mut self, finding: &Finding, truth: &Truth) {
+        let Finding { cause, about, candidates } = finding;
+
+        // Every cluster had a cold start, which must not excuse a suspicion of a member.
+        let faults: Vec<&Fault> = real_faults(truth)
+            .filter(|fault| fault.cause != COLD_START && candidates.contains(&fault.cause))
+            .collect();
+        let lists_cold_start = candidates.iter().any(|candidate| candidate == COLD_START);
+        if faults.is_empty() && lists_cold_start {
+            self.unknowns.push("the cold start is only a candidate".to_owned());
+        }
+
+        let lists_real_cause = lists_cold_start || !faults.is_empty();
+        let involved: Names = faults.iter().flat_map(|fault| fault.involved()).cloned().collect();
+        if !lists_real_cause || !finding.members().is_subset(&involved) {
+            self.falsehoods
+                .push(format!("{cause} of {about:?} among {candidates:?} did not happen"));
         }
     }
 
     /// Checks that the answer names an injected fault, with all its members.
     fn check_fault_is_named(&mut self, fault: &Fault, answer: &Answer, truth: &Truth) {
-        let same = || answer.findings().filter(|it| it.cause == fault.cause);
-        let named: BTreeSet<Part> = same().flat_map(Finding::parts).collect();
+        let findings: Vec<&Finding> =
+            answer.findings().filter(|finding| finding.cause == fault.cause).collect();
         // A slow network is about no member in particular.
-        let is_general = fault.cause == "short_timeouts" && same().next().is_some();
-        let left: Vec<Part> = parts(fault).filter(|part| !named.contains(part)).collect();
-        if left.is_empty() || is_general {
+        if fault.cause == "short_timeouts" && !findings.is_empty() {
             return;
         }
 
-        let open = answer.findings().filter(|it| it.cause == UNKNOWN);
-        let open: Vec<&Finding> = open.filter(|it| it.candidates.contains(&fault.cause)).collect();
-        let suspects: Names = open.iter().flat_map(|it| it.members()).collect();
-        let is_undecidable = truth.undecidable.is_some() && truth.unseen.is_empty();
-        if open.is_empty() {
+        let named: BTreeSet<Target> = findings.into_iter().flat_map(Finding::targets).collect();
+        let unnamed: Vec<Target> =
+            targets(fault).filter(|target| !named.contains(target)).collect();
+        if unnamed.is_empty() {
+            return;
+        }
+
+        let undecided: Vec<&Finding> = answer
+            .findings()
+            .filter(|finding| finding.cause == UNKNOWN && finding.candidates.contains(&fault.cause))
+            .collect();
+        if undecided.is_empty() {
             self.falsehoods.push(format!("{fault} is not named, or not with all its members"));
-        } else if !is_undecidable || left.iter().any(|(member, _)| !suspects.contains(member)) {
+            return;
+        }
+
+        // Where no evidence can show the cause, it is enough to suspect the right members.
+        let is_undecidable = truth.undecidable.is_some() && truth.unseen.is_empty();
+        let suspects: Names = undecided.into_iter().flat_map(Finding::members).collect();
+        let suspects_all = unnamed.iter().all(|target| suspects.contains(&target.member));
+        if !is_undecidable || !suspects_all {
             self.unknowns.push(format!("{fault} is only a candidate"));
         }
     }
 
+    /// Checks the reported status, leader and missing members at the end of the recording.
     fn check_end_state(&mut self, answer: &Answer, truth: &Truth) {
         let State { status, leader, missing } = &answer.state;
         if answer.nothing_to_do && !truth.is_whole() {
@@ -167,38 +206,35 @@ impl Verdict {
         }
     }
 
-    /// Checks whether the incident is reported as over, and the length of its outage.
-    fn check_times(&mut self, answer: &Answer, truth: &Truth) {
-        let is_of_start = answer.cause.as_ref().is_some_and(|it| it.cause == "cold_start");
-        let is_bootstrap = !truth.bootstrap.is_over || is_of_start;
-        let newest = truth.outages.last().copied().or(is_bootstrap.then_some(truth.bootstrap));
+    /// Checks that the incident is reported as over exactly if it is.
+    fn check_is_over(&mut self, answer: &Answer, truth: &Truth) {
+        let Some(finding) = &answer.cause else { return };
 
-        // An incident with an outage ends with that, and any other with its faults.
-        let is_over = newest.map_or(truth.faults_are_over(), |outage| outage.is_over);
-        // The last fault, which nobody recorded, is not over either.
-        let is_of_silence = answer.cause.as_ref().is_some_and(|it| it.cause == UNKNOWN);
-        let is_over = is_over && (truth.unseen.is_empty() || !is_of_silence);
-        if answer.cause.is_some() && answer.to.is_some() != is_over {
+        let is_over = if finding.cause == UNKNOWN && !truth.unseen.is_empty() {
+            // The answer is about the last fault, which no member survived to record.
+            false
+        } else if let Some(outage) = newest_outage(answer, truth) {
+            outage.is_over
+        } else {
+            truth.faults_are_over()
+        };
+
+        if answer.to.is_some() != is_over {
             let text = if is_over { "it is over" } else { "it is not over" };
             self.falsehoods.push(text.to_owned());
         }
+    }
 
+    /// Checks the reported bounds of the time without a leader.
+    fn check_outage_length(&mut self, answer: &Answer, truth: &Truth) {
+        let newest = newest_outage(answer, truth);
         let stated = answer.leaderless_min_s.zip(answer.leaderless_s);
-        let fits = |outage: Outage, (min, max): (f64, f64)| {
-            let contains =
-                min <= max && min <= outage.max_s + SLACK_S && outage.min_s - SLACK_S <= max;
-            contains && max <= outage.max_s + SIGN_OF_LIFE.as_secs_f64()
-        };
         let is_right = match (newest, stated) {
             (None, None) => answer.leaderless_s.is_none(),
             // Repeated faults may be reported as one incident.
             (Some(newest), Some(stated)) => {
-                let all = truth.outages.iter().copied().reduce(|sum, it| Outage {
-                    min_s: sum.min_s + it.min_s,
-                    max_s: sum.max_s + it.max_s,
-                    ..it
-                });
-                fits(newest, stated) || all.is_some_and(|all| fits(all, stated))
+                bounds_match(newest, stated)
+                    || total_outage(truth).is_some_and(|total| bounds_match(total, stated))
             }
             _ => false,
         };
@@ -212,17 +248,6 @@ impl Verdict {
     }
 }
 
-/// A member, and for a one-way cut the receiver that it cannot reach.
-type Part = (String, Option<String>);
-
-fn parts(fault: &Fault) -> impl Iterator<Item = Part> {
-    fault.members.iter().flat_map(|member| {
-        let receivers = fault.receivers.iter().cloned().map(Some);
-        let receivers = receivers.chain(fault.receivers.is_empty().then_some(None));
-        receivers.map(|receiver| (member.clone(), receiver))
-    })
-}
-
 impl Answer {
     fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.cause.iter().chain(&self.trigger).chain(&self.also)
@@ -234,13 +259,55 @@ impl Finding {
         self.about.iter().flat_map(|list| split(list)).collect()
     }
 
-    fn parts(&self) -> BTreeSet<Part> {
+    fn targets(&self) -> BTreeSet<Target> {
         let (members, receivers) = match &*self.about {
             [from, to] if self.cause == "one_way_cut" => (split(from), split(to)),
             _ => (self.members(), Names::new()),
         };
-        parts(&Fault { members, receivers, ..Fault::default() }).collect()
+        targets(&Fault { members, receivers, ..Fault::default() }).collect()
     }
+}
+
+/// Every fault that an answer may name.
+fn real_faults(truth: &Truth) -> impl Iterator<Item = &Fault> {
+    truth.faults.iter().chain(&truth.implied).chain(&truth.unseen)
+}
+
+fn targets(fault: &Fault) -> impl Iterator<Item = Target> {
+    fault.members.iter().flat_map(|member| {
+        let receivers: Vec<Option<String>> = if fault.receivers.is_empty() {
+            vec![None]
+        } else {
+            fault.receivers.iter().cloned().map(Some).collect()
+        };
+        receivers.into_iter().map(|receiver| Target { member: member.clone(), receiver })
+    })
+}
+
+/// The last outage. The bootstrap counts as one if it never ended, or the answer is about it.
+fn newest_outage(answer: &Answer, truth: &Truth) -> Option<Outage> {
+    if let Some(outage) = truth.outages.last() {
+        return Some(*outage);
+    }
+    let blames_cold_start =
+        answer.cause.as_ref().is_some_and(|finding| finding.cause == COLD_START);
+    (blames_cold_start || !truth.bootstrap.is_over).then_some(truth.bootstrap)
+}
+
+fn total_outage(truth: &Truth) -> Option<Outage> {
+    truth.outages.iter().copied().reduce(|sum, outage| Outage {
+        min_s: sum.min_s + outage.min_s,
+        max_s: sum.max_s + outage.max_s,
+        ..outage
+    })
+}
+
+/// Whether the stated bounds overlap the real ones, and exceed them by at most the interval
+/// between signs of life.
+fn bounds_match(real: Outage, (min_s, max_s): (f64, f64)) -> bool {
+    let overlaps = min_s <= real.max_s + SLACK_S && real.min_s - SLACK_S <= max_s;
+    let is_tight = max_s <= real.max_s + SIGN_OF_LIFE.as_secs_f64();
+    min_s <= max_s && overlaps && is_tight
 }
 
 /// Reads `a, b and c`.
