@@ -109,7 +109,7 @@ kinds! {
     /// Too few members still have their disks to give a member's new disk the right to vote.
     DiskAdmissionImpossible "disk_admission_impossible" Page Waits
         "too few members with their disks are left to admit a new disk",
-    /// This node leads, but the application runs no leader-only work on it.
+    /// This node leads, but the application runs no work on it.
     LeadsWithoutWork "leads_without_work" Page Waits
         "this node leads, and no work runs or waits here",
     /// The work of this leader is stalled.

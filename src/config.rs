@@ -59,9 +59,9 @@ pub struct Config {
     /// still lists the members of the first start, might form a second cluster with them.
     pub join_existing: bool,
     /// Whether a refused connection proves that the leader's process is dead, so that its followers
-    /// are released from their promises (lease grants) at once. Default `false`: a proxy or sidecar
-    /// that has stopped, a firewall's REJECT and a service without ready endpoints refuse
-    /// connections as well, and then two leaders are exclusive at once.
+    /// are released from their lease grants at once. Default `false`: a proxy or sidecar that has
+    /// stopped, a firewall's REJECT and a service without ready endpoints refuse connections as
+    /// well, and then two leaders are exclusive at once.
     pub trust_connection_refused: bool,
     /// The time after which a write counts as stalled. The node then does not campaign, and as
     /// leader hands over to a member with a healthy disk. Members may differ. Default 1 s: a

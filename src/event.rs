@@ -264,7 +264,7 @@ pub enum EventKind {
     },
     /// The node won the election, and appends its no-op: the unchanged membership, in its own term.
     Elected {
-        /// The time until its voters' promises (lease grants) to former leaders have expired.
+        /// The time until its voters' lease grants to former leaders have expired.
         barrier: Duration,
     },
     /// The leader created a membership record, which replaces the log's single entry.
@@ -347,9 +347,9 @@ pub enum EventKind {
         /// The term that it led.
         resigned_term: Term,
     },
-    /// The application's leader-only work began in this term.
+    /// The application's work began in this term.
     WorkStarted,
-    /// The application's leader-only work ended.
+    /// The application's work ended.
     WorkEnded {
         /// The term in which the work began.
         work_term: Term,
@@ -511,7 +511,7 @@ pub enum EventKind {
     PaceChanged {
         /// The new interval.
         heartbeat: Duration,
-        /// The promise (lease grant) that the leader now requests.
+        /// The lease grant that the leader now requests.
         promise: Duration,
     },
 }

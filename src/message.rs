@@ -143,8 +143,8 @@ impl Instance {
 
     /// Whether this process run supersedes `other`, a different run of the same node and disk.
     ///
-    /// It does if its incarnation (count of starts) is higher or equal. Equal counts mean that one
-    /// run uses a copy of the disk. Each then supersedes the other, and the one heard first wins.
+    /// It does if its incarnation is higher or equal. Equal values mean that one run uses a copy of
+    /// the disk. Each then supersedes the other, and the one heard first wins.
     #[must_use]
     pub fn outlives(&self, other: &Instance) -> bool {
         let later = self.incarnation > other.incarnation;
@@ -259,7 +259,7 @@ impl Request {
         matches!(self.body, RequestBody::PreVote { last: None }) && self.term == Term(0)
     }
 
-    /// Whether this is a heartbeat: an `AppendEntries` without a log entry (record).
+    /// Whether this is a heartbeat: an `AppendEntries` without a record.
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {
         matches!(self.body, RequestBody::AppendEntries { record: None, .. })
@@ -476,7 +476,7 @@ described_codes! {
     StaleTerm "stale_term" "stale term",
     /// The voter has already voted for another candidate in this term (paper §5.2).
     AlreadyVoted "already_voted" "already voted",
-    /// The voter is the leader or has heard from one, and its promise (lease grant) has not expired
+    /// The voter is the leader or has heard from one, and its lease grant has not expired
     /// (dissertation §4.2.3).
     LeaderAlive "leader_alive" "leader alive",
     /// The voter has restarted, and is waiting out the longest promise that it may have given.

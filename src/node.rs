@@ -86,8 +86,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node from a state read from disk, whose incarnation (its count of process starts)
-    /// must already be raised and durable. The node's first effects are appended to `out`.
+    /// Creates a node from a state read from disk, whose incarnation must already be raised and
+    /// durable. The node's first effects are appended to `out`.
     ///
     /// A lease granted before the restart may still run, so the node refuses votes for a time (its
     /// quarantine), which its first event reports. `seed` must be random and new for each start: it

@@ -121,7 +121,7 @@ pub enum Notice {
     /// leader sees it change, and when the application sets another status; after the first, at
     /// most once a second.
     Collective(Box<CollectiveState>),
-    /// A condition (a lasting problem, such as a lost quorum) began, still lasts, or ended.
+    /// A condition began, still lasts, or ended.
     Condition(Box<ConditionNews>),
     /// A liveness report, a peer that was lost or regained, or a change of a condition. An observer
     /// that wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.

@@ -106,13 +106,13 @@ impl Promises {
     }
 
     /// Treats this node's own lease like a grant to another leader that ends at `until`. Call it on
-    /// stepping down while leader-only code still runs, since that code may act until then.
+    /// stepping down while work still runs, since it may act until then.
     pub fn keep_own_lease(&mut self, until: Time) {
         self.own_lease_until = self.own_lease_until.max(until);
     }
 
-    /// Ends this node's own lease, which `keep_own_lease` kept, once its leader-only work has
-    /// ended. Grants to other nodes stay in force.
+    /// Ends this node's own lease, which `keep_own_lease` kept, once its work has ended. Grants to
+    /// other nodes stay in force.
     pub fn end_own_lease(&mut self) {
         self.own_lease_until = Time::ZERO;
     }
@@ -171,7 +171,7 @@ impl Promises {
 }
 
 /// A leader's lease. From [`Lease::begin`] to [`Lease::end`] the leader is *exclusive*: no other
-/// node leads, or still runs leader-only application code from an earlier term.
+/// node leads, or still runs work from an earlier term.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
     /// The time at which a quorum of voters is free of grants to former leaders.

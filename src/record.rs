@@ -165,8 +165,8 @@ pub struct HardState {
     pub term: Term,
     /// The candidate that got this node's vote in the current term.
     pub voted_for: Option<NodeId>,
-    /// The longest promise (lease grant) that this node may give. After a restart it waits this
-    /// long before it votes, so that it honours a grant that it has forgotten.
+    /// The longest lease grant that this node may give. After a restart it waits this long before
+    /// it votes, so that it honours a grant that it has forgotten.
     pub promise_max: Duration,
     /// The newest record; `None` before the first.
     pub record: Option<Arc<Record>>,
@@ -191,7 +191,7 @@ impl HardState {
         }
     }
 
-    /// Returns the term and index of the newest log entry (membership record), or `None` if none.
+    /// Returns the term and index of the newest record, or `None` if none.
     #[must_use]
     pub fn last(&self) -> Option<RecordId> {
         self.record.as_ref().map(|record| record.id)

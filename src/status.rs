@@ -66,8 +66,8 @@ pub struct Status {
     /// [`ElectorBuilder::fastest_heartbeat`](crate::ElectorBuilder::fastest_heartbeat). `None` if
     /// its driver does not answer.
     pub heartbeat_ms: Option<u64>,
-    /// The current promise (lease grant), in milliseconds: the longest that work waits after the
-    /// leader crashes.
+    /// The current lease grant, in milliseconds: the longest that work waits after the leader
+    /// crashes.
     pub promise_ms: Option<u64>,
     /// The member's health, as a [`Health::code`](crate::Health::code).
     pub health: String,
@@ -79,7 +79,7 @@ pub struct Status {
     pub ready: bool,
     /// The reason why it is not ready, as a sentence.
     pub unready: Option<String>,
-    /// Whether the application's leader-only code (its work) runs here: `no`, `yes`, `stalled`.
+    /// Whether the application's work runs here: `no`, `yes`, `stalled`.
     pub working: String,
     /// The state of its work; `None` from older releases.
     #[serde(default)]
@@ -147,7 +147,7 @@ pub struct MemberStatus {
     pub says: Option<String>,
 }
 
-/// The state of a member's work (its leader-only code), and its failures since the member started.
+/// The state of a member's work, and its failures since the member started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkStatus {
@@ -187,7 +187,7 @@ pub struct CommandStatus {
     pub last_exit: Option<FailureStatus>,
 }
 
-/// A failure of a member's work: the application code or command that runs only on the leader.
+/// A failure of a member's work.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FailureStatus {

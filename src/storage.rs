@@ -103,9 +103,9 @@ pub trait Storage: Send + 'static {
         Ok(false)
     }
 
-    /// Durably records whether an operator has drained the member (told it to run no work). Returns
-    /// whether that was stored. The default returns `false`: a drain then ends at the next restart,
-    /// and the reply to the operator says so.
+    /// Durably records whether an operator has drained the member. Returns whether that was stored.
+    /// The default returns `false`: a drain then ends at the next restart, and the reply to the
+    /// operator says so.
     ///
     /// # Errors
     /// [`StorageError`]; the drain or undrain is refused. The member goes on voting.
@@ -121,7 +121,7 @@ pub trait Storage: Send + 'static {
 }
 
 /// Loads the hard state of `config.group` for a starting node, or creates one with a new disk id.
-/// Raises the state's incarnation (the number of starts on this disk), saves it and returns it.
+/// Raises the state's incarnation, saves it and returns it.
 ///
 /// # Errors
 /// [`StorageError`]; the incarnation may have been raised.

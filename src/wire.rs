@@ -21,7 +21,7 @@ pub(crate) mod proto;
 
 pub(crate) use envelope::{ADDRESSES_LEN_MAX, Envelope, parse_addresses};
 
-/// The maximum encoded length of a membership record (the replicated log entry), in bytes.
+/// The maximum encoded length of a membership record, in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
 /// The maximum encoded length of a message, in bytes: a record, plus 64 KiB for the other fields.
 pub const FRAME_LEN_MAX: usize = 64 * 1024 + RECORD_LEN_MAX;

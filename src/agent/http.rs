@@ -25,9 +25,9 @@ use store::Store;
 /// The header by which a refused leader learns of the newer fence.
 const NEWEST: &str = "raft-fence";
 
-/// A `tower` layer that admits only requests with the fencing token (*fence*) of a group's newest
-/// leader ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or
-/// any service whose response body implements `From<String>`.
+/// A `tower` layer that admits only requests with the fencing token of a group's newest leader
+/// ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or any
+/// service whose response body implements `From<String>`.
 ///
 /// ```
 /// use axum::{Extension, Router, routing::post};

@@ -1,4 +1,4 @@
-//! Propagates trace context, baggage and the leader's fencing token (fence) between agents.
+//! Propagates trace context, baggage and the leader's fencing token between agents.
 
 use opentelemetry::Context;
 use opentelemetry::baggage::{BaggageExt, KeyValueMetadata};

@@ -8,8 +8,7 @@ impl Task {
     /// Records in the trace that the leader `lead` continues this stored task; it runs no step.
     /// Call it before the steps, each time you load the task. Once per task and term, it records
     /// the spans in the table. `task.wait` covers the time without a leader: from the former
-    /// leader's resignation or last contact with this member until this member's leader-only code
-    /// began.
+    /// leader's resignation or last contact with this member until this member's work began.
     ///
     /// | the task was announced | `task.resume` | `task.wait` |
     /// |---|---|---|

@@ -31,7 +31,7 @@ pub enum ConfigError {
         Millis(heartbeat.0.max(LATENESS_MAX))
     )]
     ShortLease {
-        /// The configured promise (lease grant).
+        /// The configured lease grant.
         promise: Millis,
         /// The usable length of its lease, after clock drift and margins.
         usable: Millis,

@@ -92,7 +92,7 @@ impl Timing {
             .then_some(fastest)
     }
 
-    /// Returns the lease that a promise (lease grant) gives the leader, on the leader's clock.
+    /// Returns the lease that a lease grant gives the leader, on the leader's clock.
     ///
     /// It is `promise x (1-rho)/(1+rho)` for the drift `rho`, because the follower's clock may run
     /// fast and the leader's slow.

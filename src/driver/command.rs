@@ -19,7 +19,7 @@ use crate::event::Change;
 use crate::observer::{CollectiveState, HandoverReason, Progress, STATUS_LEN_MAX, WorkFailure};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// When a newly elected leader may start its work, the application's leader-only code.
+/// When a newly elected leader may start its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum StartWhen {
@@ -35,7 +35,7 @@ pub enum StartWhen {
     Elected,
 }
 
-/// The action taken when leader-only code reports no progress within its `work_timeout`.
+/// The action taken when work reports no progress within its `work_timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum OnStall {

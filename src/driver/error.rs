@@ -23,7 +23,7 @@ macro_rules! debug_as_display {
 
 debug_as_display!(StartError LeadError ResignError StatusError TransferError ProclaimError MembershipError);
 
-/// Any error that the application's leader-only code (the work) returns.
+/// Any error that the application's work returns.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns the end of a "does not lead" message, which names the leader.
@@ -158,7 +158,7 @@ impl GiveUp {
     }
 }
 
-/// An error from waiting for leadership, or from the application's leader-only code (the work).
+/// An error from waiting for leadership, or from the application's work.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum LeadError {

@@ -296,7 +296,7 @@ pub enum PersistCause {
     DiskAdmission,
     /// The storage is rewritten, after a failed write or because the disk got a new id.
     StorageRestart,
-    /// A change of the longest promise (lease grant) that this node may give.
+    /// A change of the longest lease grant that this node may give.
     PromiseMax,
     /// A higher term was seen.
     Term,

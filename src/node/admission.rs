@@ -112,8 +112,8 @@ impl Common {
         Ok(())
     }
 
-    /// Emits `RequestReceived`, except for the periodic requests: heartbeats and probes (pre-votes
-    /// that only ask for the record). Returns whether it emitted the event.
+    /// Emits `RequestReceived`, except for the periodic requests: heartbeats and probes. Returns
+    /// whether it emitted the event.
     pub(super) fn announce_request(
         &mut self,
         call: CallId,

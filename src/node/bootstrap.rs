@@ -7,7 +7,7 @@
 //! The configured list may be outdated, and unlisted nodes may hold a record. Only the driver can
 //! find those, so it decides when a node consents to a bootstrap.
 //!
-//! Until then, a member's messages have the `cluster_hash` 0, since that hash is derived from the
+//! Without a record, a member sends the `cluster_hash` 0, since that hash is derived from the
 //! first record.
 
 use std::sync::Arc;

@@ -15,7 +15,7 @@ impl Common {
     }
 
     /// Sends `Resign`, which releases the lease grants to this node in `term`. The application's
-    /// leader-only work must have lost its permission to act, and must have ended (E5).
+    /// work must have lost its permission to act, and must have ended (E5).
     pub(super) fn send_resign(&mut self, term: Term) {
         self.emit(EventKind::Resigned { resigned_term: term });
         for node in self.others() {

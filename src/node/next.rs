@@ -16,8 +16,7 @@ pub(super) enum Next {
     /// Become a candidate in a new term (paper §5.2).
     Vote(Campaign),
     Lead(Victory),
-    /// Turn from leader into follower, and resign once the application's leader-only work has
-    /// ended.
+    /// Turn from leader into follower, and resign once the application's work has ended.
     StepDown,
     /// Become a follower in a later term that another node has reached (paper §5.1).
     EnterTerm(Term),

@@ -94,8 +94,8 @@ impl Common {
 }
 
 impl Common {
-    /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the
-    /// *quarantine*, the time after a restart in which a node does not vote (E3).
+    /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the restart
+    /// quarantine (E3).
     pub(super) fn election_timeout(&mut self, trigger: Trigger) -> Wait {
         let drawn = self.draw_election_timeout();
         Wait { trigger, until: (self.now + drawn).max(self.after_quarantine()) }

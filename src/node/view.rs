@@ -1,4 +1,4 @@
-//! Read-only accessors of a node. The *work* is the application code that runs only on the leader.
+//! Read-only accessors of a node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,8 +87,8 @@ impl Node {
         &self.common.promises
     }
 
-    /// Returns the term in which this node started its leader-only application code, or `None` if
-    /// that code is not running. The code may still be running after that term has ended.
+    /// Returns the term in which this node started its work, or `None` if that is not running. The
+    /// code may still be running after that term has ended.
     #[must_use]
     pub fn working(&self) -> Option<Term> {
         self.common.working
@@ -155,8 +155,8 @@ impl Node {
         self.leading().map(|leader| leader.quorum_contact(self.common.now))
     }
 
-    /// Returns when this leader became idle: it runs no leader-only application code, and has found
-    /// no successor that wants to lead. Returns `None` unless this node is an idle leader.
+    /// Returns when this leader became idle: it runs no work, and has found no successor that wants
+    /// to lead. Returns `None` unless this node is an idle leader.
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         self.leading().and_then(Leader::idle_since)

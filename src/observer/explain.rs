@@ -136,7 +136,7 @@ pub struct Round {
     pub round: u64,
     /// The term that was asked for.
     pub asked_term: Term,
-    /// The newest membership record (the only log entry) that the candidate held.
+    /// The newest membership record that the candidate held.
     pub last: Option<RecordId>,
     /// The number of votes needed.
     pub quorum: usize,
@@ -169,8 +169,7 @@ pub struct Decided {
     pub unanswered: Vec<NodeId>,
 }
 
-/// A new leader's progress from elected to established (its no-op is committed) and exclusive (the
-/// leases of all former leaders have ended).
+/// A new leader's progress from elected to established and exclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Establishing {
     /// The time at which a quorum had granted its votes.

@@ -47,7 +47,7 @@ pub struct Gauges {
     conditions: Mutex<Option<watch::Receiver<Vec<Condition>>>>,
 }
 
-/// The gauges of a driver (the loop that runs a node's elections), shared by all of its groups.
+/// The gauges of a driver, shared by all of its groups.
 #[derive(Debug, Default)]
 pub struct DriverGauges {
     traffic: Arc<Traffic>,
@@ -100,7 +100,7 @@ pub struct Traffic {
     received: AtomicU64,
 }
 
-/// Timer lag: how long after its deadline the driver (the node's event loop) handled a timer.
+/// Timer lag: how long after its deadline the driver handled a timer.
 #[derive(Debug, Default)]
 pub struct Lag {
     newest: AtomicU64,
@@ -136,7 +136,7 @@ impl Gauges {
         &self.who
     }
 
-    /// Returns the gauges of the node's event loop (the driver), which all of its groups share.
+    /// Returns the gauges of the node's driver, which all of its groups share.
     #[must_use]
     pub fn driver_gauges(&self) -> &Arc<DriverGauges> {
         &self.driver_gauges
@@ -197,8 +197,8 @@ impl Gauges {
     }
 
     /// Returns when this leader became idle; `None` if it is not the leader, or has not reported
-    /// `LeaderIdled`. A leader is idle if it is not running the application's leader-only code, and
-    /// has no reachable member to hand over to that would run it.
+    /// `LeaderIdled`. A leader is idle if it is not running the application's work, and has no
+    /// reachable member to hand over to that would run it.
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         load_time(&self.idle_since)
@@ -344,7 +344,7 @@ impl DriverGauges {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
     }
 
-    /// Returns how late the driver (the node's event loop) has been in handling its timers.
+    /// Returns how late the driver has been in handling its timers.
     #[must_use]
     pub fn lag(&self) -> &Lag {
         &self.lag

@@ -11,7 +11,7 @@ use crate::types::error_text;
 /// The longest error text in a log line. An error may quote a response of any size.
 const LOGGED_LEN_MAX: usize = 64 * 1024;
 
-/// The state of a member's work (the application code that runs only on the leader) in one group.
+/// The state of a member's work in one group.
 ///
 /// ```text
 /// idle -> waiting -> running -> stopping -> waiting
@@ -64,7 +64,7 @@ impl WorkState {
         &["idle", "waiting", "running", "stopping", "stalled", "finished", "failed", "killed"];
 }
 
-/// The way in which work, the application code that runs only on the leader, failed.
+/// The way in which the work failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkFailure {

@@ -1,4 +1,4 @@
-//! Tracks *work*, the application code that runs only on the leader, and its reports of progress.
+//! Tracks the work and its reports of progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -9,8 +9,8 @@ use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
 use crate::types::{Term, Time, truncated};
 
-/// The progress of the application's leader-only code (*work*) in one group on this node. Several
-/// instances of that code run only if several calls of `while_leader` or `campaign` overlap.
+/// The progress of the application's work in one group on this node. Several instances of that code
+/// run only if several calls of `while_leader` or `campaign` overlap.
 #[derive(Debug, Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
@@ -123,8 +123,8 @@ pub(crate) struct SilentWork {
 }
 
 impl RunningWork {
-    /// Returns when the application's leader-only code last reported progress, or else when it
-    /// began. If several instances run, the earliest time is returned; if none runs, `None`.
+    /// Returns when the application's work last reported progress, or else when it began. If
+    /// several instances run, the earliest time is returned; if none runs, `None`.
     #[must_use]
     pub fn silent_since(&self) -> Option<Time> {
         self.running().iter().map(|work| Time(work.active_at.load(Ordering::Relaxed))).min()
@@ -163,8 +163,8 @@ impl RunningWork {
         self.count_faults(&self.running());
     }
 
-    /// Returns when leader-only code that has exceeded its progress timeout last reported progress:
-    /// the earliest time, if several instances have stalled. Returns `None` if none has stalled.
+    /// Returns when work that has exceeded its progress timeout last reported progress: the
+    /// earliest time, if several instances have stalled. Returns `None` if none has stalled.
     #[must_use]
     pub fn stalled_since(&self) -> Option<Time> {
         if self.stalled.load(Ordering::Relaxed) == 0 {

@@ -6,7 +6,7 @@
 //! some random reactions, a clock drift bound, and the options of links, disks and users. When a
 //! node wins an election, grants a lease, votes or steps down, the reactions to that trigger run,
 //! at once or after a delay. Runs are short and have no recovery phase: they check that no two
-//! nodes are ever *exclusive* (entitled to act as leader) at once, and every other safety rule.
+//! nodes are ever *exclusive* at once, and every other safety rule.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -84,6 +84,7 @@ impl Snapshot {
     }
 }
 
+/// One call of `Node::step`, with the state `before` it and the `node` afterwards.
 #[derive(Debug)]
 pub(crate) struct Step<'a> {
     pub(crate) host: usize,

@@ -217,7 +217,7 @@ impl Cluster {
         self.node(at).and_then(Node::lease).is_some_and(|lease| lease.is_exclusive(local))
     }
 
-    /// Whether the simulated application on host `at` is running its leader-only work.
+    /// Whether the simulated application on host `at` is running its work.
     #[must_use]
     pub fn is_working(&self, at: usize) -> bool {
         self.hosts[at].user.work.is_some()
@@ -229,7 +229,7 @@ impl Cluster {
     }
 
     /// Sets whether the simulated application on the host with index `at` wants to lead. If it
-    /// does, it runs its leader-only work whenever its node is the only one entitled to act.
+    /// does, it runs its work whenever its node is the only one entitled to act.
     pub fn contend(&mut self, at: usize, willingness: Willingness) {
         let wants = willingness.is_willing();
         *self.user(at) = if wants { UserOptions::eager() } else { UserOptions::idle() };

@@ -40,7 +40,7 @@ pub struct Report {
     pub elections: usize,
     /// The number of terms that had an exclusive leader: one entitled to act, under its lease.
     pub exclusive: usize,
-    /// The number of committed membership records (log entries).
+    /// The number of committed membership records.
     pub commits: usize,
     /// The number of disks that were lost.
     pub wipes: usize,

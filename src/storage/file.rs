@@ -40,8 +40,8 @@
 //!
 //! # Drained members
 //!
-//! A member is drained (told by an operator to run no work) while its directory has a file named
-//! `drained`. Its content is ignored. It is read at a start, and restored with a lost directory.
+//! A member is drained while its directory has a file named `drained`. Its content is ignored. It
+//! is read at a start, and restored with a lost directory.
 //!
 //! # Many groups
 //!

@@ -14,8 +14,8 @@ use crate::types::GroupId;
 /// election always ends sooner than a restart, but it is no guarantee. Use this storage for tests,
 /// and for services that tolerate two leaders. Either all members of a cluster use it, or none.
 ///
-/// Its incarnation (start counter) comes from the wall clock: setting the clock back across a
-/// restart makes the cluster refuse the node as a duplicate until the clock has caught up.
+/// Its incarnation comes from the wall clock: setting the clock back across a restart makes the
+/// cluster refuse the node as a duplicate until the clock has caught up.
 ///
 /// A clone is independent: it starts with the same states and shares nothing.
 #[derive(Debug, Clone, Default)]

@@ -27,7 +27,7 @@ pub(super) mod span {
     pub(in crate::telemetry) const HEARTBEAT_REQUEST: &str = "raft.heartbeat.request";
 }
 
-/// The `error.type` of spans whose work (the application's leader-only code) was ended by force.
+/// The `error.type` of spans whose work was ended by force.
 pub(super) const WORK_DROPPED: &str = "work_dropped";
 
 /// Values of `raft.link.type`.

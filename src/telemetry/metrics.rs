@@ -21,8 +21,7 @@ use instruments::{Instruments, Provider};
 pub(super) use observed::Drops;
 use observed::WatchedNode;
 
-/// An observer that records a node's metrics of elections, heartbeats, leases, disk and driver (the
-/// event loop that all groups of the node share).
+/// An observer that records a node's metrics of elections, heartbeats, leases, disk and driver.
 ///
 /// [`Spans`](super::Spans) includes a `Metrics`, so use `Metrics` directly only if you want no
 /// traces. Clones share their state. A dropped node is exported once more, as stopped.

@@ -29,7 +29,7 @@ pub enum Health {
     /// A write failed, so the disk's content is unknown. The member does not vote until its storage
     /// has been rewritten, which it keeps retrying.
     StorageFailed,
-    /// The member is shutting down: it stops its leader-only work, and hands leadership over.
+    /// The member is shutting down: it stops its work, and hands leadership over.
     Stopping,
     /// The member has shut down.
     Stopped,

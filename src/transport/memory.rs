@@ -53,7 +53,7 @@ struct State {
     /// Links that differ from the default one.
     links: BTreeMap<(NodeId, NodeId), Link>,
     default_link: Link,
-    /// The established outbound connections, each with the `start_id` (run number) of its peer.
+    /// The established outbound connections, each with the `start_id` of its peer.
     connections: BTreeMap<(NodeId, NodeId), u64>,
     starts: u64,
 }
@@ -101,8 +101,8 @@ impl MemoryNetwork {
     /// Disconnects a node for good. To its peers it looks like a crash: its connections close, and
     /// new ones are refused. Its own calls time out.
     ///
-    /// **This does not stop the node or its leader-only work.** A leader works on until its lease
-    /// ends. `testing::TestCluster::kill` (feature `testing`) stops them too.
+    /// **This does not stop the node or its work.** A leader works on until its lease ends.
+    /// `testing::TestCluster::kill` (feature `testing`) stops them too.
     pub fn kill(&self, node: &NodeId) {
         self.change(|state| {
             if let Some(listener) = state.listeners.remove(node) {

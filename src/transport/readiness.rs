@@ -10,7 +10,7 @@ macro_rules! unready {
         /// Why a member is not ready. The first variant that applies is reported.
         ///
         /// A member is ready once all of the following hold, even if it later loses its leader:
-        /// - It knows of a committed membership record (the single replicated log entry) that lists
+        /// - It knows of a committed membership record that lists
         ///   it as a voter with its current disk id.
         /// - Since it started, it has heard from a leader with the same timing settings, or has
         ///   committed an entry as leader.
@@ -21,9 +21,9 @@ macro_rules! unready {
         /// this member's peer list is right. Until it has reached a quorum, a follower probes the
         /// voters every election timeout with a pre-vote that changes no state.
         ///
-        /// A member with several groups (independent elections) is ready when all of them are. A
-        /// group that a rolling update is adding is ignored until it has been ready once, since it
-        /// cannot become ready before other members are updated too.
+        /// A member with several groups is ready when all of them are. A group that a rolling
+        /// update is adding is ignored until it has been ready once, since it cannot become ready
+        /// before other members are updated too.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
@@ -74,7 +74,7 @@ unready! {
     RecordUnknown "record_unknown" "it does not know yet which membership record is committed",
     /// The member has not reached a quorum itself since it started.
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members since it started: check its peer list",
-    /// The application's leader-only work panicked, and no call has waited for leadership since.
+    /// The application's work panicked, and no call has waited for leadership since.
     WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
     /// The member does not vote until any lease that it granted before its restart has expired.
     RestartQuarantine "restart_quarantine" "it has just started, and does not vote until any lease it granted before has expired",

@@ -1,4 +1,4 @@
-//! `hustings drain` and `undrain`. A drained member votes, but runs no work (leader-only code).
+//! `hustings drain` and `undrain`. A drained member votes, but runs no work.
 
 use std::io::{self, Write};
 

@@ -100,9 +100,9 @@ pub(crate) struct StoreArgs {
 }
 
 impl Input {
-    /// Passes each record and each flaw (an unusable line or file) to `each`. With `trace`,
-    /// backends are searched only near that trace. If there is no record, prints the reason and
-    /// leaves the exit status to the caller.
+    /// Passes each record and each flaw to `each`. With `trace`, backends are searched only near
+    /// that trace. If there is no record, prints the reason and leaves the exit status to the
+    /// caller.
     ///
     /// # Errors
     /// A flag is invalid or selects nothing, or a backend's response is partial. A report on

@@ -147,7 +147,7 @@ impl Diagnosis {
             let cause = PeerCause::OtherTiming(seen);
             self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
 
-            // Only volatile members (those without a disk) refuse a peer with another timing.
+            // Only volatile members refuse a peer with another timing.
             if node.config().volatile {
                 return Some(cause);
             }

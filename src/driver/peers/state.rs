@@ -24,7 +24,7 @@ pub(crate) struct LastState {
     pub(crate) role: Option<Role>,
     /// The member has sent a request, which proves that it has this node's address.
     has_called: bool,
-    /// The newest record (the replicated log entry) that the member has stored.
+    /// The newest record that the member has stored.
     pub(crate) durable: Option<RecordId>,
     pub(crate) disk: DiskState,
     pub(crate) disk_latency: Option<Duration>,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// The delay before leader-only code is retried after its first failure. The delay doubles with
-/// each further failure, and again for each other member whose work has failed recently. The
-/// duration of the failed run is subtracted from it.
+/// The delay before work is retried after its first failure. The delay doubles with each further
+/// failure, and again for each other member whose work has failed recently. The duration of the
+/// failed run is subtracted from it.
 pub const RETRY_MIN: Duration = Duration::from_millis(100);
-/// The longest delay before failed leader-only code is retried: the cap of the exponential backoff.
+/// The longest delay before failed work is retried: the cap of the exponential backoff.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);
 /// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
 pub(crate) const RECENT: Duration = Duration::from_secs(600);

@@ -22,7 +22,7 @@ pub(crate) struct Bootstrap {
     /// An `AddressRule` (from `admit` or a `StatefulSet`) maps unlisted nodes to addresses, so they
     /// may have joined an earlier cluster. Finding them needs DNS lookups, so listening takes
     /// longer. One may still lead on lease grants from disks that are now lost, so a bootstrap
-    /// keeps the restart quarantine (the time after a start in which a member does not vote).
+    /// keeps the restart quarantine.
     has_rule: bool,
     /// The voters of a local group that has a record.
     sibling: Option<Sibling>,

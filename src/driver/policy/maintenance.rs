@@ -168,8 +168,8 @@ impl Maintenance {
         let failback = self.failback?;
         let lease = node.lease()?;
 
-        // The highest priority wins, and then the longest streak (an unbroken run of healthy
-        // replies). An offset that only spreads the groups is no reason to fail back.
+        // The highest priority wins, and then the longest streak. An offset that only spreads the
+        // groups is no reason to fail back.
         let spread = if failback.is_spread { spread::offset_max(node) } else { 0 };
         let own = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)

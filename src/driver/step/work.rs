@@ -78,8 +78,8 @@ impl GroupMut<'_> {
     pub(super) fn update_lifecycle(&mut self, now: Time) {
         self.group.update_lifecycle(now);
 
-        // Leadership is wanted if work runs or a call waits. A member on standby (drained or a
-        // witness) runs no work, so an absent application is no fault there.
+        // Leadership is wanted if work runs or a call waits. A member on standby runs no work, so
+        // an absent application is no fault there.
         let is_wanted = self.group.is_wanted();
         let is_on_standby = self.group.maintenance.standby().is_some();
         let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_on_standby)

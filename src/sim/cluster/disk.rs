@@ -73,7 +73,7 @@ impl Disk {
     }
 
     /// Loads a starting process's state, or initializes an empty disk, and stores the next
-    /// incarnation (start count). Fails if the slots do not hold the last acknowledged state (D3).
+    /// incarnation. Fails if the slots do not hold the last acknowledged state (D3).
     pub(crate) fn recover(&mut self, config: &Config) -> Result<HardState, String> {
         let promise_max = config.timing.promise_max;
         if config.volatile {

@@ -1,4 +1,4 @@
-//! One simulated host: its clock, disk, *user* (simulated application) and the node's process.
+//! One simulated host: its clock, disk, application and the node's process.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The simulator's event queue, ordered by true time (the simulator's clock), then by insertion.
+//! The simulator's event queue, ordered by true time, then by insertion.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};

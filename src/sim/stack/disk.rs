@@ -182,7 +182,7 @@ pub(super) struct OpenDisk {
 
 impl OpenDisk {
     /// Stalls the calling thread for the duration of a storage call, and returns that duration. The
-    /// call itself returns at once: the stall delays what the simulated thread (lane) does next.
+    /// call itself returns at once: the stall delays what the simulated thread does next.
     fn take_time(&self) -> Duration {
         let mut content = lock(&self.disk.0);
         let options = content.options.clone();

@@ -75,6 +75,7 @@ struct Task {
     waker: Waker,
 }
 
+/// A simulated thread.
 #[derive(Debug)]
 struct Lane {
     name: &'static str,

@@ -31,7 +31,7 @@ pub(super) struct Process {
     /// The index of its host.
     pub(super) at: usize,
     pub(super) executor: Executor,
-    /// Its clock and its simulated threads (*lanes*). `machine.user` is the application's lane.
+    /// Its clock and its simulated threads. `machine.user` is the application's lane.
     pub(super) machine: Arc<Machine>,
     pub(super) history: History,
     pub(super) usage: Usage,

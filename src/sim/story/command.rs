@@ -99,7 +99,7 @@ pub(crate) enum Command {
     Clock(usize, i32),
     /// Sets the clock reading and the drift (ppm) of a host that is down.
     Boot(usize, Time, i32),
-    /// Sets when the hosts' leader-only work starts and ends.
+    /// Sets when the hosts' work starts and ends.
     Work(Vec<usize>, UserOptions),
     /// Sets the random faults of all processes and messages.
     Faults(FaultOptions),

@@ -1,4 +1,4 @@
-//! A line diff between the output of a *story* (a simulator script) and its stored file.
+//! A line diff between the output of a simulator script and its stored file.
 
 use super::Told;
 

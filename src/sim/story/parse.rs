@@ -1,4 +1,4 @@
-//! Parses the text of a *story* (a simulator script) into commands. `Story::parse` has the syntax.
+//! Parses the text of a simulator script into commands. `Story::parse` has the syntax.
 
 use std::time::Duration;
 

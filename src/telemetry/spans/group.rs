@@ -452,6 +452,7 @@ impl Group {
         trace.settle(now);
     }
 
+    /// Ends stale spans, and makes the trackers forget them.
     fn sweep(&mut self, now: Time) {
         let trace = &mut self.trace;
         trace.sweep(now);

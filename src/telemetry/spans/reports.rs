@@ -9,8 +9,7 @@ use crate::observer::{MemberReport, ReportKind};
 use crate::reports::{Field, Report, Value};
 use crate::telemetry::keys::{self, link};
 
-/// Exports `report` as the only span of a new trace. `Trace` (`trace.rs`) holds a group's open
-/// spans, and a *plan* describes a span before it starts.
+/// Exports `report` as the only span of a new trace.
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     // Each attempt already has the span `raft.job`, which is enough if nothing went wrong. A
     // failure gets a second span, because that one may be unsampled, or lost with its process.

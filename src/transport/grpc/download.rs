@@ -17,7 +17,7 @@ use crate::message::CallError;
 /// The largest download, in bytes: twice the default limit of a configured journal.
 const LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// A member's journal (its log of election events), as downloaded from `GET /journal`.
+/// A member's journal, as downloaded from `GET /journal`.
 #[derive(Debug)]
 pub struct Download {
     /// The cluster of the member that answered.
@@ -32,7 +32,7 @@ pub struct Download {
     pub write_error: Option<String>,
 }
 
-/// Why a member's journal (its log of election events) could not be downloaded.
+/// Why a member's journal could not be downloaded.
 #[derive(Debug)]
 pub enum DownloadError {
     /// The member did not respond.
@@ -45,8 +45,8 @@ pub enum DownloadError {
     Failed(String),
 }
 
-/// Fetches the journal (log of election events) of the member at `address`. `limit` is the timeout
-/// for the response head and for each chunk.
+/// Fetches the journal of the member at `address`. `limit` is the timeout for the response head and
+/// for each chunk.
 ///
 /// # Errors
 /// [`DownloadError`]. A partial journal is never returned: it would look like a crashed member's.

@@ -19,7 +19,7 @@ const SECOND: Duration = Duration::from_secs(1);
 impl Input {
     /// Adds the records of `scan` to `target`, which applies the window once it has corrected their
     /// times. Returns the unusable lines and files. `trace` is a trace ID from the command line,
-    /// near which the *backends* (Jaeger or Tempo, in `stores`) are searched.
+    /// near which the `stores` are searched.
     pub(super) fn collect<T: AsMut<Histories>>(
         &self,
         scan: &mut Scan<'_>,

@@ -17,7 +17,7 @@ use super::stream::{ExpansionLimit, Peeked, Zstd};
 
 /// The nesting limit. A compressed archive of compressed protobuf files stays below it.
 const LAYERS_MAX: usize = 6;
-/// The most flaws (unusable lines) that are reported one by one for a file. The rest are counted.
+/// The most flaws that are reported one by one for a file. The rest are counted.
 const FLAWS_MAX: usize = 1000;
 /// The number of files that a message names per skip reason.
 const NAMES_MAX: usize = 12;

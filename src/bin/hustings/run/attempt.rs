@@ -19,7 +19,7 @@ use super::guard_handle::GuardHandle;
 use super::reaper::{Reaper, SWEEP_LIMIT};
 use super::signals::Signals;
 
-/// The guard's time to report after the drain limit (the command's time to stop) has passed.
+/// The guard's time to report after the drain limit has passed.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 /// A scheduled run may use the whole drain limit. It then gets the stop signal, and this time to
 /// clean up. With `--schedule`, the elector's drain limit is extended by as much.

@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
 use crate::types::{NodeId, Time};
 
-/// An anomaly is reported as a lasting problem (a condition) for this long after it was last seen.
+/// An anomaly is reported as a condition for this long after it was last seen.
 pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);
 /// The limit on the anomalies that are kept, one per kind and sender.
 pub(super) const SENDERS_MAX: usize = 16;

@@ -77,8 +77,7 @@ impl<'a> Marker<'a> {
         let covered = || omitted.iter().chain([closing]);
         let is_steady = covered().all(Item::is_steady);
 
-        // A steady range must lie between two signs of life, the periodic reports of a member's
-        // state.
+        // A steady range must lie between two signs of life.
         if is_steady && !(opening.is_sign && closing.is_sign) {
             return None;
         }

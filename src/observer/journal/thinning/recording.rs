@@ -17,6 +17,7 @@ pub(crate) const HOUR: u64 = 60 * MINUTE;
 /// The lines of five seconds of a loop.
 pub(crate) type Round = fn(&mut Recording);
 
+/// The rounds of recurring faults, by name.
 pub(crate) const LOOPS: [(&str, Round); 6] = [
     ("work that fails on each leader", |member| {
         member.fail("no database");
@@ -86,7 +87,7 @@ impl Recording {
         });
     }
 
-    /// Writes a leader's sign of life, its periodic report.
+    /// Writes a leader's sign of life.
     pub(crate) fn sign(&mut self, stall_ms: u64) {
         let [b, c, ago] = [0; 3].map(|_| self.random.random_range(100..2000));
         let peers = format!(r#""peers":"b={b} c={c}","ago_ms":[{},{ago},null]"#, self.now);

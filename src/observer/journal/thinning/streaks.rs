@@ -27,6 +27,7 @@ pub(in crate::observer::journal) struct Streaks {
     successes: BTreeMap<u32, u64>,
 }
 
+/// The occurrences of one kind of line, with no long pause between them.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Streak {
     first: u64,

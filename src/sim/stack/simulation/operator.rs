@@ -229,6 +229,7 @@ impl Session<'_> {
     }
 
     /// Configures a host with the current members, addresses and groups.
+    /// With `joins` it only joins an existing cluster, and otherwise it may bootstrap one.
     fn write_configuration(&mut self, at: usize, joins: bool) {
         let mut listed = self.members();
         listed.extend((!listed.contains(&at)).then_some(at));

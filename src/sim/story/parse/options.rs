@@ -33,9 +33,9 @@ fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
     Some(())
 }
 
-/// Parses the application's leader-only work: `[elected] hold 500ms [after 0ms..50ms] [for 1s]`.
-/// `elected` starts it without waiting for former leases, `hold` is how long it keeps running once
-/// told to stop, `after` delays its start, and `for` makes it end by itself.
+/// Parses the application's work: `[elected] hold 500ms [after 0ms..50ms] [for 1s]`. `elected`
+/// starts it without waiting for former leases, `hold` is how long it keeps running once told to
+/// stop, `after` delays its start, and `for` makes it end by itself.
 pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
     let start = if tokens.take("elected") { StartWhen::Elected } else { StartWhen::Exclusive };
     tokens.keyword("hold")?;

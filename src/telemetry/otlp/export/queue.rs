@@ -21,6 +21,7 @@ pub(super) type Batch = Vec<(QueueKey, Arc<SpanData>)>;
 
 #[derive(Debug)]
 struct Entry {
+    /// The index of the tracer provider that the span came from.
     sender: usize,
     span: Arc<SpanData>,
     bytes: usize,
