@@ -137,7 +137,7 @@ struct Run {
     rules: Rules,
     cluster: Cluster,
     /// The minimum election timeout.
-    et: Duration,
+    election_timeout: Duration,
     rng: Rng,
     cut_at: Time,
     /// The node and the term of each leader elected since the cut.
@@ -150,20 +150,20 @@ struct Run {
 impl Run {
     fn new(case: &Case, rules: &Rules, detail: Detail) -> Run {
         let timing = Timing::default();
-        let et = timing.election_timeout_min;
+        let election_timeout = timing.election_timeout_min;
         let nodes = case.graph.nodes();
         let mut rng = Rng::stream(case.seed, "graph");
         let Ok(mut cluster) = Cluster::new(case.seed, &NAMES[..nodes], &timing, detail) else {
             unreachable!("the names are valid");
         };
-        let delay = et.mul_f64(0.03);
+        let delay = election_timeout.mul_f64(0.03);
         let drift = u64::from(timing.drift_ppm);
         for at in 0..nodes {
             for other in 0..nodes {
                 *cluster.link(at, other) =
                     LinkOptions { delay: (delay / 5, delay), ..LinkOptions::steady(delay) };
             }
-            *cluster.disk(at) = DiskOptions::steady(et.mul_f64(0.02));
+            *cluster.disk(at) = DiskOptions::steady(election_timeout.mul_f64(0.02));
             let ppm = i32::try_from(rng.below(2 * drift)).unwrap_or(0)
                 - i32::try_from(drift).unwrap_or(0);
             cluster.set_rate(at, ppm);
@@ -176,7 +176,7 @@ impl Run {
             case: *case,
             rules: *rules,
             cluster,
-            et,
+            election_timeout,
             rng,
             cut_at,
             led: Vec::new(),
@@ -196,7 +196,7 @@ impl Run {
         let growth = self.highest_term().0 - before.0;
         let broken = self.cluster.violation().map(ToString::to_string);
         let settled = self.current.map(|(.., since)| since.since(self.cut_at));
-        let settled = settled.map(|took| took.as_secs_f64() / self.et.as_secs_f64());
+        let settled = settled.map(|took| took.as_secs_f64() / self.election_timeout.as_secs_f64());
         let in_time = |took: &f64| *took <= f64::from(self.rules.horizon);
         Outcome {
             settled: settled.filter(in_time),
@@ -209,18 +209,18 @@ impl Run {
 
     /// Sets up a healthy cluster with the case's leader and records. Returns whether that worked.
     fn prepare(&mut self) -> bool {
-        let (et, leader) = (self.et, self.case.leader);
+        let (election_timeout, leader) = (self.election_timeout, self.case.leader);
         let nodes = self.cluster.len();
         (0..nodes).for_each(|at| self.cluster.start(at));
         let bootstrapped = |cluster: &Cluster| {
             (0..nodes).all(|at| cluster.node(at).is_some_and(|node| !node.is_amnesiac()))
         };
-        if !self.cluster.run_until(et * 10, bootstrapped) {
+        if !self.cluster.run_until(election_timeout * 10, bootstrapped) {
             return false;
         }
         self.cluster.input(leader, Input::Campaign);
         for _ in 0..5 {
-            if self.cluster.run_until(et * 3, |cluster| is_healthy(cluster, leader)) {
+            if self.cluster.run_until(election_timeout * 3, |cluster| is_healthy(cluster, leader)) {
                 break;
             }
             let to = self.cluster.name(leader).clone();
@@ -244,7 +244,7 @@ impl Run {
             self.cluster.link(leader, at).cut = true;
         }
         self.cluster.input(leader, Input::Proclaim(bytes::Bytes::from_static(b"newest")));
-        self.cluster.run_until(self.et, |cluster| {
+        self.cluster.run_until(self.election_timeout, |cluster| {
             let newest = cluster.node(leader).and_then(|node| node.hard_state().last());
             let holds = |at: usize| cluster.durable(at).and_then(|state| state.last()) == newest;
             (0..nodes).all(|at| holds(at) != (stale & 1 << at != 0))
@@ -264,10 +264,11 @@ impl Run {
 
     /// Runs until a leader has stayed for the window, or the horizon and the window have passed.
     fn watch(&mut self) {
-        let Run { case, rules, cluster, et, cut_at, led, current, replaced, .. } = self;
-        let (graph, wanted, window) = (case.graph, rules.wanted, *et * rules.window);
+        let Run { case, rules, cluster, election_timeout, cut_at, led, current, replaced, .. } =
+            self;
+        let (graph, wanted, window) = (case.graph, rules.wanted, *election_timeout * rules.window);
         let before = leaders(cluster);
-        let limit = *et * rules.horizon + window;
+        let limit = *election_timeout * rules.horizon + window;
         cluster.run_until(limit, |cluster| {
             for leader in leaders(cluster) {
                 if !before.contains(&leader) && !led.contains(&leader) {

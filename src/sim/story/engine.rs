@@ -21,7 +21,7 @@ const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "
 pub(crate) struct Engine {
     pub(crate) cluster: Cluster,
     /// The minimum election timeout, the unit of all limits.
-    pub(crate) et: Duration,
+    pub(crate) election_timeout: Duration,
     /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
     /// The recovery times that the run has measured.
@@ -75,7 +75,7 @@ impl Engine {
             cluster.checker().exempt(&VOLATILE_EXEMPT);
         }
         Ok(Engine {
-            et: setting.timing.election_timeout_min,
+            election_timeout: setting.timing.election_timeout_min,
             founders,
             figures: Figures::default(),
             losses: 0,
@@ -200,7 +200,7 @@ impl Engine {
         let cluster = &mut self.cluster;
         self.calm_since = Some(cluster.now());
         *cluster.faults() = FaultOptions::default();
-        let delay = self.et.mul_f64(0.03);
+        let delay = self.election_timeout.mul_f64(0.03);
         for at in 0..cluster.len() {
             for other in 0..cluster.len() {
                 let link = cluster.link(at, other);
@@ -212,12 +212,12 @@ impl Engine {
                     ..LinkOptions::steady(delay)
                 };
             }
-            *cluster.disk(at) = DiskOptions::steady(self.et.mul_f64(0.02));
+            *cluster.disk(at) = DiskOptions::steady(self.election_timeout.mul_f64(0.02));
 
             // Work no longer ends by itself, and stops soon when it is cancelled.
             let user = cluster.user(at);
             user.length = None;
-            user.linger = (Duration::ZERO, user.linger.1.min(self.et / 20));
+            user.linger = (Duration::ZERO, user.linger.1.min(self.election_timeout / 20));
             cluster.set_version(at, None);
 
             if cluster.disk_failed(at) || self.leaving.contains(&at) {

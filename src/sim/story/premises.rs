@@ -27,11 +27,11 @@ impl Engine {
             let disk = &host.disk.options;
             if disk.slow > 0.0 { disk.write.1 + disk.slow_max } else { disk.write.1 }
         });
-        longest.max().filter(|longest| *longest > self.et / 10)
+        longest.max().filter(|longest| *longest > self.election_timeout / 10)
     }
 
     pub(super) fn is_calm_except_for_slow_disks(&mut self) -> bool {
-        let (tenth, drift) = (self.et / 10, self.cluster.timing.drift_ppm);
+        let (tenth, drift) = (self.election_timeout / 10, self.cluster.timing.drift_ppm);
         let cluster = &mut self.cluster;
         let no_global_faults = *cluster.faults() == FaultOptions::default();
         no_global_faults
@@ -127,9 +127,9 @@ impl Engine {
         // Delayed messages must have arrived, and any leader must have had time to step down.
         let now = self.cluster.now();
         let noticed = self.notices_within(0.04);
-        let long_calm = self
-            .calm_since
-            .is_some_and(|since| now.since(since) >= self.et * STALE_MESSAGE_TIMEOUTS);
+        let long_calm = self.calm_since.is_some_and(|since| {
+            now.since(since) >= self.election_timeout * STALE_MESSAGE_TIMEOUTS
+        });
         long_calm && now.since(self.links_changed) >= noticed
     }
 

@@ -44,7 +44,7 @@ impl Engine {
     }
 
     fn in_timeouts(&self, duration: Duration) -> f64 {
-        duration.as_secs_f64() / self.et.as_secs_f64()
+        duration.as_secs_f64() / self.election_timeout.as_secs_f64()
     }
 
     /// Whether a lasting leader is possible.

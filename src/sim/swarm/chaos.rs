@@ -181,7 +181,7 @@ impl Swarm {
     pub(super) fn run_chaos(&mut self) -> Result<(), Violated> {
         // Most seeds first let the cluster settle, because bootstrap needs all members at once.
         let settles = if self.chaos.rng.chance(0.9) { 6 } else { 0 };
-        self.run_for(self.engine.et * settles)?;
+        self.run_for(self.engine.election_timeout * settles)?;
         let end = self.engine.cluster.now() + self.chaos.length;
         while self.engine.cluster.now() < end {
             let interval = self.chaos.interval * 2;
@@ -238,23 +238,25 @@ impl Swarm {
     }
 
     fn disturb_process(&mut self, action: Action, at: usize) -> Vec<Command> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let rng = &mut self.chaos.rng;
         match action {
             Action::Crash => vec![Command::Kill(vec![at], Death::Killed)],
             Action::Vanish => vec![Command::Kill(vec![at], Death::Vanished)],
             Action::CrashAndReturn => {
-                let downtime = et.mul_f64([0.0, 0.05, 1.0, 10.0][rng.index(4)]);
+                let downtime = election_timeout.mul_f64([0.0, 0.05, 1.0, 10.0][rng.index(4)]);
                 let back = self.engine.cluster.now() + self.chaos.duration(downtime);
                 self.chaos.schedule(back, Command::Start(vec![at]));
                 vec![Command::Kill(vec![at], Death::Killed)]
             }
             Action::Lose => vec![Command::Lose(at)],
             Action::Pause => {
-                let length = et.mul_f64([0.5, 2.0, 10.0][rng.index(3)]);
+                let length = election_timeout.mul_f64([0.5, 2.0, 10.0][rng.index(3)]);
                 vec![Command::Pause(at, self.chaos.duration(length))]
             }
-            Action::Work => vec![Command::Work(vec![at], user(et, self.chaos.bias, rng))],
+            Action::Work => {
+                vec![Command::Work(vec![at], user(election_timeout, self.chaos.bias, rng))]
+            }
             // `Action::Start`.
             _ => {
                 let down = (0..self.engine.cluster.len())
@@ -272,28 +274,30 @@ impl Swarm {
     }
 
     fn disturb_machine(&mut self, action: Action, at: usize) -> Vec<Command> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let rng = &mut self.chaos.rng;
         let usual = self.chaos.disk.clone();
         match action {
             Action::Drift => vec![Command::Clock(at, rate(self.setting.timing.drift_ppm, rng))],
             Action::SlowDisk => {
                 let slow = (rng.fraction() * 1000.0).ceil() / 1000.0;
-                let disk = DiskOptions { slow, slow_max: et * 10, ..usual };
+                let disk = DiskOptions { slow, slow_max: election_timeout * 10, ..usual };
                 vec![Command::Disk(vec![at], DiskChange::Options(disk))]
             }
             Action::FailDisk => {
                 let full = rng.chance(0.5);
                 let (full, fail) = if full { (1.0, usual.fail) } else { (usual.full, 1.0) };
                 let disk = DiskOptions { full, fail, ..usual.clone() };
-                let repaired = self.engine.cluster.now() + self.chaos.duration(et * 3);
+                let repaired =
+                    self.engine.cluster.now() + self.chaos.duration(election_timeout * 3);
                 self.chaos.schedule(repaired, Command::Disk(vec![at], DiskChange::Options(usual)));
                 vec![Command::Disk(vec![at], DiskChange::Options(disk))]
             }
             _ => {
                 // Version 2 is newer than the current one, and 0 is too old to be accepted.
                 let version = [2, 2, 0][rng.index(3)];
-                let upgraded = self.engine.cluster.now() + self.chaos.duration(et * 5);
+                let upgraded =
+                    self.engine.cluster.now() + self.chaos.duration(election_timeout * 5);
                 self.chaos.schedule(upgraded, Command::Version(at, 1));
                 vec![Command::Version(at, version)]
             }
@@ -301,7 +305,7 @@ impl Swarm {
     }
 
     fn disturb_links(&mut self, action: Action, at: usize) -> Vec<Command> {
-        let (et, nodes) = (self.engine.et, self.engine.cluster.len());
+        let (election_timeout, nodes) = (self.engine.election_timeout, self.engine.cluster.len());
         let other = self.other(at);
         let pair = vec![(at, other), (other, at)];
         match action {
@@ -316,7 +320,8 @@ impl Swarm {
                 commands
             }
             Action::Flap => {
-                let period = micros(et.mul_f64([0.02, 0.1, 0.5][self.chaos.rng.index(3)]));
+                let period =
+                    micros(election_timeout.mul_f64([0.02, 0.1, 0.5][self.chaos.rng.index(3)]));
                 let times = 1 + self.chaos.rng.below(12);
                 let mut when = self.engine.cluster.now();
                 for time in 0..times {

@@ -1,4 +1,4 @@
-//! Random values for a simulation's setup and faults. `et` is the minimum election timeout.
+//! Random values for a simulation's setup and faults.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::sim::story::command::{Edge, micros};
 use crate::types::{Time, nanos};
 
 /// A random application, whose work may start late, outlast its cancellation, finish or never run.
-pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
-    let linger = micros(et.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
+pub(super) fn user(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
+    let linger = micros(election_timeout.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
     // A run that stresses leases draws only from the first two choices below: work starts when the
     // leader is exclusive, and does not finish by itself.
     let starts = if bias.is_about_promises() { 2 } else { 4 };
@@ -23,9 +23,9 @@ pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
             Some(StartWhen::Elected),
             None,
         ][rng.index(starts)],
-        start_delay: (Duration::ZERO, micros(et.mul_f64([0.0, 0.5][rng.index(2)]))),
+        start_delay: (Duration::ZERO, micros(election_timeout.mul_f64([0.0, 0.5][rng.index(2)]))),
         linger: (Duration::ZERO, linger),
-        length: brief.then_some((Duration::ZERO, et * [0, 5][rng.index(2)])),
+        length: brief.then_some((Duration::ZERO, election_timeout * [0, 5][rng.index(2)])),
     }
 }
 

@@ -30,9 +30,9 @@ pub(super) struct Mix {
 pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     let mut rng = Rng::stream(seed, "mix");
     let setting = setting(seed, bias, &mut rng);
-    let et = setting.timing.election_timeout_min;
+    let election_timeout = setting.timing.election_timeout_min;
     let nodes = setting.founders();
-    let disk = disk(et, bias, &mut rng);
+    let disk = disk(election_timeout, bias, &mut rng);
 
     // Half of the actions get a weight of 0, which disables them. Starting hosts and opening links
     // are always enabled, so that the cluster can recover.
@@ -42,15 +42,20 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
         drawn.map(|(action, weight)| (action, weight.saturating_sub(4))).collect();
     weights.push((Action::Start, 3));
     weights.push((Action::Open, 2));
-    let interval = et.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
-    let length = et * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
+    let interval = election_timeout.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
+    let length = election_timeout * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
 
     let mut setup = vec![
-        Command::Links(all_edges(setting.names().len()), LinkChange::Options(link(et, &mut rng))),
+        Command::Links(
+            all_edges(setting.names().len()),
+            LinkChange::Options(link(election_timeout, &mut rng)),
+        ),
         Command::Disk((0..setting.names().len()).collect(), DiskChange::Options(disk.clone())),
-        Command::Faults(faults(et, bias, &mut rng)),
+        Command::Faults(faults(election_timeout, bias, &mut rng)),
     ];
-    setup.extend((0..nodes).map(|at| Command::Work(vec![at], user(et, bias, &mut rng))));
+    setup.extend(
+        (0..nodes).map(|at| Command::Work(vec![at], user(election_timeout, bias, &mut rng))),
+    );
     // Each host's clock gets its own initial reading and, in some runs, its own drift.
     let drifts = rng.chance(0.6);
     for at in 0..setting.names().len() {
@@ -105,40 +110,40 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
     setting
 }
 
-fn link(et: Duration, rng: &mut Rng) -> LinkOptions {
-    let high = micros(et.mul_f64([0.01, 0.03, 0.1, 0.4][rng.index(4)]));
+fn link(election_timeout: Duration, rng: &mut Rng) -> LinkOptions {
+    let high = micros(election_timeout.mul_f64([0.01, 0.03, 0.1, 0.4][rng.index(4)]));
     LinkOptions {
         delay: (micros(high.mul_f64(rng.fraction())), high),
         loss: sometimes(rng, 0.3, 0.3),
         duplicate: sometimes(rng, 0.3, 0.3),
         tail: sometimes(rng, 0.3, 0.1),
-        tail_max: et * 3,
+        tail_max: election_timeout * 3,
         ..LinkOptions::steady(high)
     }
 }
 
-fn disk(et: Duration, bias: Bias, rng: &mut Rng) -> DiskOptions {
+fn disk(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> DiskOptions {
     let fails = !bias.is_about_promises() && bias != Bias::Losses;
-    let high = micros(et.mul_f64([0.005, 0.05, 0.3][rng.index(3)]));
+    let high = micros(election_timeout.mul_f64([0.005, 0.05, 0.3][rng.index(3)]));
     DiskOptions {
         write: (Duration::ZERO, high),
         slow: sometimes(rng, 0.4, 0.2),
-        slow_max: et * [1, 3, 10, 60][rng.index(4)],
+        slow_max: election_timeout * [1, 3, 10, 60][rng.index(4)],
         fail: if fails { sometimes(rng, 0.15, 0.05) } else { 0.0 },
         full: if fails { sometimes(rng, 0.1, 0.05) } else { 0.0 },
         rot: sometimes(rng, 0.3, 0.5),
     }
 }
 
-fn faults(et: Duration, bias: Bias, rng: &mut Rng) -> FaultOptions {
+fn faults(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> FaultOptions {
     FaultOptions {
         crash_in_step: if bias.is_about_promises() { 0.0 } else { sometimes(rng, 0.3, 0.01) },
-        downtime: (Duration::ZERO, et * 2),
+        downtime: (Duration::ZERO, election_timeout * 2),
         late_reply: sometimes(rng, 0.3, 0.5),
         truncate: sometimes(rng, 0.1, 0.05),
         corrupt: sometimes(rng, 0.1, 0.05),
         replay: sometimes(rng, 0.2, 0.1),
-        replay_max: et * 10,
+        replay_max: election_timeout * 10,
     }
 }
 

@@ -53,7 +53,7 @@ impl Swarm {
 
     /// Applies a fixed partition in which a node reaches a quorum: a leader must emerge and stay.
     fn freeze(&mut self) -> Result<(), Violated> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Open))?;
         // Draw random sets of cut links until some node keeps two-way links to a quorum.
@@ -70,39 +70,39 @@ impl Swarm {
                 break;
             }
         }
-        self.execute(Command::Require(Require::LeaderElected("V1", et * 10)))?;
+        self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;
         self.execute(Command::Require(Require::LeaderKnown))?;
-        self.execute(Command::Require(Require::LeaderKept("V2", et * 5)))
+        self.execute(Command::Require(Require::LeaderKept("V2", election_timeout * 5)))
     }
 
     /// Cuts all links: no node may lead (V5), and neither terms (V4) nor memory (V10) may grow.
     fn isolate_all(&mut self) -> Result<(), Violated> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Cut))?;
-        // The time in which any leader notices the loss of its quorum, plus a margin of 0.05 `et`.
+        // The time in which any leader notices the loss of its quorum, plus a small margin.
         let noticed = self.engine.notices_within(0.05);
         self.run_for(micros(noticed))?;
         self.execute(Command::Require(Require::NoLeader))?;
-        self.execute(Command::Require(Require::NoTermGrowth(et * 5)))?;
+        self.execute(Command::Require(Require::NoTermGrowth(election_timeout * 5)))?;
         self.execute(Command::Require(Require::MemoryBounded))
     }
 
     /// Heals all links: a leader must emerge and stay, and every replaced disk must be admitted.
     fn heal(&mut self) -> Result<(), Violated> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Open))?;
-        self.execute(Command::Require(Require::LeaderElected("V11", et * 3)))?;
-        self.execute(Command::Require(Require::LeaderKept("V8", et * 12)))?;
-        self.execute(Command::Require(Require::DisksAdmitted(et * 10)))?;
+        self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 3)))?;
+        self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 12)))?;
+        self.execute(Command::Require(Require::DisksAdmitted(election_timeout * 10)))?;
         self.execute(Command::Require(Require::LeaderKnown))?;
         self.execute(Command::Require(Require::MemoryBounded))
     }
 
     /// Small disturbances, which must not replace the leader, and commands that must end in time.
     fn disturb_lightly(&mut self) -> Result<(), Violated> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         for _ in 0..2 {
             let Some((leader, term)) = self.engine.leaders().first().copied() else {
                 return Ok(());
@@ -117,7 +117,8 @@ impl Swarm {
                 // A follower restarts.
                 0 if keeps_quorum => {
                     self.execute(Command::Kill(vec![other], Death::Killed))?;
-                    let downtime = micros(self.chaos.rng.between((Duration::ZERO, et * 2)));
+                    let downtime =
+                        micros(self.chaos.rng.between((Duration::ZERO, election_timeout * 2)));
                     self.run_for(downtime)?;
                     self.execute(Command::Start(vec![other]))?;
                     self.require_same_leader(3)?;
@@ -126,7 +127,8 @@ impl Swarm {
                 1 if keeps_quorum => {
                     let edges = edges_of(other, self.engine.cluster.len());
                     self.execute(Command::Links(edges.clone(), LinkChange::Cut))?;
-                    let downtime = micros(self.chaos.rng.between((Duration::ZERO, et * 8)));
+                    let downtime =
+                        micros(self.chaos.rng.between((Duration::ZERO, election_timeout * 8)));
                     self.run_for(downtime)?;
                     self.execute(Command::Links(edges, LinkChange::Open))?;
                     self.require_same_leader(3)?;
@@ -149,11 +151,13 @@ impl Swarm {
                     self.execute(Command::Start(vec![nodes]))?;
                     self.require_same_leader(3)?;
                 }
-                _ => self.execute(Command::Require(Require::LeaderKept("V8", et * 8)))?,
+                _ => {
+                    self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 8)))?
+                }
             }
         }
         if self.chaos.rng.chance(0.02) {
-            self.execute(Command::Require(Require::LeaderKept("V8", et * 100)))?;
+            self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 100)))?;
         }
         self.restore_image()
     }
@@ -177,16 +181,16 @@ impl Swarm {
         }
         self.execute(Command::Start(vec![other]))?;
         self.require_same_leader(8)?;
-        self.execute(Command::Require(Require::DisksAdmitted(self.engine.et * 12)))
+        self.execute(Command::Require(Require::DisksAdmitted(self.engine.election_timeout * 12)))
     }
 
     /// V1: the leader dies while some disks are slow, and perhaps while they write a record.
     fn fail_over_on_slow_disks(&mut self) -> Result<(), Violated> {
         let mut rng = Rng::stream(self.setting.seed, "slow disks");
         let Some((leader, _)) = self.engine.leaders().first().copied() else { return Ok(()) };
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
 
-        let longest = WRITE_MAX.min(et * [1, 3, 3, 10, 60][rng.index(5)]);
+        let longest = WRITE_MAX.min(election_timeout * [1, 3, 3, 10, 60][rng.index(5)]);
         for at in 0..self.engine.cluster.len() {
             let disk = match rng.below(4) {
                 0 => continue,
@@ -201,16 +205,16 @@ impl Swarm {
 
         if rng.chance(0.5) {
             self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"last"))))?;
-            self.run_for(micros(rng.between((Duration::ZERO, et / 10))))?;
+            self.run_for(micros(rng.between((Duration::ZERO, election_timeout / 10))))?;
         }
         let death = if rng.chance(0.5) { Death::Killed } else { Death::Vanished };
         self.execute(Command::Kill(vec![leader], death))?;
-        self.execute(Command::Require(Require::LeaderElected("V1", et * 4)))
+        self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 4)))
     }
 
     /// V3: after `timeouts` election timeouts, the leader is the same as at the last `Mark`.
     fn require_same_leader(&mut self, timeouts: u32) -> Result<(), Violated> {
-        self.run_for(self.engine.et * timeouts)?;
+        self.run_for(self.engine.election_timeout * timeouts)?;
         self.execute(Command::Require(Require::SameLeader))
     }
 
@@ -237,29 +241,29 @@ impl Swarm {
     fn hand_over(&mut self, leader: usize, other: usize) -> Result<(), Violated> {
         let to = self.engine.cluster.name(other).clone();
         self.execute(Command::Input(leader, Input::Transfer(Some(to))))?;
-        self.execute(Command::Require(Require::HandedOver(self.engine.et)))
+        self.execute(Command::Require(Require::HandedOver(self.engine.election_timeout)))
     }
 
     /// V9: a leader with a full disk resigns. V11: a leader emerges after the repair.
     fn fail_disk(&mut self, leader: usize) -> Result<(), Violated> {
-        let et = self.engine.et;
-        let full = DiskOptions { full: 1.0, ..DiskOptions::steady(micros(et / 50)) };
+        let election_timeout = self.engine.election_timeout;
+        let full = DiskOptions { full: 1.0, ..DiskOptions::steady(micros(election_timeout / 50)) };
         self.execute(Command::Disk(vec![leader], DiskChange::Options(full)))?;
         self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"full"))))?;
-        self.execute(Command::Require(Require::Resigned(et / 5)))?;
+        self.execute(Command::Require(Require::Resigned(election_timeout / 5)))?;
         self.execute(Command::Calm)?;
-        self.execute(Command::Require(Require::LeaderElected("V11", et * 10)))
+        self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 10)))
     }
 
     /// V12: every tenth message is lost, for a thousand election timeouts.
     pub(super) fn lose_messages(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
-        let et = self.engine.et;
+        let election_timeout = self.engine.election_timeout;
         let boots =
             setup.into_iter().filter(|command| matches!(command, Command::Boot(..))).collect();
         self.execute(Command::Calm)?;
         self.start_founders(boots)?;
-        self.execute(Command::Require(Require::LeaderElected("V1", et * 10)))?;
-        let delay = et.mul_f64(0.03);
+        self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;
+        let delay = election_timeout.mul_f64(0.03);
         let lossy = LinkOptions {
             loss: 0.1,
             delay: (micros(delay / 5), micros(delay)),
@@ -269,6 +273,6 @@ impl Swarm {
             all_edges(self.engine.cluster.len()),
             LinkChange::Options(lossy),
         ))?;
-        self.execute(Command::Require(Require::FewChanges(et * 1000)))
+        self.execute(Command::Require(Require::FewChanges(election_timeout * 1000)))
     }
 }
