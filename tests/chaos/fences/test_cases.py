@@ -206,3 +206,22 @@ def test_the_manual_shows_the_rust_functions_that_run_here():
     assert len(functions) == len(RUST)
     for function in functions:
         assert function.replace("\n", "\n    ") in source
+
+
+def test_a_released_successor_gets_past_a_frozen_queue(db, start, driver):
+    old, new = entered(start(driver, 1)), start(RELEASED, 2)
+    for _ in range(10):
+        old.write("hold")
+    wait_until("all but one wait", lambda: len(db.query(WAITERS)) == 9)
+    old.freeze()
+
+    assert entered(new).write().result() == "done"
+
+
+def test_a_released_successor_gets_past_joined_blocks_that_freeze_at_their_end(db, start):
+    old, new = entered(start("asyncpg", 1)), start(RELEASED, 2)
+    calls = [old.write(number / 500, shared=True, before="SELECT 1") for number in range(40)]
+    calls[15].result()
+    old.freeze()
+
+    assert entered(new).write().result() == "done"

@@ -17,7 +17,10 @@ from .entries import entries_of
 WAITS = 3
 NO_TABLE = "42P01"
 _TOLERANCE_DEFAULT = 2
-_OUTDATED = "a newer leader has written, or the token is implausible. See the table raft_fence"
+_OUTDATED = (
+    "a newer leader has written, or the token is implausible. If this cluster is new, reset the "
+    "table raft_fence"
+)
 _REFUSALS = {
     "outdated": _OUTDATED,
     "implausible": _OUTDATED,
@@ -105,18 +108,16 @@ class Claim:
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
-        # A count of rows takes one round trip even where a result takes two.
-        close = self._fill(postgres.CLOSE)
-        if not await driver.execute(f"SELECT 1 WHERE ({close}) = 'held'"):
-            is_broken = await driver.fetch(close) == "broken"
+        if not await self._returns(driver, postgres.CLOSE, "held"):
+            is_broken = await self._returns(driver, postgres.CLOSE, "broken")
             raise broken_error() if is_broken else self._refusal(_OUTDATED)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
-        if driver.is_postgres and not driver.knows_savepoints:
-            is_outside = await driver.fetch(self._fill(postgres.IS_OUTSIDE_SAVEPOINT))
-            if is_outside != "true":
-                raise savepoint_error()
+        if driver.knows_savepoints:
+            return
+        if not await self._returns(driver, postgres.IS_OUTSIDE_SAVEPOINT, "true"):
+            raise savepoint_error()
 
     async def find_blocker(self, driver: Driver, *, in_transaction: bool) -> str | None:
         # It only adds to a message, and the connection may be lost.
@@ -129,6 +130,10 @@ class Claim:
         """The attempts of a leadership share its token, so the database cannot tell them apart."""
         if isinstance(self._lease, Attempt) and self._lease.is_lost:
             raise self._refusal(f"{self._lease} was cancelled or has ended")
+
+    async def _returns(self, driver: Driver, template: str, text: str) -> bool:
+        """Counts rows: to fetch one, asyncpg takes two steps, and no timeout applies between them."""
+        return await driver.execute(f"SELECT 1 WHERE ({self._fill(template)}) = '{text}'") == 1
 
     async def _share_at_once(self, driver: Driver) -> bool:
         if driver.undoes_blocks or not self._entries.has_entered(self.resource):
