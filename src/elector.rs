@@ -1,5 +1,5 @@
-//! The API for services: an [`Elector`] takes part in the election, and a [`Leadership`] permits
-//! *work*, the application code that runs only on the leader.
+//! A member and its leadership: an [`Elector`] takes part in the election, and a [`Leadership`]
+//! permits work. `Service` starts an elector for you. Without it, a member looks like this:
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -195,7 +195,8 @@ impl Drop for Shared {
 }
 
 impl Elector {
-    /// Returns a builder for a member.
+    /// Use this instead of [`Settings`](crate::Settings) to configure a member in code, as for a
+    /// custom transport.
     pub fn builder() -> ElectorBuilder {
         ElectorBuilder::new()
     }
@@ -223,9 +224,9 @@ impl Elector {
         Some(Leader { node: view.leader?, term: view.term, advertised })
     }
 
-    /// Returns the leadership under which this node's leader-only code (the work) runs, for use
-    /// outside that code, as in HTTP handlers. Returns `None` if no work runs here, or it was asked
-    /// to stop. A handler that already has the handle checks [`Leadership::holds_lease`] to commit.
+    /// Returns the leadership under which this node's work runs, for use outside it, as in HTTP
+    /// handlers. Returns `None` if no work runs here, or it was asked to stop. A handler that
+    /// already has the handle checks [`Leadership::holds_lease`] to commit.
     ///
     /// The returned handle does not keep the leadership alive.
     #[must_use]
@@ -235,7 +236,8 @@ impl Elector {
         leadership.is_valid().then_some(leadership)
     }
 
-    /// Returns the [lifecycle state](crate::guide::work) of this member's leader-only work.
+    /// Use this instead of [`status`](Self::status) for only the [lifecycle
+    /// state](crate::guide::work) of the work.
     #[must_use]
     pub fn work_state(&self) -> WorkState {
         self.shared.handle.gauges.running_work().summary().state
@@ -255,8 +257,8 @@ impl Elector {
         Events::from_weak(&self.shared.handle.events)
     }
 
-    /// Stops this member: asks its leader-only code (the work) to end, waits for that while still
-    /// sending heartbeats, hands over, closes the port, releases the storage, and then returns.
+    /// Stops this member: asks its work to end, waits for that while still sending heartbeats,
+    /// hands over, closes the port, releases the storage, and then returns.
     ///
     /// A follower that the quorum needs stays while the leader's work is stopping, for at most its
     /// own drain limit. If that work is not asked to stop too, it leaves within a second.

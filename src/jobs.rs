@@ -203,9 +203,9 @@ impl Jobs {
         elector.declare_jobs(&self.names);
     }
 
-    /// Runs the jobs under one leadership. Pass `|lead| jobs.run(lead)` as the work of
-    /// [`Elector::while_leader_until`](crate::Elector::while_leader_until) or of a test cluster.
-    /// `Service::run_jobs` does that for you.
+    /// Use this instead of `Service::run_jobs` in a test cluster, or with a bare
+    /// [`Elector`](crate::Elector). Pass `|lead| jobs.run(lead)` as the work, which then runs the
+    /// jobs under one leadership.
     ///
     /// Each attempt is a task of the current tokio runtime. This returns `Ok` when it was asked to
     /// stop and all attempts have ended. Dropping the future cancels them.

@@ -11,35 +11,44 @@
 #![cfg_attr(not(feature = "service"), doc = "```ignore")]
 //! use std::time::Duration;
 //!
+//! use hustings::jobs::{Job, Run};
 //! use hustings::{BoxError, Leadership, Service, Settings};
+//!
+//! const HOUR: Duration = Duration::from_secs(3600);
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), BoxError> {
 //!     // Reads HUSTINGS_CLUSTER, HUSTINGS_ID, HUSTINGS_PEERS and HUSTINGS_DATA.
 //!     let service = Service::start(Settings::from_env()?).await?;
-//!     service.run(work).await
+//!     let nightly = Job::scheduled("review", "30 2 * * *", review);
+//!     service.run_jobs([nightly.timeout(2 * HOUR).retry_for(6 * HOUR)]).await
 //! }
 //!
-//! async fn work(lead: Leadership) -> Result<(), BoxError> {
-//!     while lead.is_valid() {
-//!         // Do the work, and send `lead.fence()` with every write.
-//!         lead.sleep(Duration::from_secs(1)).await?;
-//!     }
+//! async fn review(lead: Leadership, run: Run) -> Result<(), BoxError> {
+//!     println!("{} runs the review due {:?}", lead.node(), run.due);
 //!     Ok(())
 //! }
 //! ```
 //!
-//! # Main types
+//! # What a service uses
 //!
-//! - [`Service`](struct.Service.html) starts a member with safe defaults, runs your function or your
-//!   jobs while it leads, and hands over at shutdown.
-//! - [`Elector`] is that member. It votes and campaigns, and tells HTTP handlers who leads.
-//! - [`Leadership`] is the permission to work for one term. It can end at any moment.
-//!   [`is_valid`](elector::Leadership::is_valid) checks the lease locally, without a message.
-//! - [`Fence`] is the fencing token, which increases with each leader. A database that refuses lower
-//!   tokens is safe even from a leader that was paused just before its write.
-//! - [`View`] says who leads, and [`Elector::explain`] says how the last elections went.
-//! - [`Settings`] configures a member from a file or from environment variables.
+//! | to | use |
+//! |---|---|
+//! | start a member | [`Service`](struct.Service.html), with [`Settings`] from the environment or a file |
+//! | run work on the leader | [`Job`](jobs/struct.Job.html), scheduled or continuous. Each attempt gets a [`Leadership`]. |
+//! | keep former leaders out of your database | [`FencedResource`] |
+//! | trace with your own provider | [`telemetry::tracer_provider`](telemetry/fn.tracer_provider.html) |
+//! | ask who leads, and whether all is well | [`Elector::leader`] and [`Elector::status`] |
+//! | find a lost run, and repeat it | the commands `hustings why` and [`hustings job`](guide::schedules#orders) |
+//! | test failovers | [`TestCluster`](testing/struct.TestCluster.html) |
+//!
+//! # Modules by purpose
+//!
+//! | for | modules |
+//! |---|---|
+//! | **a service** | [`jobs`](jobs/index.html), [`settings`], [`elector`], [`telemetry`](telemetry/index.html), [`agent`](agent/index.html), [`status`], [`testing`](testing/index.html) |
+//! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`config`], [`types`], [`clock`] |
+//! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`driver`], [`quorum`], [`properties`] |
 //!
 //! hustings only elects leaders. It has no replicated log, state machine or service discovery.
 //!
@@ -57,7 +66,7 @@
 //! | `service` | no | `Service`, with `jobs`, `otlp` and `/metrics`: all that a service needs |
 //! | `otlp` | no | the OTLP exporter and `telemetry::init` |
 //! | `otlp-tls` | no | TLS to the collector (needs a C compiler) |
-//! | `otel-sdk` | no | `ElectionSampler`, for a tracer provider that you build yourself |
+//! | `otel-sdk` | no | `telemetry::tracer_provider`, without the exporter |
 //! | `tls` | no | mutual TLS between members (needs a C compiler) |
 //! | `tls-no-provider` | no | `tls` without ring, for applications that install a rustls provider |
 //! | `otlp-tls-no-provider` | no | `otlp-tls` without ring |
@@ -70,7 +79,7 @@
 //!
 //! # Running the core yourself
 //!
-//! Most applications need only [`Elector`]. Beneath it, [`node::Node::step`] is a state machine that
+//! Beneath [`Elector`], [`node::Node::step`] is a state machine that
 //! does no I/O and reads no clock. This loop drives it until a single member has elected itself:
 //!
 //! ```

@@ -133,8 +133,9 @@ impl Service {
         Service { until, ..self }
     }
 
-    /// Runs the [jobs](crate::guide::schedules) whenever this member leads. Returns once it was
-    /// told to stop, its runs have ended, and it has handed over.
+    /// Runs the [jobs](crate::guide::schedules) whenever this member leads. **This is the
+    /// recommended way to run work.** Returns once it was told to stop, its runs have ended, and it
+    /// has handed over.
     ///
     /// # Errors
     /// At once, a [`JobError`](crate::jobs::JobError) for an invalid job. Otherwise those of
@@ -158,6 +159,8 @@ impl Service {
         }
     }
 
+    /// Use this instead of [`run_jobs`](Self::run_jobs) for a single loop without a schedule.
+    ///
     /// Runs `work` whenever this member leads. Returns once it was told to stop, the work has
     /// ended, and it has handed over. [`Leadership`] shows how work learns that it must stop.
     ///

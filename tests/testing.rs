@@ -20,6 +20,8 @@ mod testing {
     #[cfg(feature = "jobs")]
     mod stuck_jobs;
     mod time;
+    #[cfg(all(feature = "agent", feature = "jobs"))]
+    mod warnings;
     #[cfg(feature = "jobs")]
     mod workload;
 }

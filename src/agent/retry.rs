@@ -9,7 +9,7 @@ use crate::elector::{BoxError, Leadership, catch_panic};
 use crate::observer::WorkFailure;
 use crate::types::Millis;
 
-/// The retry policy of a step, for [`Task::attempt_stored`] and [`Task::attempt`].
+/// The retry policy of a step, for [`Task::attempt_stored`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retry {
     retries: u32,
@@ -17,7 +17,7 @@ pub struct Retry {
     longest: Duration,
 }
 
-/// The result of [`Task::attempt_stored`] and [`Task::attempt`].
+/// The result of [`Task::attempt_stored`].
 #[derive(Debug)]
 #[non_exhaustive]
 #[must_use = "the step may have failed or given up"]
@@ -88,6 +88,7 @@ impl Task {
     /// [`LossCause`](crate::elector::LossCause), a [`FenceError`](crate::elector::FenceError) or an
     /// [`OutdatedFence`](crate::elector::OutdatedFence). If another store refuses the step's fence,
     /// have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused).
+    #[deprecated(note = "use `attempt_stored`, which also ends a step that kills its process")]
     pub async fn attempt<T, F>(
         &self,
         lead: &Leadership,
@@ -98,6 +99,7 @@ impl Task {
     where
         F: Future<Output = Result<T, BoxError>>,
     {
+        #[expect(deprecated, reason = "so is this method")]
         self.attempt_on(lead, step, lead.node().as_str(), retry, work).await
     }
 
@@ -106,6 +108,7 @@ impl Task {
     ///
     /// # Errors
     /// As for [`attempt`](Task::attempt).
+    #[deprecated(note = "use `attempt_stored_on`, which also ends a step that kills its process")]
     pub async fn attempt_on<T, F>(
         &self,
         lead: &Leadership,

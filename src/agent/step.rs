@@ -1,16 +1,21 @@
 //! Runs one step of a multi-step task on the leader, for as long as that holds its lease.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::error::Error;
 use std::future::{Future, poll_fn};
 use std::iter::successors;
 use std::pin::pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use tracing::{Instrument, Span};
 
 use super::{AgentSpan, TARGET, Task, set};
 use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
+
+/// A step that runs this long is logged.
+const SLOW_STEP: Duration = Duration::from_secs(600);
 
 /// A step's fencing token, idempotency key and outgoing headers, which [`Task::run`] passes to it.
 #[derive(Debug, Clone)]
@@ -31,7 +36,7 @@ pub enum StepError {
     #[error("the step was dropped because the lease ended, and is left to the next leader: {0}")]
     LeaseLost(LossCause),
     /// A store or a worker refused the step's fence. The step returns this itself, so that
-    /// [`Task::attempt`] ends the work instead of counting a failure.
+    /// [`Task::attempt_stored`] ends the work instead of counting a failure.
     #[error("the fence was refused: a newer leader, or another cluster, has written there")]
     FenceRefused,
 }
@@ -65,6 +70,9 @@ impl Step {
 }
 
 impl Task {
+    /// Use this instead of [`attempt_stored`](Task::attempt_stored) if something else limits the
+    /// retries, such as the scheduled job that it runs in.
+    ///
     /// Runs `work` in this process as the task's step named `step`. The name must be unique in the
     /// task, since it makes the idempotency key. Store the result inside `work`, under the fencing
     /// token [`Step::fence`], and skip steps whose result is stored.
@@ -78,9 +86,8 @@ impl Task {
     /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`,
     /// `fence_refused`, `stopped`, `dropped` or `panic`. The error's text is not recorded.
     ///
-    /// If your leader-only code returns the step's error, the next leader runs the step again, with
-    /// no limit on retries. For a step that can fail, use
-    /// [`attempt_stored`](Task::attempt_stored).
+    /// If your work returns the step's error, the next leader runs the step again, with no limit on
+    /// retries. For a step that can fail, use [`attempt_stored`](Task::attempt_stored).
     ///
     /// ```no_run
     /// # use hustings::{BoxError, Leadership, agent::Task, elector::Fence};
@@ -109,8 +116,8 @@ impl Task {
         self.run_on(lead, step, lead.node().as_str(), work).await
     }
 
-    /// Like [`run`](Task::run), for a step that `worker` does in another process. `call` sends the
-    /// request with [`Step::headers`], and waits for the answer.
+    /// Use this instead of [`run`](Task::run) for a step that `worker` does in another process.
+    /// `call` sends the request with [`Step::headers`], and waits for the answer.
     ///
     /// # Errors
     /// The error of `call`, unchanged, or a [`StepError`].
@@ -131,7 +138,11 @@ impl Task {
         let mut running = Running::begin(self, lead, step, worker);
         let given = self.step(lead, step);
         let work = async { call(given).await }.instrument(running.span.clone());
-        let result = while_leased(lead, work).await;
+        let result = tokio::select! {
+            biased;
+            result = while_leased(lead, work) => result,
+            never = self.warn_while_slow(lead, step) => match never {},
+        };
 
         running.error = match &result {
             Ok(Ok(_)) => None,
@@ -139,6 +150,19 @@ impl Task {
             Err(_) => Some("lease_lost"),
         };
         result.map_err(StepError::LeaseLost)?
+    }
+
+    async fn warn_while_slow(&self, lead: &Leadership, step: &str) -> Infallible {
+        let lease = &lead.session.lease;
+        let began = lease.now();
+        loop {
+            crate::driver::until(lease.now() + SLOW_STEP, lease.clock()).await;
+            tracing::warn!(
+                target: super::TARGET, parent: None, task = ?self.id(), ?step,
+                "a step has run for {} minutes, and has no time limit. If it hangs, wrap its calls in `tokio::time::timeout`",
+                lease.now().since(began).as_secs() / 60
+            );
+        }
     }
 
     fn step(&self, lead: &Leadership, name: &str) -> Step {

@@ -28,8 +28,12 @@ enum Turn<'a> {
 }
 
 impl Task {
-    /// Runs a step like [`attempt`](Task::attempt), and calls `save` before it starts and after it
-    /// ends. So even a step that kills its process ends in [`Attempt::GaveUp`].
+    /// Runs a step with a limit on its retries. **This is the recommended way to run a step.** It
+    /// calls `save` before and after, so even a step that kills its process ends in
+    /// [`Attempt::GaveUp`].
+    ///
+    /// An error or a panic of the step is logged and returned as `Ok`, so the leader can go on. It
+    /// does not sleep through a backoff. [`run`](Task::run) describes the step's name and its spans.
     ///
     /// `save` must update the stored task with serde, under the leader's fence, and return once
     /// that is durable. It must not insert the task, which the step may have deleted.
@@ -58,8 +62,9 @@ impl Task {
     /// ```
     ///
     /// # Errors
-    /// As for [`attempt`](Task::attempt), or the error of `save`. A step does not run unless its
-    /// start was saved. If `save` fails after a success, that is logged and the result is returned.
+    /// The leadership is over, the fence was refused, or `save` has failed. Return that error from
+    /// the work. A step does not run unless its start was saved. If `save` fails after a success,
+    /// that is logged and the result is returned.
     pub async fn attempt_stored<T, F, S>(
         &self,
         lead: &Leadership,
@@ -75,8 +80,8 @@ impl Task {
         self.attempt_stored_on(lead, step, lead.node().as_str(), retry, save, work).await
     }
 
-    /// Like [`attempt_stored`](Task::attempt_stored), for a step that `worker` does in another
-    /// process: see [`run_on`](Task::run_on). Have `call` fail if the worker dies.
+    /// Use this instead of [`attempt_stored`](Task::attempt_stored) for a step that `worker` does in
+    /// another process: see [`run_on`](Task::run_on). Have `call` fail if the worker dies.
     ///
     /// # Errors
     /// As for [`attempt_stored`](Task::attempt_stored).

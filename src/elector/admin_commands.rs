@@ -1,6 +1,4 @@
-//! Executes admin commands (`Order`), and describes the result in a sentence for the operator. A
-//! *drained* member has been told to run no leader-only work, and a *witness* never runs any. A new
-//! leader is *exclusive* once the leases of all former leaders have ended.
+//! Executes admin commands, and describes the result in a sentence for the operator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! removes members that have been unreachable for too long.
 //!
 //! This is policy, and safety does not depend on it. The Raft core makes one change at a time, and
-//! refuses any that would cost the quorum. The *bootstrap members* created the cluster.
+//! refuses any that would cost the quorum.
 
 use std::time::Duration;
 

@@ -36,7 +36,7 @@ use crate::transport::grpc::net::Net;
 use crate::transport::{AddressRule, AnyTransport};
 pub use storage::FORMER_LIFE_MAX;
 
-/// The default [`ElectorBuilder::drain_limit`]: how long leader-only code may take to stop.
+/// The default [`ElectorBuilder::drain_limit`]: how long work may take to stop.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
 /// traced, which is one every five seconds at the default timing.
@@ -222,8 +222,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Limits how long leader-only code may take to stop when asked, before it is dropped. Default
-    /// 10 s: set it above your longest job, and the platform's grace period above that.
+    /// Limits how long work may take to stop when asked, before it is dropped. Default 10 s: set it
+    /// above your longest job, and the platform's grace period above that.
     pub fn drain_limit(mut self, limit: Duration) -> Self {
         self.drain_limit = limit;
         self

@@ -1,5 +1,5 @@
-//! Waits for leadership, and sets the member's willingness to lead. The event loop (the driver)
-//! grants leadership as a `Guard`, which all of a term's leader-only code (the *work*) shares.
+//! Waits for leadership, and sets the member's willingness to lead. All work of a term shares one
+//! `Guard` from the driver.
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use super::{
 use crate::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession};
 
 impl Elector {
+    /// Use this instead of `Service` if the work is not a future, and you stop it yourself.
+    ///
     /// Waits until this node leads, and returns its leadership: by default once no other node can
     /// lead ([`StartWhen::Exclusive`]).
     ///
@@ -60,9 +62,9 @@ impl Elector {
 
     /// Sets whether the application is healthy enough to lead. An unfit member votes, but campaigns
     /// last. If it leads, it hands over to a fit member that is waiting to lead, even while its
-    /// leader-only code (work) runs, once both states have lasted for the shortest election
-    /// timeout. Without such a member, it keeps leading and working. `why` is a short reason
-    /// (`warming up`) of at most [`STATUS_LEN_MAX`] bytes, for the log and the trace.
+    /// work runs, once both states have lasted for the shortest election timeout. Without such a
+    /// member, it keeps leading and working. `why` is a short reason (`warming up`) of at most
+    /// [`STATUS_LEN_MAX`] bytes, for the log and the trace.
     ///
     /// A member is fit by default. To keep all work off a member, use [`Elector::drain`].
     ///

@@ -1,5 +1,5 @@
-//! Propagates a leader's fencing token (*fence*), and its election's trace context, in the W3C
-//! `baggage` header of a message. A *member* here is one `key=value` entry of that header.
+//! Propagates a leader's fencing token and its election's trace context, as list members of the W3C
+//! `baggage` header.
 
 pub(crate) mod baggage;
 
@@ -151,9 +151,8 @@ fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
 }
 
 impl Leadership {
-    /// Returns the headers that carry this leader's fencing token (fence) and the trace context,
-    /// for a message that has none of them yet. To merge into existing ones, use
-    /// [`Leadership::inject`].
+    /// Returns the headers that carry this leader's fencing token and the trace context, for a
+    /// message that has none of them yet. To merge into existing ones, use [`Leadership::inject`].
     ///
     /// `baggage` holds the caller's own baggage (OpenTelemetry's, with the feature `telemetry`),
     /// the fence as `raft.fence.<cluster>.<group>` ([`Fence::from_carrier`] reads it back) and, if
@@ -229,7 +228,7 @@ impl Leadership {
 }
 
 impl Fence {
-    /// Reads the fencing token (fence) of `cluster` and `group` from a message's headers (see
+    /// Reads the fencing token of `cluster` and `group` from a message's headers (see
     /// [`Leadership::carrier`]). Header names are case-insensitive, and several `baggage` headers
     /// count as one. The fence may be repeated with the same value. An `http::HeaderMap` can be
     /// passed as it is.

@@ -1,7 +1,6 @@
-//! Detects calls from inside the *work*, the future that `Elector::while_leader` runs on the
-//! leader. Resigning, transferring and shutting down wait for the work to end, so they would
-//! deadlock if the work itself awaited them. A thread-local records which work is being polled. A
-//! `Session` is one run of the work; all sessions of a term share its lease.
+//! Detects calls from inside the work. Resigning, transferring and shutting down wait for the work
+//! to end, so they would deadlock if the work itself awaited them. A thread-local records which
+//! work is being polled.
 
 use std::cell::RefCell;
 use std::pin::Pin;

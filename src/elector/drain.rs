@@ -1,6 +1,5 @@
-//! Drains a member, as for maintenance: it still votes, but runs no leader-only code (*work*). A
-//! drain checks that another member can run the work, then waits for the handover. The *drain
-//! limit* is something else: the time that work may take to end once it is asked to stop.
+//! Drains a member, as for maintenance: checks that another can run the work, and waits for the
+//! handover.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The shortest timeout for each wait of a drain. Twice the lease grant applies if that is longer.
 const WAIT_MIN: Duration = Duration::from_secs(2);
 
-/// The result of a successful [`Elector::drain`]: no leader-only work runs on this member.
+/// The result of a successful [`Elector::drain`]: no work runs on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DrainDone {
@@ -70,9 +69,9 @@ codes! {
 }
 
 impl Elector {
-    /// Stops this member from running leader-only code (work) in any of its groups, until
-    /// [`Elector::undrain`]. The member still votes and stays ready. In each group that it leads,
-    /// it asks the work to end and hands leadership over before this returns.
+    /// Stops this member from running work in any of its groups, until [`Elector::undrain`]. The
+    /// member still votes and stays ready. In each group that it leads, it asks the work to end and
+    /// hands leadership over before this returns.
     ///
     /// With a data directory the drain survives restarts. A repeated drain changes nothing. Once
     /// the drain is being stored, it takes effect even if this future is dropped.
@@ -84,9 +83,9 @@ impl Elector {
         self.drain_with(false).await
     }
 
-    /// Stops this member from running leader-only code, like [`Elector::drain`], but proceeds even
-    /// if no other member can take over. That code then runs on a member that is unfit or has failed
-    /// recently, or else nowhere.
+    /// Stops this member from running work, like [`Elector::drain`], but proceeds even if no other
+    /// member can take over. The work then runs on a member that is unfit or has failed recently,
+    /// or else nowhere.
     ///
     /// # Errors
     /// [`DrainError`]; each variant documents whether the member is drained.
@@ -94,8 +93,8 @@ impl Elector {
         self.drain_with(true).await
     }
 
-    /// Reverses [`Elector::drain`]: this member may run leader-only code again, in all groups.
-    /// Leadership moves as a result only if the current leader runs no such code, or if
+    /// Reverses [`Elector::drain`]: this member may run work again, in all groups. Leadership moves
+    /// as a result only if the current leader runs none, or if
     /// [`failback_after`](super::ElectorBuilder::failback_after) is set.
     ///
     /// # Errors
@@ -110,7 +109,7 @@ impl Elector {
     }
 
     /// Whether [`Elector::drain`] has taken this member out of service: it still votes, but starts
-    /// no leader-only work until [`Elector::undrain`].
+    /// no work until [`Elector::undrain`].
     #[must_use]
     pub fn is_drained(&self) -> bool {
         self.shared.handle.is_drained.load(Ordering::Relaxed)

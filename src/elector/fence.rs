@@ -1,4 +1,4 @@
-//! The fencing token (*fence*), and the limits shared by every resource that checks one.
+//! The fencing token, and the limits shared by every resource that checks one.
 
 mod error;
 mod postgres;
@@ -18,8 +18,8 @@ use crate::types::Term;
 /// The default limit on a new leader's wait for an unfinished write of an older leader.
 pub const FENCE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The most by which a fencing token (fence) may exceed the highest that a resource has seen, which
-/// is 0 at first. A token further ahead is refused.
+/// The most by which a fencing token may exceed the highest that a resource has seen, which is 0 at
+/// first. A token further ahead is refused.
 ///
 /// Setting `fence_floor` or recovering a disk raises the token by at most 2^31, so the limit allows
 /// over a hundred such jumps between two writes. A larger token is a mistake, such as a timestamp

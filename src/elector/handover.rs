@@ -1,4 +1,4 @@
-//! Resignations and transfers. Both first wait for the *work*, the leader-only code, to end.
+//! Resignations and transfers. Both first wait for the work to end.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::types::{NodeId, Term};
 pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
 
 impl Elector {
-    /// Gives up leadership: asks the leader-only code (the work) to end, waits until it has, and
-    /// resigns. Returns once the other members are notified: at the latest after the work's time to
-    /// stop (`drain_limit`), two election timeouts and [`FAREWELL_MAX`].
+    /// Gives up leadership: asks the work to end, waits until it has, and resigns. Returns once the
+    /// other members are notified: at the latest after the work's time to stop (`drain_limit`), two
+    /// election timeouts and [`FAREWELL_MAX`].
     ///
     /// Inside the work of [`Elector::while_leader`] it does not wait for that work, but returns at
     /// once. A spawned task counts as outside: do not let the work wait for a task that awaits
@@ -43,8 +43,8 @@ impl Elector {
     }
 
     /// Transfers leadership to `to`, or with `None` to the most suitable voter in contact. Asks
-    /// this node's leader-only code (the work) to stop, waits until it has, and returns when the
-    /// successor leads. The span `raft.transfer` links to the caller's current span.
+    /// this node's work to stop, waits until it has, and returns when the successor leads. The span
+    /// `raft.transfer` links to the caller's current span.
     ///
     /// # Errors
     /// [`TransferError::NotLeader`] at once if this node does not lead;

@@ -1,5 +1,4 @@
-//! The `Leadership` handle, with which *work* (the application code that runs only on the leader)
-//! checks its lease and gets its fencing token. A `Session` is one run of the work.
+//! The `Leadership` handle, with which work checks its lease and gets its fencing token.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -15,18 +14,18 @@ use crate::driver::{
 use crate::observer::{HandoverReason, ReportKind, WorkFailure};
 use crate::types::{NodeId, Time, TraceContext, whole_millis};
 
-/// A cancellation token that asks the application's leader-only code to end. Clones share it.
+/// A cancellation token that asks the application's work to end. Clones share it.
 #[derive(Debug, Clone)]
 pub struct CancelToken(CancellationToken);
 
 impl CancelToken {
-    /// Whether the token is cancelled, which means that the leader-only code should end.
+    /// Whether the token is cancelled, which means that the work should end.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.0.is_cancelled()
     }
 
-    /// Waits until the token is cancelled, which means that the leader-only code should end.
+    /// Waits until the token is cancelled, which means that the work should end.
     pub async fn cancelled(&self) {
         self.0.cancelled().await;
     }
@@ -115,11 +114,12 @@ impl Leadership {
         Fence::new(who.cluster.as_str(), who.group.as_str(), lease.term)
     }
 
-    /// Whether this node may start a new job as leader: its lease still runs by its own clock, and
-    /// it is not giving up leadership. Sends no messages, and costs a few nanoseconds.
+    /// Whether this node may start another step as leader. **This is the recommended check.** Its
+    /// lease still runs by its own clock, and it is not giving up leadership. Sends no messages,
+    /// and costs a few nanoseconds.
     ///
-    /// It is `false` once a shutdown, resignation or transfer asks the leader-only code (the work)
-    /// to stop. A job that is already running checks [`Leadership::holds_lease`] before it commits.
+    /// It is `false` once a shutdown, resignation or transfer asks the work to stop. A job that is
+    /// already running checks [`Leadership::holds_lease`] before it commits.
     ///
     /// Once `false`, it stays so. Work that began at [`StartWhen::Elected`] may get `true` while a
     /// former leader's lease still runs: see [`Leadership::is_exclusive`].
@@ -128,8 +128,8 @@ impl Leadership {
         self.session.holds(self.session.lease.now())
     }
 
-    /// Whether this node still holds its lease, even if the work was asked to stop: the current job
-    /// may commit. Sends no messages.
+    /// Use this instead of [`is_valid`](Self::is_valid) before the effect of a step that has
+    /// already begun. It stays `true` when the work is asked to stop, and sends no messages.
     ///
     /// While it is `true`, no successor is exclusive. It becomes `false` when the lease lapses, the
     /// term ends, the drain limit passes, or the work ends. The first `false` is final.
@@ -143,6 +143,9 @@ impl Leadership {
         self.session.holds_lease()
     }
 
+    /// Use this instead of [`is_valid`](Self::is_valid) in work that starts at
+    /// [`StartWhen::Elected`].
+    ///
     /// Whether this node is the only leader right now: the leadership is valid, and the leases of
     /// all former leaders have ended. `false` once the work is asked to stop.
     #[must_use]
@@ -175,6 +178,8 @@ impl Leadership {
         if self.session.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
+    /// Use this instead of [`is_valid`](Self::is_valid) to give a call a deadline.
+    ///
     /// The end of the lease unless it is renewed, on the clock of
     /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost or the work is
     /// asked to stop.
@@ -186,6 +191,8 @@ impl Leadership {
         self.session.valid_until()
     }
 
+    /// Use this instead of [`is_valid`](Self::is_valid) if you cannot trust this host's clock.
+    ///
     /// Confirms with a quorum that this node still leads. Takes one round trip.
     ///
     /// # Errors
@@ -213,8 +220,10 @@ impl Leadership {
         self.session.stop_requested().await
     }
 
+    /// Use this instead of [`lost`](Self::lost) to abort a step that can no longer commit.
+    ///
     /// Waits until [`Leadership::holds_lease`] is `false`, and returns why. A request to stop does
-    /// not end this wait: use it to abort a job that can no longer commit.
+    /// not end this wait.
     ///
     /// At the drain limit [`Elector::while_leader`](super::Elector::while_leader) drops the work
     /// without polling it again, so only other tasks see [`LossCause::DrainLimit`].
@@ -262,6 +271,8 @@ impl Leadership {
         if self.is_valid() { Ok(()) } else { Err(self.loss_cause()) }
     }
 
+    /// Use this instead of [`lost`](Self::lost) in code that should not have the leadership itself.
+    ///
     /// Returns a token that is cancelled when leadership is lost or the work is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancelToken {
@@ -319,8 +330,8 @@ impl Leadership {
     }
 
     /// Gives up leadership without waiting: every clone becomes invalid, and the cancellation token
-    /// fires. The node steps down once its leader-only code (the work) has ended, or the last clone
-    /// of the handle from `Elector::campaign` is dropped.
+    /// fires. The node steps down once its work has ended, or the last clone of the handle from
+    /// `Elector::campaign` is dropped.
     ///
     /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads.
     pub fn resign(&self) {
@@ -390,10 +401,10 @@ impl Leadership {
     /// Transfers leadership to `to`, or with `None` to the most suitable voter in contact. Begins
     /// at once, even if not awaited. The span `raft.transfer` links to the caller's current span.
     ///
-    /// The transfer asks the leader-only code (the work) to stop, and waits until it has. Awaited
-    /// inside that work, this returns [`TransferError::AfterThisWork`] once the transfer is
-    /// certain: the work should then return, and `while_leader` runs it again when this node next
-    /// leads. After a refusal, the work goes on.
+    /// The transfer asks the work to stop, and waits until it has. Awaited inside that work, this
+    /// returns [`TransferError::AfterThisWork`] once the transfer is certain: the work should then
+    /// return, and `while_leader` runs it again when this node next leads. After a refusal, the
+    /// work goes on.
     ///
     /// Do not await this in a task that the work waits for, or while you hold the handle from
     /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.

@@ -1,5 +1,4 @@
-//! Reads and changes the *record*, the single replicated log entry. It holds the members, and one
-//! small value that the application can set (*proclaim*).
+//! Reads and changes the replicated record: the members, and the application's proclaimed value.
 
 use bytes::Bytes;
 

@@ -63,27 +63,27 @@ pub struct Readiness {
 }
 
 impl Elector {
-    /// Returns this member's health, whatever its role. For a liveness probe use
-    /// [`Health::is_alive`], for a readiness probe [`Elector::readiness`].
+    /// Use this for a liveness probe of your own, with [`Health::is_alive`]. It does not depend on
+    /// the member's role.
     #[must_use]
     pub fn health(&self) -> Health {
         self.shared.handle.health.current()
     }
 
-    /// Watches the health and the readiness of this member.
+    /// Use this instead of polling [`health`](Self::health) and [`readiness`](Self::readiness).
     #[must_use]
     pub fn watch_health(&self) -> HealthWatch {
         self.shared.handle.health.clone()
     }
 
-    /// Returns the response to an HTTP readiness probe. The gRPC transport answers gRPC probes
-    /// itself.
+    /// Use this to answer `GET /ready` from a server of your own. The member's port answers it
+    /// already.
     #[must_use]
     pub fn readiness(&self) -> Readiness {
         self.readiness_with(self.shared.handle.health.unready())
     }
 
-    /// Returns the response to the probe that gates a rollout, as `GET /ready/work` does.
+    /// Use this to answer `GET /ready/work`, which gates a rollout, from a server of your own.
     ///
     /// It passes if the member is [ready](Elector::readiness), and in each of its groups work waits
     /// for leadership, runs, or has finished without an error. Work that waits to be retried counts.

@@ -21,8 +21,9 @@ const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNDECLARED_LISTED: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Elector {
-    /// Returns this member's status, for an application's own status page. `GET /status` on the
-    /// members' port and `hustings status` show the same.
+    /// Returns this member's verdict, its conditions, and the state of its work and its jobs.
+    /// **This is the recommended way to ask about health.** `GET /status` and `hustings status`
+    /// show the same.
     ///
     /// Sends no messages. If the driver is blocked or has ended, it returns within a second and
     /// without [`Status::members`].
@@ -83,6 +84,8 @@ impl Elector {
         }
     }
 
+    /// Use this instead of [`status`](Self::status) for the protocol's view of the other members.
+    ///
     /// Returns this node's latest knowledge of every member: its role, term, membership record,
     /// disk state and whether it votes. Returns `None` once this node has stopped.
     ///
@@ -122,7 +125,8 @@ impl Elector {
         }
     }
 
-    /// Returns this member's ongoing problems, such as a lost quorum. Empty on a healthy member.
+    /// Use this instead of [`status`](Self::status) for only the ongoing problems, such as a lost
+    /// quorum. It is empty on a healthy member.
     #[must_use]
     pub fn conditions(&self) -> Vec<Condition> {
         self.shared.handle.conditions.borrow().clone()

@@ -1,4 +1,4 @@
-//! Starts, stops and restarts the *work*: the application code that runs only on the leader.
+//! Starts, stops and restarts the work.
 
 use std::error::Error;
 use std::future::{Future, poll_fn};
@@ -26,6 +26,8 @@ pub(crate) enum Outcome {
 }
 
 impl Elector {
+    /// Use this instead of `Service` to handle both the work's errors and the shutdown yourself.
+    ///
     /// Runs `work` each time this node becomes leader. Returns when a run of `work` ends by itself
     /// while this node still leads.
     ///
@@ -102,6 +104,8 @@ impl Elector {
         }
     }
 
+    /// Use this instead of `Service` for one of several groups, or without the feature `service`.
+    ///
     /// Runs `work` whenever this node leads, until `signal` completes: the main loop of a service.
     /// **When it returns, this member has stopped**, as after [`Elector::shutdown`], and the
     /// program may end.

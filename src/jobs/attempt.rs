@@ -145,6 +145,10 @@ impl Running {
             (None, _) => None,
         };
 
+        if limit.is_none() && work_timeout.is_none() && start.attempt == 1 {
+            log::unlimited_run(&lead.session, &plan.jobs[start.job]);
+        }
+
         // The watchdog thread moves leadership if the job blocks the scheduler's thread too.
         let backstop = match limit {
             Some(Limit::Duration(limit) | Limit::Silence(limit)) => {

@@ -5,12 +5,6 @@
 //!
 //! A job is *held* while a handover keeps it from starting. Its due times are then made up one by
 //! one. After other delays only the newest runs, and the rest are *missed*.
-//!
-//! An `Entry` (`job_table.rs`) is one job's row in that replicated table. `next` is its earliest
-//! due time that has not started, and `ran` has the sorted ranges. `term` is that of the last
-//! attempt, `at` is when its outcome was set, and `held` is when a hold was last confirmed. Each
-//! range has the `term` in which it began, and the number of due times `missed` just before it. A
-//! *draining* leader is handing over, and starts no more runs.
 
 use std::time::Duration;
 

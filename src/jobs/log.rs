@@ -1,8 +1,4 @@
 //! Writes the log lines of jobs. They are deferred, so that a blocked log delays no run.
-//!
-//! A *run* is a job's execution for one due time, and may take several *attempts*. It *gives up* if
-//! it ends without success. `Session` is the leadership under which the jobs run, `Table` their
-//! replicated state, and `Plan` the jobs that this process declares.
 
 use super::machine::{Report, short_error};
 use super::plan::Plan;
@@ -127,6 +123,17 @@ pub(super) fn dropped_jobs(session: &Session, table: &Table, plan: &Plan) {
         let text = format!(
             "this leader does not declare {dropped:?}, which the leader before did. Those jobs do not run now. Unless a \
              deploy removes them, declare all jobs in one list, in every process"
+        );
+        warn(session, text);
+    }
+}
+
+/// Warns of a run without a timeout, if no other will soon be overdue behind it.
+pub(super) fn unlimited_run(session: &Session, job: &super::plan::Spec) {
+    if job.schedule.as_ref().is_some_and(super::plan::is_always_rare) {
+        let text = format!(
+            "job {} has no timeout, so if this run hangs, nothing shows that before the next is due. Set one",
+            job.name
         );
         warn(session, text);
     }

@@ -4,9 +4,6 @@
 //! The caller commits the value from `take_write` before it starts what `propose` has returned, or
 //! acknowledges an `order`, and calls none of them while a write is in flight. It then reports each
 //! attempt to `confirm` and `end`, or to `withdraw`.
-//!
-//! The *plan* lists the jobs that this leader declares. The *table* (src/job_table.rs) is their
-//! replicated state. A run is *unfinished* until it succeeds, gives up or is cancelled.
 
 mod ends;
 mod moves;

@@ -152,7 +152,7 @@ impl Plan {
 }
 
 /// Checks two periods in a row, since one may be the night of a job such as `*/5 9-17 * * *`.
-fn is_always_rare(schedule: &Schedule) -> bool {
+pub(super) fn is_always_rare(schedule: &Schedule) -> bool {
     let times = [WallTime(0), schedule.after(WallTime(0))];
     times.into_iter().all(|time| schedule.period_at(time) >= RARE_PERIOD)
 }

@@ -1,6 +1,5 @@
-//! Reads and writes the *job table* (`job_table.rs`), which has each job's due times and attempts.
-//! It is replicated as the group's proclaimed value, so that the next leader continues from it. A
-//! `Store` writes only in the term of its `Session`, which is one run of the leader's work.
+//! Reads and writes the job table, which is replicated as the group's proclaimed value. A `Store`
+//! writes only in the term of its `Session`.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
 //! Runs each attempt of a Rust job as a task or a thread, so that it leaves the others alone.
 //!
-//! `scheduler.rs` decides when an attempt starts. Each attempt has its own `Leadership`, which
-//! shares the member's lease but can be cancelled alone. A *continuous* job has no schedule, and so
-//! no `due` time. A job *gives up* by returning the error `GiveUp`.
+//! Each attempt has its own `Leadership`, which shares the member's lease but can be cancelled
+//! alone.
 
 use std::future::pending;
 use std::panic::resume_unwind;

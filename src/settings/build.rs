@@ -25,6 +25,8 @@ impl Settings {
                 .checked_builder(TransportKind::Custom)?
                 .refuse_default_transport(error.reason, error.to_string()),
         };
+
+        self.warn_of_lost_tolerance();
         if self.single && self.data.is_none() && !self.volatile {
             tracing::warn!(
                 target: "hustings::election",

@@ -1,12 +1,4 @@
 //! Checks that the settings are complete and agree with each other.
-//!
-//! Settings come from several sources, such as a file, variables and flags. `has` tests whether a
-//! key is set, and `cite` names it with its source (settings.rs). `advise`, `suggest` and `or_set`
-//! append a remedy to an error (error.rs).
-//!
-//! The members are given in one of three ways: `peers` lists them, `single` means only this one,
-//! and `statefulset.service` means the *pods* of a Kubernetes StatefulSet. The first
-//! `bootstrap_replicas` pods create the cluster, and later ones join it.
 
 use std::time::Duration;
 

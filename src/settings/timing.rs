@@ -1,7 +1,5 @@
-//! Derives the timeouts from `tolerate_pauses` (the *tolerance*), `heartbeat` and `timing`.
-//!
-//! The tolerance is the longest pause of a process or the network that a leader must survive. If
-//! the keys contradict each other, the error names one of them and suggests a value that works.
+//! Derives the timeouts from `tolerate_pauses`, `heartbeat` and `timing`. If the keys contradict
+//! each other, the error names one of them and suggests a value that works.
 
 use std::time::Duration;
 
@@ -28,6 +26,21 @@ impl Settings {
         let has_default = !self.single && !LEASE_KEYS.iter().any(|key| self.has(key));
         let pause = self.tolerate_pauses.or(has_default.then_some(TOLERATE_PAUSES));
         pause.filter(|pause| !pause.is_zero())
+    }
+
+    /// Warns if a key has turned the default tolerance off, and the lease now bears less.
+    pub(super) fn warn_of_lost_tolerance(&self) {
+        let Some(key) = LEASE_KEYS.into_iter().find(|key| self.has(key)) else { return };
+        let is_short = self.derived_timing().is_ok_and(|it| it.tolerated_pause() < TOLERATE_PAUSES);
+
+        if is_short && self.tolerate_pauses.is_none() && !self.single {
+            tracing::warn!(
+                target: "hustings::election",
+                "{} turns the default tolerance off, so a pause of under 2 s can stop the work. Remove it, or set \
+                 tolerate_pauses to off to accept this",
+                self.cite(key)
+            );
+        }
     }
 
     /// Validates the timing keys, and returns the timing to set on the `ElectorBuilder`. With

@@ -123,6 +123,17 @@ async fn a_majority_that_does_not_answer_may_have_a_leader() {
     assert!(code == 1 && out.contains("UNKNOWN (page)"), "{out}");
 }
 
+#[tokio::test]
+async fn a_closed_pipe_does_not_hide_the_verdict() {
+    let [a, ..] = group(|[a, ..]| a["conditions"] = json!([condition("bad", "page", true)])).await;
+    let (_, without_reader) = std::io::pipe().unwrap();
+
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+    let exit = command.args(["status", &a]).stdout(without_reader).status().await.unwrap();
+
+    assert_eq!(exit.code(), Some(1));
+}
+
 async fn assert_verdict(arguments: &[&str], exit: i32, verdict: &str) -> String {
     let (code, out, err) = ask(&[&["status", "--timeout", "60s"], arguments].concat()).await;
     assert_eq!((code, out.lines().nth(1).map(str::trim)), (exit, Some(verdict)), "{out}{err}");

@@ -1,5 +1,7 @@
 //! An error keeps its causes: all of them in the log, and the root cause in the status.
 
+#![allow(deprecated, reason = "`Task::attempt` must keep working")]
+
 use std::fmt;
 
 use hustings::jobs::{Job, Jobs};

@@ -49,7 +49,8 @@ async fn a_refusal_has_its_reason_and_costs_a_step_no_retry() {
         db.execute(change, ()).unwrap();
 
         let step = async |_| Ok(write(&db, &lead)?);
-        let ended = Task::announce("trip").attempt(&lead, "a", Retry::times(0), step).await;
+        let task = Task::announce("trip");
+        let ended = task.attempt_stored(&lead, "a", Retry::times(0), async |_| Ok(()), step).await;
 
         let error = *ended.expect_err("it ends the work").downcast().unwrap();
         assert!(

@@ -101,13 +101,14 @@ def test_under_gunicorn_with_preload_only_the_master_leads(start_standby, folder
     workers = {wait_for("an answer", lambda: http_json(port, "/")) for _ in range(4)}
     assert len(workers) == 4 and holder not in workers
     assert "finishes" not in member.output()
+    assert "the work starts under --preload" in member.output()
     assert_clean_exit(member)
     assert member.output().count("has fence") == 1
     assert f"fence {fence} finishes its job" in member.output()
 
 
 def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
-    copy_blocks(JOBS, folder)
+    copy_blocks("docs/python.md", folder)
     (folder / "scheduler.py").write_text(WSGI + "jobs = [hustings.Job('work', work)]")
     member = start_standby(*gunicorn(free_port(), "--preload", "scheduler:app"))
 
@@ -125,6 +126,7 @@ def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
     os.kill(second[0], signal.SIGKILL)
     third = wait_for("a third holder", lambda: holders()[2:])[0]
     assert first[1] < second[1] < third[1]
+    assert "the work starts under" not in member.output()
     assert_clean_exit(member)
 
 
@@ -134,7 +136,7 @@ def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
         (["README.md"], "uvicorn app:app --port 0"),
         ([SERVICE], "uvicorn app:app --port 0"),
         ([JOBS], "uvicorn app:app --port 0"),
-        ([JOBS], "python scheduler.py"),
+        (["docs/python.md"], "python scheduler.py"),
         ([JOBS, FENCING], "uvicorn app:app --port 0"),
         (["clients/python/README.md"], "python main.py"),
     ],
@@ -153,3 +155,11 @@ def test_the_documented_tests_pass(folder, pages):
         copy_blocks(page, folder)
     with Process([sys.executable, "-m", "pytest"], folder / "pytest.log") as pytest_:
         assert pytest_.child.wait() == 0
+
+
+def test_work_that_starts_while_django_loads_is_warned_of(folder):
+    (folder / "shop.py").write_text("import hustings; hustings.blocking.start(print)")
+    script = "import django.conf; django.conf.settings.configure(INSTALLED_APPS=['shop']); django.setup()"
+
+    with Process([sys.executable, "-c", script], folder / "log", {"HUSTINGS_LEAD": "never"}) as app:
+        app.wait_for("while Django loads its apps")

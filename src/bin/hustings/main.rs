@@ -110,7 +110,9 @@ fn main() -> ExitCode {
         Err(help) => help.exit(),
     };
 
-    let mut out = io::BufWriter::new(output::Escaped::new(io::stdout()));
+    let may_be_endless = matches!(arguments.command, Command::Watch(_) | Command::Sim(_));
+    let stdout = output::Stdout { stops_without_reader: may_be_endless };
+    let mut out = io::BufWriter::new(output::Escaped::new(stdout));
     let result = match arguments.command {
         Command::Run(arguments) => return run::run(&arguments),
         Command::Status(arguments) => block_on(status::run(arguments, &mut out)),
@@ -118,7 +120,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => block_on(watch::run(arguments, &mut out)),
         Command::Order(command) => block_on(admin::run(command, &mut out)),
         Command::Drain(command) => block_on(drain::run(command, &mut out)),
-        // A closed pipe must not change its verdict, so it does not use `out`.
+        // No failed write may interrupt it, so it does not use `out`.
         Command::Trial(arguments) => return exit_code(block_on(trial::run(&arguments))),
         Command::Job(command) => block_on(job::run(command, &mut out)),
         Command::Check(arguments) => check::run(&arguments, &mut out),
@@ -139,7 +141,7 @@ fn exit_code(result: io::Result<Verdict>) -> ExitCode {
         Ok(Verdict::Success) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::from(1),
         Ok(Verdict::Inconclusive | Verdict::InvalidInput) => ExitCode::from(2),
-        // The reader closed the pipe, as in `hustings ... | head`.
+        // The reader closed the pipe, as in `hustings watch | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         // A failed write, or invalid input that a command wrapped with `io::Error::other`.
         Err(error) => {

@@ -1,4 +1,4 @@
-//! Escapes any control characters that are left in output before it reaches a terminal.
+//! The output streams, which escape control characters and can outlast a closed pipe.
 
 use std::io::{self, Write};
 
@@ -11,6 +11,33 @@ pub(crate) struct Escaped<W> {
     to: W,
     /// The first bytes of a character whose rest is still to come.
     pending: Vec<u8>,
+}
+
+/// The standard output stream. If its reader is gone, a command that goes on keeps its exit status.
+pub(crate) struct Stdout {
+    pub(crate) stops_without_reader: bool,
+}
+
+impl Stdout {
+    fn ignores(&self, error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::BrokenPipe && !self.stops_without_reader
+    }
+}
+
+impl Write for Stdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match io::stdout().write(bytes) {
+            Err(error) if self.ignores(&error) => Ok(bytes.len()),
+            result => result,
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match io::stdout().flush() {
+            Err(error) if self.ignores(&error) => Ok(()),
+            result => result,
+        }
+    }
 }
 
 /// The standard error stream, for everything but a progress line.

@@ -3,9 +3,6 @@
 //! A group's *reporter* is its leader, or else another member that replied. Its view is *partial*
 //! if the other members were not queried or cannot be reached from here, so that their silence is
 //! no fault.
-//!
-//! A `Survey` (`survey.rs`) has the replies to one poll of the members, by group. A member is
-//! *absent* if it did not reply. The `Verdict` becomes the exit status.
 
 pub(crate) mod health;
 pub(crate) mod jobs;

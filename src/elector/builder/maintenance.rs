@@ -42,9 +42,9 @@ impl Options {
 }
 
 impl ElectorBuilder {
-    /// Makes this member a witness, which votes but never runs leader-only code: for example, a
-    /// small third machine beside two replicas. Its [`while_leader`](crate::Elector::while_leader)
-    /// calls wait without running their closure, so that all three can run one program.
+    /// Makes this member a witness, which votes but never runs work: for example, a small third
+    /// machine beside two replicas. Its [`while_leader`](crate::Elector::while_leader) calls wait
+    /// without running their closure, so that all three can run one program.
     ///
     /// A witness needs a data directory like any voter. It can win an election, and must if it
     /// alone has the newest membership record. It hands over once another member has the record.

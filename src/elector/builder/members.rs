@@ -1,6 +1,4 @@
 //! The builder's membership settings: the peer list, `StatefulSet` discovery and automatic joins.
-//! The *record* is the single replicated log entry, which holds the membership. To *bootstrap* a
-//! cluster is to create its first record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -128,6 +128,7 @@ impl ElectorBuilder {
             warnings::no_timing(&configs[0]);
         }
         warnings::risky_settings(&configs[0]);
+        warnings::time_to_stop(self.drain_limit, self.tolerance);
 
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();

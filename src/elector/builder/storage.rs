@@ -1,4 +1,4 @@
-//! Configures and opens the storage of the *hard state*: the term, vote and membership record.
+//! Configures and opens the storage of the term, the vote and the membership record.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

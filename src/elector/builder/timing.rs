@@ -11,6 +11,9 @@ use crate::elector::groups;
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ElectorBuilder {
+    /// Use this instead of [`tolerate_pauses`](Self::tolerate_pauses) to choose each duration
+    /// yourself.
+    ///
     /// Sets the heartbeat interval and the timeouts. Give every member the same. The default is
     /// [`Timing::default`]. With more than 200 [groups](ElectorBuilder::start_groups), it is
     /// [`Timing::of`] a heartbeat interval of 50 ms for every 200 groups, rounded up.
@@ -27,6 +30,9 @@ impl ElectorBuilder {
         self
     }
 
+    /// Use this instead of [`tolerate_pauses`](Self::tolerate_pauses) for the fastest failover, on
+    /// hosts that never stall.
+    ///
     /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
     /// its host or in the network has been late for ten seconds; the other durations of
     /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
@@ -44,9 +50,10 @@ impl ElectorBuilder {
         self
     }
 
-    /// Keeps the leader and its leader-only code (the work) running through pauses of up to
-    /// `longest`, whether of the leader, of other members or of the network. Two seconds suit most
-    /// services. Give all members the same value; you can change it in a rolling restart.
+    /// Keeps the leader and its work running through pauses of up to `longest`, whether of the
+    /// leader, of other members or of the network. **This is the recommended way to set the
+    /// timing.** Two seconds suit most services. Give all members the same value; you can change it
+    /// in a rolling restart.
     ///
     /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness,
     /// readiness and the limits for a stalled disk tolerate the same pause. `longest` is added to

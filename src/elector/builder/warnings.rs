@@ -1,5 +1,7 @@
 //! Logs warnings at start about settings that weaken a guarantee.
 
+use std::time::Duration;
+
 use crate::config::{Config, TOLERANCE_RECOMMENDED};
 
 pub(super) fn risky_settings(config: &Config) {
@@ -15,6 +17,21 @@ pub(super) fn risky_settings(config: &Config) {
             target: "hustings::election", node = %config.node,
             "the member list has two voters: a quorum needs both, so there is no leader while either is down or \
              restarts. Add a third member, which may be a witness"
+        );
+    }
+}
+
+/// Logs the grace period that the platform must allow, if the usual 30 s are too few.
+pub(super) fn time_to_stop(drain_limit: Duration, tolerance: Option<Duration>) {
+    // An unanswered handover, a hung disk, and a stuck collector or log.
+    let longer_pauses = tolerance.unwrap_or_default().saturating_sub(TOLERANCE_RECOMMENDED);
+    let needed = drain_limit.saturating_add(Duration::from_secs(20) + longer_pauses * 3);
+
+    if needed > Duration::from_secs(30) {
+        tracing::info!(
+            target: "hustings::service",
+            "allow this member {} s between SIGTERM and SIGKILL, or a handover can become a crash",
+            needed.as_secs_f64().ceil()
         );
     }
 }

@@ -1,5 +1,5 @@
-//! Writes the `baggage` header within the grammar and the limits of W3C Baggage. A *member* is one
-//! `key=value` entry. Ours hold a leader's fencing token (fence) and its election's trace context.
+//! Writes the list members of the `baggage` header within the grammar and the limits of W3C
+//! Baggage.
 
 use std::fmt::Write as _;
 

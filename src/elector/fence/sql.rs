@@ -1,4 +1,4 @@
-//! The SQL that checks a fencing token (*fence*) in SQLite and PostgreSQL, to refuse old leaders.
+//! The statements for an application that checks the fencing token itself.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Admits the writes of one leader at a time, in the order of their fencing tokens (*fences*).
+//! Admits the writes of one leader at a time, in the order of their fencing tokens.
 //!
-//! This runs at the resource that the leaders write to. Checking the fence alone would let a slow
-//! write of the former leader land after the new leader's, so each write holds a `Pass`. A *group
-//! key* is a hash of the cluster and group names: fences of different groups are not comparable.
+//! This runs at the resource that the leaders write to. Checking the token alone would let a slow
+//! write of the former leader land after the new leader's, so each write holds a `Pass`. Tokens of
+//! different groups are not comparable.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

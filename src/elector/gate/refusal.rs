@@ -1,4 +1,4 @@
-//! The error of a `FenceGate` that refuses a leader's fencing token (*fence*).
+//! The error of a `FenceGate` that refuses a fencing token.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -1,8 +1,4 @@
 //! Tests that a `FenceGate` orders the writes of successive leaders, and bounds their waits.
-//!
-//! A gate (`elector/gate.rs`) is a lock around a resource. It refuses a *fence* (fencing token)
-//! that is older than the newest it has seen. `enter` locks it exclusively, and `share` for
-//! concurrent use by one leader. A newer leader waits at most `wait_max`, and then gets `Busy`.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};

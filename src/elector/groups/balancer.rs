@@ -1,16 +1,7 @@
 //! Balances the groups in the background: after a first start, and always with `rebalance_after`.
 //!
-//! Members do not coordinate. Each knows every group's leader, so all arrive at the same plan, and
-//! each makes its own moves in it.
-//!
-//! A *group* is an independent election, and a member's *load* is the number of groups that it
-//! leads. A *move* hands one group over from a *donor* to a *target*. A *survey* reads the state of
-//! all groups on this member, and a *sample* that of one.
-//!
-//! The *first start* (`first_start.rs`) is a limited period after a new cluster's first election,
-//! which each move extends. `plan.rs` computes the moves. A `Receiver` (`receiver.rs`) gives a
-//! target its *allowance*: no group until it has been able to work for a while, and then growing
-//! batches.
+//! Members do not coordinate. Each knows every group's leader, so all arrive at the same plan
+//! (`plan.rs`). Each makes its own handovers in it, as fast as `receiver.rs` allows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

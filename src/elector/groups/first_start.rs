@@ -1,11 +1,9 @@
 //! The period after a cluster's first start, in which the balancer (balancer.rs) spreads the
 //! leaders of the groups over the members, even if the user has not turned it on with
-//! `rebalance_after`. A *move* is the handover of one group.
+//! `rebalance_after`. Each handover extends it.
 //!
 //! Members take turns to campaign first in the groups, but that is not enough: a member may start
 //! late, its application may ask to lead late, or it may be a witness, which only votes.
-//!
-//! A `Survey` (survey.rs) holds this member's current report on each of its groups.
 
 use std::time::Duration;
 

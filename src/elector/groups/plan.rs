@@ -1,6 +1,5 @@
-//! Plans the fewest handovers (*moves*) that even out how many groups each member leads. A *group*
-//! is an independent election, named here by its index. A *donor* is a member that may give up
-//! some.
+//! Plans the fewest handovers that even out how many groups each member leads. Groups are
+//! identified by their index.
 
 use std::collections::BTreeMap;
 

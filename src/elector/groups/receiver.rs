@@ -1,10 +1,6 @@
-//! Decides when the balancer may hand groups (independent elections) over to another member, and
-//! how many at once. That member must first have been *able* to run their work for a while. It then
-//! gets growing batches, and waits longer each time that it does not keep them. Its *load* is the
-//! number of groups that it leads.
-//!
-//! `balancer.rs` keeps a `Receiver` for each other member, and updates it after each *survey*, a
-//! reading of the state of all local groups.
+//! Decides when the balancer may hand groups over to one other member, and how many at once. That
+//! member must first have been able to run their work for a while. It then gets growing batches,
+//! and waits longer each time that it does not keep them.
 
 use std::time::Duration;
 

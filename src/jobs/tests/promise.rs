@@ -1,11 +1,6 @@
 //! Tests what a schedule guarantees (`docs/guide/4-jobs.md`), under seeded crashes, lost writes,
-//! failures and clock faults. A *run* is one due time of a job. It never starts early, overlaps
+//! failures and clock faults. A run never starts early, overlaps
 //! another or repeats after a committed success, and is retried until its attempts are used up.
-//!
-//! `Leaders` (`jobs/tests.rs`) drives the scheduler's state machine without a cluster. `commit`
-//! stores its job table, `start` proposes and commits the due attempts, and `elect` replaces it
-//! with one that knows only the committed table. `Admission::Nothing` is that of a leader that is
-//! handing over: it leaves the due runs to its successor.
 
 use std::collections::BTreeMap;
 

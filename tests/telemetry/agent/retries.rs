@@ -1,5 +1,7 @@
 //! `Task::attempt` and `Task::take_over` in a queue, in virtual time.
 
+#![allow(deprecated, reason = "`Task::attempt` must keep working")]
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

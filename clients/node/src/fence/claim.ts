@@ -12,7 +12,7 @@ import { brokenError, type Session } from "./session.js";
 export const WAITS = 3;
 const WAIT_MAX_DEFAULT = 2000;
 const TOLERANCE_DEFAULT = 2000;
-const OUTDATED = "a newer leader has written, or the token is implausible. See the table raft_fence";
+const OUTDATED = "a newer leader has written, or the token is implausible. If this cluster is new, reset the table raft_fence";
 const REFUSALS: Record<string, string | undefined> = {
   outdated: OUTDATED,
   implausible: OUTDATED,

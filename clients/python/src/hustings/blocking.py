@@ -21,13 +21,14 @@ import math
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
 from . import _connection, _django, _exit, _leadership, _who_leads, _work
-from ._errors import HustingsError
+from ._errors import HustingsError, log
 from ._job import NEEDS_BLOCKING, Job, jobs_of
 from ._single_loop import WorkFailed
 from ._spans import preload, traced
@@ -36,6 +37,15 @@ __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
 T = TypeVar("T")
 R = TypeVar("R")
+
+# The module and function of callers that run in a process which should not lead.
+_WRONG_CALLERS = {
+    (
+        "django.apps.registry",
+        "populate",
+    ): "while Django loads its apps, so also in migrate and shell",
+    ("gunicorn.arbiter", "setup"): "under --preload, so in gunicorn's master and in no worker",
+}
 
 
 class Leadership(_leadership.BaseLeadership):
@@ -94,6 +104,7 @@ def start(
         NoSocketError: There is no member.
         RefusedError: The member finds a job invalid, or is too old to run jobs.
     """
+    _warn_of_wrong_process()
     runner = _Runner(work, socket, is_background=True)
     with runner.leaving_if_interrupted():
         runner.connect()
@@ -124,6 +135,12 @@ def leader(*, socket: str | os.PathLike[str] | None = None) -> _who_leads.Leader
     """Asks the local member who leads. It returns and raises as `hustings.leader` does."""
     answer = _who_leads.ask(socket)
     return answer.result() if isinstance(answer, Future) else answer
+
+
+def _warn_of_wrong_process() -> None:
+    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+        if where := _WRONG_CALLERS.get((frame.f_globals.get("__name__", ""), frame.f_code.co_name)):
+            log.warning("the work starts %s. Start it in a hook such as post_worker_init", where)
 
 
 def _refuse_green_threads() -> None:

@@ -12,7 +12,7 @@ use tracing_subscriber::prelude::*;
 use super::stderr;
 
 /// The targets that are logged at INFO by default. All others are logged at WARN.
-const INFO_TARGETS: [&str; 2] = ["hustings::run", "hustings::jobs"];
+const INFO_TARGETS: [&str; 3] = ["hustings::service", "hustings::run", "hustings::jobs"];
 
 /// Logs the default lines, admin commands, and whatever `RUST_LOG` selects.
 ///

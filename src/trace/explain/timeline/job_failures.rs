@@ -94,7 +94,7 @@ impl<'h> Finder<'h> {
                 self.found.push(failing.end(event.at));
             }
             Fact::Alive(sign) if sign.role == Role::Leader || !self.open.is_empty() => {
-                self.apply_sign(event.at, sign)
+                self.apply_sign(event.at, sign);
             }
             _ => {}
         }

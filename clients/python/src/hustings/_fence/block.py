@@ -72,6 +72,11 @@ async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
             await _verify(driver, claim, use, has_mark)
 
 
+def is_in_block(driver: Driver) -> bool:
+    use = _uses.get(id(driver.db))
+    return use is not None and use.open_blocks > 0
+
+
 def _is_deferred(driver: Driver, claim: Claim) -> bool:
     return claim.is_shared and driver.has_advisory_locks()
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -12,9 +13,12 @@ from django.db import connections  # type: ignore[import-untyped]
 from django.db.transaction import atomic  # type: ignore[import-untyped]
 from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
-from .._errors import HustingsError
+from .._errors import HustingsError, log
 from . import sql
+from .block import is_in_block
 from .driver import Driver, State, broken_error, first_text, savepoint_error
+
+_WRITE = re.compile(r"\s*(INSERT(?! INTO raft_fence)|UPDATE|DELETE)\b", re.IGNORECASE)
 
 
 class Django(Driver):
@@ -86,6 +90,28 @@ class Django(Driver):
             elif self.db.needs_rollback:
                 # `atomic` would roll back in silence.
                 raise broken_error()
+
+            for index in range(len(callbacks_before), len(self.db.run_on_commit)):
+                savepoints, callback, *options = self.db.run_on_commit[index]
+                self.db.run_on_commit[index] = (savepoints, self._watched(callback), *options)
+
+    def _watched(self, callback: Callable[[], object]) -> Callable[[], object]:
+        """Warns if an `on_commit` callback writes outside a fenced block of its own."""
+        # A test may compare the callbacks that it has captured.
+        if self.is_in_test_case():
+            return callback
+
+        def check(execute: Callable[..., object], statement: object, *rest: object) -> object:
+            if _WRITE.match(str(statement)) and not is_in_block(self):
+                log.warning("%r writes in on_commit, unfenced. Give it a fenced block", callback)
+            return execute(statement, *rest)
+
+        @functools.wraps(callback)
+        def watched() -> object:
+            with self.db.execute_wrapper(check):
+                return callback()
+
+        return watched
 
     @contextlib.asynccontextmanager
     async def timing(self, record: Callable[[float], None]) -> AsyncIterator[None]:
