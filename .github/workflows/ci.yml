@@ -1,4 +1,4 @@
-# The README's commands and the lints. `.ci/run` and `.ci/full` test much more: see docs/internals/contributing.md.
+# The README's commands, the lints, the clients and the API. `.ci/run` and `.ci/full` test much more: see docs/internals/contributing.md.
 name: CI
 
 on:
@@ -75,3 +75,31 @@ jobs:
         run: cargo doc --locked --no-deps --all-features
         env:
           RUSTDOCFLAGS: -D warnings
+
+  clients-and-api:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      # The API checks compare with the last release.
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: Install the tools
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes postgresql python3-venv
+          .ci/install
+          echo "$HOME/.cache/hustings-tools/bin" >>"$GITHUB_PATH"
+      - run: cargo build --locked --all-features --bin hustings
+      # The FastAPI example needs Jaeger.
+      - name: Python package
+        run: >-
+          worker-python -m pytest --numprocesses 4 --dist loadgroup clients/python/tests
+          --ignore clients/python/tests/test_fastapi_example.py
+      - name: Node package and conformance
+        run: .ci/clients test
+      - name: API of the clients
+        run: .ci/clients api
+      - name: API of the crate
+        run: .ci/semver
