@@ -16,6 +16,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parents[2] / "clients/python/src"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
 
 from batches import Trial, run_batch
 from faults import FAULTS

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-import http.client
 import json
 import signal
 from abc import ABC, abstractmethod
 from time import monotonic
 from typing import Any
+
+from processes import http_get
 
 from groups import Groups
 from servers import Server, Servers
@@ -124,8 +124,4 @@ class EtcdCluster(Cluster):
 
 def get(port: int, path: str) -> tuple[int, bytes]:
     """Returns the status and the body of a response."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=REQUEST_TIMEOUT)
-    with contextlib.closing(connection):
-        connection.request("GET", path)
-        response = connection.getresponse()
-        return response.status, response.read()
+    return http_get(port, path, REQUEST_TIMEOUT)

@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parents[2] / "clients/python/src"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
 
 from batches import SETTLE, START_MAX, TAIL, wait_until
 from faults import FAULTS

@@ -5,24 +5,21 @@ from __future__ import annotations
 import contextlib
 import functools
 import itertools
-import os
 import random
-import shutil
 import signal
 import socket
 import subprocess
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+
+from processes import POSTGRES_USER, init_postgres, postgres_folder, postgres_programs, start_logged
 
 from rivals import SCHEMA
 
 NAMES = "abc"
 # The tolerance of 2 s is added to the work timeout, which makes it as long as the rivals' TTL.
 HUSTINGS_OPTIONS = ("--work-timeout=1s", "--drain-limit=1s")
-# PostgreSQL refuses to run as root.
-POSTGRES_USER: dict[str, Any] = {"user": "nobody"} if os.geteuid() == 0 else {}
 # Each outage copies the data directory, and the template databases are two thirds of its files.
 SETUP = f"""{SCHEMA}
 UPDATE pg_database SET datistemplate = false
@@ -49,15 +46,13 @@ class Server:
     def __init__(
         self, folder: Path, *command: object, fatal: int = signal.SIGKILL, **options: Any
     ) -> None:
-        self._command = [str(word) for word in command]
+        self._command = command
         self.folder, self._fatal, self._options = folder, fatal, options
         self.start()
 
     def start(self) -> None:
-        with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(
-                self._command, cwd=self.folder, stdout=log, stderr=log, **self._options
-            )
+        log = self.folder / "log"
+        self.process = start_logged(self._command, log, cwd=self.folder, **self._options)
 
     def crash(self) -> None:
         self.process.send_signal(self._fatal)
@@ -146,30 +141,17 @@ class Servers(contextlib.ExitStack):
         return server
 
 
-@contextlib.contextmanager
-def scratch_folder() -> Iterator[Path]:
-    with tempfile.TemporaryDirectory(prefix="hustings-locks-") as folder:
-        if POSTGRES_USER:
-            shutil.chown(folder, **POSTGRES_USER)
-        yield Path(folder)
-
-
-def postgres_programs() -> Path:
-    folders = Path("/usr/lib/postgresql").glob("*/bin")
-    newest = max(folders, key=lambda folder: float(folder.parent.name), default=None)
-    if newest is None:
-        raise SystemExit("Debian's PostgreSQL is not installed: run .ci/install")
-    return newest
+def scratch_folder() -> contextlib.AbstractContextManager[Path]:
+    return postgres_folder(prefix="hustings-locks-")
 
 
 def create_database(folder: Path) -> None:
-    def run(program: str, *arguments: str, script: str = "") -> None:
-        command = [str(postgres_programs() / program), *arguments]
-        options = {"cwd": folder, "stdout": subprocess.DEVNULL, **POSTGRES_USER}
-        subprocess.run(command, input=script.encode(), check=True, **options)
+    programs = postgres_programs()
+    init_postgres(programs, folder, "bench", "--wal-segsize=1")
 
-    run("initdb", "--no-sync", "--auth=trust", "--username=bench", "--wal-segsize=1", "data")
-    run("postgres", "--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres", script=SETUP)
+    arguments = ["--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres"]
+    options = {"cwd": folder, "stdout": subprocess.DEVNULL, **POSTGRES_USER}
+    subprocess.run([programs / "postgres", *arguments], input=SETUP.encode(), check=True, **options)
 
 
 @functools.cache

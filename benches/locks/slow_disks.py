@@ -23,6 +23,7 @@ from pathlib import Path
 from time import monotonic
 
 sys.path.insert(1, str(Path(__file__).resolve().parents[2] / "clients/python/src"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
 
 from batches import SETTLE, SPACING, START_MAX, wait_until
 from clusters import Cluster, EtcdCluster, HustingsCluster

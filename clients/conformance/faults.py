@@ -13,8 +13,9 @@ from collections import Counter, defaultdict
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
-from harness import CLIENTS, DRIVERS, NODE_CLUSTER, TIMEOUT, Lab, descendants, now, wait_until
+from harness import CLIENTS, DRIVERS, NODE_CLUSTER, TIMEOUT, Lab, now, wait_until
 from judge import Fault, Line, judge
+from processes import descendants
 from proxy import Network
 from store import Store
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import ctypes
-import http.client
 import json
 import os
 import shutil
@@ -14,6 +13,11 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
+
+# The modules that use this harness also find `processes` through this entry.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/support"))
+
+from processes import descendants, http_get, poll, reserved_port, signal_all, start_logged
 
 HERE = Path(__file__).resolve().parent
 DRIVERS = HERE / "drivers"
@@ -59,12 +63,7 @@ now = time.monotonic
 
 
 def wait_until(condition, what, timeout=TIMEOUT):
-    deadline = now() + timeout
-    while not (result := condition()):
-        if now() > deadline:
-            raise TimeoutError(f"waited {timeout:.0f} s until {what}")
-        time.sleep(0.02)
-    return result
+    return poll(condition, f"until {what}", timeout)
 
 
 class Lines:
@@ -179,13 +178,11 @@ class Member:
 
     def get(self, path):
         """Returns the status and the body, or (None, None) if nothing listens."""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, TIMEOUT)) as web:
-            try:
-                web.request("GET", path)
-                response = web.getresponse()
-            except ConnectionError:
-                return None, None
-            return response.status, json.load(response)
+        try:
+            status, body = http_get(self.port, path, TIMEOUT)
+        except ConnectionError:
+            return None, None
+        return status, json.loads(body)
 
     def is_ready(self):
         return self.get("/ready")[0] == 200
@@ -240,22 +237,16 @@ class Lab(contextlib.ExitStack):
         return listener
 
     def port(self):
-        """Reserves a port: Linux gives it to nobody else, and a server can still listen on it."""
-        reserved = self.keep(socket.socket())
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        return reserved.getsockname()[1]
+        return self.keep(reserved_port())
 
     def spawn(self, name, command, environment=None):
-        with open(self.directory / f"{name}.log", "a") as log:
-            process = subprocess.Popen(
-                command,
-                env=self.environment | (environment or {}),
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                process_group=0,
-            )
+        process = start_logged(
+            command,
+            self.directory / f"{name}.log",
+            env=self.environment | (environment or {}),
+            stdin=subprocess.DEVNULL,
+            process_group=0,
+        )
         self._processes.append(process)
         return process
 
@@ -289,19 +280,9 @@ class Lab(contextlib.ExitStack):
 
     def _end_processes(self):
         while pids := descendants(os.getpid()):
-            for pid in pids:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            signal_all(pids, signal.SIGKILL)
             for process in self._processes:
                 process.wait()
             for pid in pids:
                 with contextlib.suppress(ChildProcessError):
                     os.waitpid(pid, 0)
-
-
-def descendants(pid):
-    children = []
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        for task in os.listdir(f"/proc/{pid}/task"):
-            children += map(int, Path(f"/proc/{pid}/task/{task}/children").read_text().split())
-    return [*children, *(below for child in children for below in descendants(child))]

@@ -3,11 +3,11 @@
 import json
 import signal
 import time
-import urllib.request
 
 import pytest
 
 from harness import LONG_LEASE, PROGRAM, SHORT_LEASE, now, wait_until
+from processes import open_url
 
 
 def journal(lab):
@@ -138,6 +138,6 @@ def test_a_renewal_is_no_progress_and_a_sleep_is_no_silence(lab, client, pause, 
     wait_until(lambda: member.work()["progress_ago_ms"] > 27_000, "no progress for long", 60)
     conditions = member.get("/status")[1]["conditions"]
     assert [it["kind"] for it in conditions if it["severity"] == "page"] == expected
-    with urllib.request.urlopen(f"http://127.0.0.1:{member.port}/metrics") as metrics:
+    with open_url(f"http://127.0.0.1:{member.port}/metrics") as metrics:
         [age] = [line for line in metrics if line.startswith(b"raft_leader_work_age")]
     assert float(age.split()[-1]) > 25

@@ -1,13 +1,18 @@
 import contextlib
 import os
-import signal
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-from support import Member, Process, find, wait_for
+from processes import (
+    POSTGRES_PORT,
+    init_postgres,
+    postgres_folder,
+    postgres_programs,
+    running_postgres,
+)
+from support import PATIENCE, Member
 
 
 @pytest.fixture(autouse=True)
@@ -70,20 +75,11 @@ def postgres():
     if "initdb" in os.environ.get("RUN_WITHOUT", "").split():
         pytest.skip(".ci/run found no PostgreSQL")
 
-    # Debian keeps the server's programs off PATH, and the server refuses to run as root.
-    debian = Path("/usr/lib/postgresql").glob("*/bin/initdb")
-    programs = Path(max(debian, default=None) or find("initdb")).parent
-    user = {"user": 65534, "group": 65534} if os.geteuid() == 0 else {}
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        if user:
-            os.chown(folder, 65534, 65534)
-        initdb = [programs / "initdb", "--username=test", "--auth=trust", "--no-sync", "-D", "data"]
-        subprocess.run(initdb, check=True, stdout=subprocess.DEVNULL, cwd=folder, **user)
-        settings = ["-p", 5432, "-k", folder, "-c", "listen_addresses=", "-c", "fsync=off"]
-        command = [programs / "postgres", "-D", "data", *settings]
-        with Process(command, folder / "postgres.log", **user) as server:
-            ready = [programs / "pg_isready", "--quiet", "-h", folder, "-p", "5432", "-U", "test"]
-            wait_for("PostgreSQL", lambda: subprocess.run(ready, check=False).returncode == 0)
-            yield f"postgresql://test@/postgres?host={folder}&port=5432"
-            server.stop(signal.SIGQUIT)
+    programs = postgres_programs()
+    with postgres_folder() as folder:
+        init_postgres(programs, folder, "test")
+        try:
+            with running_postgres(programs, folder, "test", PATIENCE):
+                yield f"postgresql://test@/postgres?host={folder}&port={POSTGRES_PORT}"
+        finally:
+            print(f"--- postgres.log\n{(folder / 'postgres.log').read_text()}")

@@ -1,4 +1,4 @@
-"""Real processes for the tests: members, services and PostgreSQL."""
+"""Real processes for the tests: members and services."""
 
 from __future__ import annotations
 
@@ -8,44 +8,32 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
-import time
-import urllib.request
 from pathlib import Path
+
+from processes import fetch, poll, reserved_port, start_logged, stop_process
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = Path(os.environ.get("HUSTINGS_PROGRAM", ROOT / "target/debug/hustings")).absolute()
 PATIENCE = 60
-_reserved: list[socket.socket] = []
+_reserved_ports = contextlib.ExitStack()
 
 
 def wait_for(what, condition):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + PATIENCE
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.02)
-    return result
+    return poll(condition, f"for {what}", PATIENCE)
 
 
 def free_port() -> int:
-    """While this socket is bound, Linux gives its port only to a server that names it."""
-    reserved = socket.socket()
-    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reserved.bind(("127.0.0.1", 0))
-    _reserved.append(reserved)
-    return reserved.getsockname()[1]
+    """Reserves a port until the tests end."""
+    return _reserved_ports.enter_context(reserved_port())
 
 
 def http_json(port: int, path: str, method: str = "GET"):
     """Returns None until the server answers with success."""
-    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", method=method)
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with contextlib.suppress(OSError), direct.open(request, timeout=PATIENCE) as response:
-        return json.load(response)
-    return None
+    body = fetch(f"http://127.0.0.1:{port}{path}", PATIENCE, method)
+    return None if body is None else json.loads(body)
 
 
 def find(program: str) -> str:
@@ -75,15 +63,10 @@ class Process:
             **(env or {}),
         }
         self._log = log
-        with log.open("w") as output:
-            self.child = subprocess.Popen(
-                list(map(str, command)),
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                env=env,
-                **{"cwd": log.parent, **options},
-            )
+        # An earlier process may have used the same log.
+        log.write_text("")
+        options.setdefault("cwd", log.parent)
+        self.child = start_logged(command, log, stdin=subprocess.DEVNULL, env=env, **options)
 
     def output(self) -> str:
         return self._log.read_text()
@@ -98,12 +81,7 @@ class Process:
         return wait_for(pattern, found)
 
     def stop(self, how: int = signal.SIGTERM) -> int:
-        self.child.send_signal(how)
-        self.child.send_signal(signal.SIGCONT)
-        try:
-            return self.child.wait(PATIENCE)
-        finally:
-            self.child.kill()
+        return stop_process(self.child, how, PATIENCE)
 
     def __enter__(self):
         return self

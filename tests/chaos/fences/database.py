@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
-import signal
 import socket
 import subprocess
-import tempfile
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -17,17 +15,25 @@ from typing import Any
 
 import psycopg
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/support"))
+
+from processes import (
+    POSTGRES_PORT,
+    init_postgres,
+    poll,
+    postgres_folder,
+    postgres_programs,
+    running_postgres,
+    running_process,
+)
+
 # These only name Unix sockets in the server's folder.
-DIRECT, POOLED, PROXIED = 5432, 6432, 7432
-NOBODY = 65534
+DIRECT, POOLED, PROXIED = POSTGRES_PORT, 6432, 7432
 PATIENCE = 60
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.02)
+    poll(condition, f"until {what}", PATIENCE)
 
 
 class Database:
@@ -63,40 +69,22 @@ class Database:
             "ignore_startup_parameters = extra_float_digits\n"
         )
         user = ["--user", "nobody"] if os.geteuid() == 0 else []
-        with _running(["pgbouncer", *user, settings], signal.SIGKILL):
+        with running_process(["pgbouncer", *user, settings], stderr=subprocess.DEVNULL):
             wait_until("PgBouncer answers", lambda: self.answers(POOLED))
             yield
 
 
 @contextlib.contextmanager
 def start_database() -> Iterator[Database]:
-    """Runs the server in HUSTINGS_POSTGRES_BIN, or else Debian's, which is not on PATH."""
-    initdb = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=shutil.which("initdb"))
-    programs = Path(os.environ.get("HUSTINGS_POSTGRES_BIN") or Path(initdb or "").parent)
+    """Runs the server in HUSTINGS_POSTGRES_BIN, or else the installed one."""
+    programs = Path(os.environ.get("HUSTINGS_POSTGRES_BIN") or postgres_programs())
 
-    with tempfile.TemporaryDirectory() as folder:
-        options: dict[str, Any] = {"cwd": folder, "stdout": subprocess.DEVNULL}
-        if os.geteuid() == 0:
-            os.chown(folder, NOBODY, NOBODY)
-            options |= {"user": NOBODY, "group": NOBODY}
-
-        creation = ["--username=admin", "--auth=trust", "--no-sync", "-E", "UTF8", "-D", "data"]
-        subprocess.run([programs / "initdb", *creation], check=True, **options)
-        settings = ["-D", "data", "-p", str(DIRECT), "-k", folder, "-h", "", "-F"]
-        with _running([programs / "postgres", *settings], signal.SIGQUIT, **options):
-            database = Database(Path(folder))
-            wait_until("PostgreSQL answers", lambda: database.answers(DIRECT))
+    with postgres_folder() as folder:
+        init_postgres(programs, folder, "admin", "-E", "UTF8")
+        with running_postgres(programs, folder, "admin", PATIENCE):
+            database = Database(folder)
             database.query("CREATE ROLE app LOGIN; GRANT ALL ON SCHEMA public TO app", "admin")
             yield database
-
-
-@contextlib.contextmanager
-def _running(command: list[Any], stop: int, **options: Any) -> Iterator[None]:
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL, **options) as process:
-        try:
-            yield
-        finally:
-            process.send_signal(stop)
 
 
 class Proxy:

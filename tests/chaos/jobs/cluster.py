@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from evidence import Disk, Job, Line, parse_line, read_disk
-from harness import PROGRAM, Lab, descendants
+from harness import PROGRAM, Lab
+from processes import descendants, poll, signal_all
 
 T = TypeVar("T")
 
@@ -31,12 +32,7 @@ TIMEOUT = 60
 
 
 def until(condition: Callable[[], T | None], what: str, timeout: float = TIMEOUT) -> T:
-    deadline = time.monotonic() + timeout
-    while not (value := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {timeout} s for {what}")
-        time.sleep(0.02)
-    return value
+    return poll(condition, f"for {what}", timeout)
 
 
 class Cluster:
@@ -110,9 +106,7 @@ class Cluster:
         pids = [self.processes[node].pid for node in nodes if node not in self.exited()]
         if whole_host:
             pids += [child for pid in pids for child in descendants(pid)]
-        for pid in pids:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+        signal_all(pids, number)
 
     def set_mode(self, job: Job, mode: str) -> None:
         (self.folder / "mode").write_text(mode)

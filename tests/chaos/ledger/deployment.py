@@ -9,12 +9,12 @@ import subprocess
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
 
 from harness import PROGRAM, TIMEOUT, Lab, wait_until
 from jaeger import SERVICE, Jaeger
 from judge import CLUSTER, Call
 from model import Model
+from processes import open_url
 
 # In seconds. Up to twelve replicas load their libraries at once.
 START_LIMIT = 60
@@ -116,7 +116,7 @@ class Deployment:
         return next(node for node, it in self._services.items() if it.pid == call.pid)
 
     def send_request(self, node: str) -> None:
-        urlopen(f"http://127.0.0.1:{self._ports[node]}/", timeout=TIMEOUT).close()
+        open_url(f"http://127.0.0.1:{self._ports[node]}/", timeout=TIMEOUT).close()
 
     def read(self, *arguments: str) -> Any:
         """Returns the JSON report of a trace command."""

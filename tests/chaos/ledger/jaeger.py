@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
 
 from harness import Lab, wait_until
 from judge import TOOL, Evidence
+from processes import open_url
 
 BACKENDS = Path(__file__).resolve().parents[3] / "examples/backends"
 SERVICE = "support"
@@ -51,7 +51,7 @@ class Jaeger:
         return self._get(f"traces?service={service}&limit=10000")
 
     def _get(self, path: str) -> list[Any]:
-        with urlopen(f"{self.url}/api/{path}", timeout=20) as response:
+        with open_url(f"{self.url}/api/{path}", timeout=20) as response:
             return json.load(response)["data"] or []
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import signal
 import threading
 from collections.abc import Iterator
@@ -12,8 +11,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 import psycopg
-from harness import PROGRAM, Lab, descendants, wait_until
+from harness import PROGRAM, Lab, wait_until
 from judge import Row
+from processes import descendants, signal_all
 from psycopg.rows import class_row
 
 from servers import Servers, scratch_folder
@@ -67,9 +67,7 @@ class Database:
 
     def _signal_all(self, number: int) -> None:
         self._server.process.send_signal(number)
-        for pid in descendants(self._server.process.pid):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+        signal_all(descendants(self._server.process.pid), number)
 
     def _connect(self) -> bool:
         try:

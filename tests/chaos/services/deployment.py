@@ -8,16 +8,17 @@ import sys
 import time
 from pathlib import Path
 from typing import NamedTuple
-from urllib.request import urlopen
 
 from backends import Database, Upstream
 from harness import PROGRAM, Lab, wait_until
 from judge import Outage
+from processes import fetch
 from releases import HERE, Service
 
 NODES = "abc"
 DRAIN_LIMIT = 3
 SHUTDOWN_LIMIT = DRAIN_LIMIT + 20
+REQUEST_TIMEOUT = 10
 
 
 class Safeguards(NamedTuple):
@@ -90,11 +91,11 @@ class Deployment:
         )
 
     def passes(self, node: str, probe: str) -> bool:
-        return fetch(f"http://{self._address(node)}{probe}") is not None
+        return fetch(f"http://{self._address(node)}{probe}", REQUEST_TIMEOUT) is not None
 
     def serves(self, node: str) -> bool:
         """Whether the application answers HTTP, in the release that was deployed."""
-        body = fetch(f"http://127.0.0.1:{self._ports[node]}/")
+        body = fetch(f"http://127.0.0.1:{self._ports[node]}/", REQUEST_TIMEOUT)
         return body is not None and json.loads(body) == {"release": self.releases[node]}
 
     def log(self, node: str) -> str:
@@ -122,11 +123,3 @@ class Deployment:
 
     def _address(self, node: str) -> str:
         return f"127.0.0.1:{self.members[node].port}"
-
-
-def fetch(url: str) -> bytes | None:
-    try:
-        with urlopen(url, timeout=10) as response:
-            return bytes(response.read())
-    except OSError:
-        return None

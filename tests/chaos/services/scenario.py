@@ -10,8 +10,9 @@ from pathlib import Path
 
 from backends import Call
 from deployment import DRAIN_LIMIT, NODES, Deployment
-from harness import descendants, wait_until
+from harness import wait_until
 from judge import JOB_TIMEOUT, JOBS, PERIOD, Outage, Row
+from processes import descendants
 
 START_LIMIT = 90
 # The gate waits to its deadline for an embedded member that never answers.

@@ -13,10 +13,13 @@ from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/support"))
+
 import random_run
 from judge import Reading
 from kinds import KINDS
-from stage import ENV, HERE, HOST, OPEN, PORTS, Disturbed, Stage, read, until
+from processes import fetch, running_process
+from stage import ENV, HERE, HOST, PORTS, Disturbed, Stage, read, until
 
 IN_JAEGER = ("fails_once", "exits_0", "stalls", "leader_killed", "transfer", "all_drained")
 RIGHT_MIN = 0.95
@@ -29,21 +32,12 @@ def jaeger():
     env = {f"JAEGER_{name}": f"{HOST}:{next(PORTS)}" for name in names}
     # Jaeger would export traces of its own queries to port 4317.
     env.update(ENV, OTEL_TRACES_SAMPLER="always_off")
-    page, command = (
-        f"http://{env['JAEGER_PAGE']}",
-        ["jaeger", "--config", "examples/backends/jaeger.yaml"],
-    )
+    page = f"http://{env['JAEGER_PAGE']}"
+    command = ["jaeger", "--config", "examples/backends/jaeger.yaml"]
 
-    def is_ready():
-        with contextlib.suppress(OSError):
-            return OPEN(f"{page}/api/services")
-
-    with subprocess.Popen(command, cwd=HERE.parents[2], env=env, stderr=subprocess.DEVNULL) as it:
-        try:
-            until(is_ready, "Jaeger")
-            yield page, f"http://{env['JAEGER_OTLP_HTTP']}/v1/traces"
-        finally:
-            it.kill()
+    with running_process(command, cwd=HERE.parents[2], env=env, stderr=subprocess.DEVNULL):
+        until(lambda: fetch(f"{page}/api/services", timeout=None), "Jaeger")
+        yield page, f"http://{env['JAEGER_OTLP_HTTP']}/v1/traces"
 
 
 def score(directory, page=None):

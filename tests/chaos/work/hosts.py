@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import shutil
 import signal
 import socket
@@ -16,6 +15,7 @@ from typing import Any, NamedTuple
 from agreement import LAG, Sample, lasting_disagreements
 from kinds import Kind
 from link import Link
+from processes import process_tree, signal_all
 from prometheus import Prometheus
 from stage import HOST, Stage, until
 from views import ask_status, ask_why
@@ -28,22 +28,6 @@ class Lab(NamedTuple):
 
     library: Path
     prometheus: Prometheus
-
-
-def family(pid: int) -> list[int]:
-    """Returns the process, and then its descendants."""
-    children = []
-    with contextlib.suppress(OSError):
-        for task in Path(f"/proc/{pid}/task").iterdir():
-            with contextlib.suppress(OSError):
-                children += (task / "children").read_text().split()
-    return [pid, *(it for child in children for it in family(int(child)))]
-
-
-def send(pids: list[int], number: int) -> None:
-    for pid in pids:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, number)
 
 
 class Over(Exception):
@@ -143,7 +127,7 @@ class Hosts(Stage):
     def kill(self, *nodes: str) -> None:
         for node in nodes:
             self.close_links(node)
-            send(family(self.processes[node].pid), signal.SIGKILL)
+            signal_all(process_tree(self.processes[node].pid), signal.SIGKILL)
             self.processes[node].wait()
 
     def close_links(self, node: str) -> None:

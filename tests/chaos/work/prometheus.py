@@ -5,14 +5,14 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from stage import ENV, HERE, HOST, OPEN, PORTS, until
+from processes import fetch, open_url, running_process
+from stage import ENV, HERE, HOST, PORTS, until
 
 RULES = HERE.parents[2] / "examples/backends/rules.yaml"
 SPEED = 5  # as for the drain limit, which is 2 s in place of 10 s
@@ -39,12 +39,9 @@ class Prometheus:
         command = ["prometheus", f"--web.listen-address={self.address}", "--log.level=error"]
         command += ["--config.file=prometheus.yml", "--storage.tsdb.path=data"]
         command += ["--scrape.discovery-reload-interval=1s"]
-        with subprocess.Popen(command, cwd=self.dir, env=ENV, start_new_session=True) as server:
-            try:
-                until(self.is_ready, "Prometheus")
-                yield self
-            finally:
-                server.kill()
+        with running_process(command, cwd=self.dir, env=ENV, start_new_session=True):
+            until(self.is_ready, "Prometheus")
+            yield self
 
     def watch(self, cluster: str, addresses: list[str]) -> None:
         draft = self.dir / f"{cluster}.json"
@@ -68,19 +65,17 @@ class Prometheus:
 
     def failed_evaluations(self) -> int:
         """A rule that cannot be evaluated is silent for every cluster."""
-        with OPEN(f"http://{self.address}/metrics", timeout=30) as response:
+        with open_url(f"http://{self.address}/metrics", timeout=30) as response:
             text = response.read().decode()
         counts = re.findall(r"(?m)^prometheus_rule_evaluation_failures_total.* (\d+)$", text)
         return sum(map(int, counts))
 
     def is_ready(self) -> bool:
-        with contextlib.suppress(OSError), OPEN(f"http://{self.address}/-/ready", timeout=30):
-            return True
-        return False
+        return fetch(f"http://{self.address}/-/ready", timeout=30) is not None
 
     def query(self, expression: str) -> list[Any]:
         url = f"http://{self.address}/api/v1/query?{urlencode({'query': expression})}"
-        with OPEN(url, timeout=30) as response:
+        with open_url(url, timeout=30) as response:
             return [series["metric"] for series in json.load(response)["data"]["result"]]
 
 

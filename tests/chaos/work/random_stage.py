@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from draw import CLOCKS, DISKS, LINKS, STANDBY, Fault, Plan
-from hosts import NODES, Hosts, Lab, family, send
+from hosts import NODES, Hosts, Lab
 from link import Link
+from processes import descendants, process_tree, signal_all
 from stage import HERE, PROGRAM, Disturbed, cli, until
 from truth import Truth
 
@@ -120,10 +121,10 @@ class RandomStage(Hosts):
         with self.act(fault.kind, node):
             if fault.kind.startswith("freeze"):
                 pid = self.processes[node].pid
-                pids = family(pid) if fault.kind == "freeze_host" else [pid]
-                send(pids, signal.SIGSTOP)
+                pids = process_tree(pid) if fault.kind == "freeze_host" else [pid]
+                signal_all(pids, signal.SIGSTOP)
                 self.hold(fault.length)
-                send(pids, signal.SIGCONT)
+                signal_all(pids, signal.SIGCONT)
             else:
                 (self.stop if fault.kind == "stop" else self.kill)(node)
                 self.hold(fault.length)
@@ -182,7 +183,7 @@ class RandomStage(Hosts):
             self.hold(fault.length)
             order.unlink(missing_ok=True)
             if fault.kind == "app_frozen" and node in self.running():
-                send(family(self.processes[node].pid)[1:], signal.SIGCONT)
+                signal_all(descendants(self.processes[node].pid), signal.SIGCONT)
 
     def set_clock(self, kind: str, node: str) -> None:
         self.acts.append({"kind": kind, "node": node, "begin": time.time(), "end": None})

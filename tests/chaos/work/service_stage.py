@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import Any
 
 from hosts import NODES, Hosts, Lab
+from processes import open_url
 from service_draw import JOBS, KINDS, ServicePlan
 from service_truth import DRAIN_LIMIT, NIGHTLY_RUN, PERIOD, ServiceTruth
-from stage import EMBEDDED, HERE, HOST, OPEN, PORTS, PROGRAM, Disturbed, cli, until
+from stage import EMBEDDED, HERE, HOST, PORTS, PROGRAM, Disturbed, cli, until
 
 DUSK = 13  # seconds from the start to the earliest nightly run
 RECOVERY = 8  # seconds from the repair to the second reading
@@ -165,7 +166,7 @@ class ServiceStage(Hosts):
         self.wait(3.5)
 
     def serves(self, node: str) -> bool:
-        with contextlib.suppress(OSError), OPEN(f"http://{self.web[node]}/", timeout=5):
+        with contextlib.suppress(OSError), open_url(f"http://{self.web[node]}/", timeout=5):
             return True
         return self.plan.way == "command"
 

@@ -15,6 +15,8 @@ import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from processes import open_url, poll, start_logged
+
 HERE = Path(__file__).resolve().parent
 PROGRAM = os.path.abspath(
     shutil.which(os.environ.get("HUSTINGS_PROGRAM", "hustings")) or "hustings"
@@ -24,7 +26,6 @@ EMBEDDED = os.environ.get("HUSTINGS_EMBEDDED", Path(PROGRAM).parent / "examples/
 HOST = f"127.{1 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
 PORTS = itertools.count(21000)
 ENV = {"PATH": os.environ["PATH"]}
-OPEN = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
 WATCH = 8  # seconds from the last step to the readings
 VALID = 25  # seconds until certificates expire
 
@@ -44,12 +45,7 @@ def read(*source):
 
 
 def until(condition, what):
-    deadline = time.time() + 40
-    while not (value := condition()):
-        if time.time() > deadline:
-            raise TimeoutError(f"waited 40 s for {what}")
-        time.sleep(0.2)
-    return value
+    return poll(condition, f"for {what}", timeout=40, interval=0.2)
 
 
 def spawn(function, *arguments):
@@ -74,7 +70,8 @@ class Collector(BaseHTTPRequestHandler):
         with stage.lock, open(stage.dir / "collected", "ab") as file:
             file.write(body.replace(b"\n", b"") + b"\n")
         if stage.jaeger:
-            OPEN(urllib.request.Request(stage.jaeger, body, {"Content-Type": "application/json"}))
+            headers = {"Content-Type": "application/json"}
+            open_url(urllib.request.Request(stage.jaeger, body, headers))
         with contextlib.suppress(OSError):  # the member may be dead
             self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")
 
@@ -223,10 +220,8 @@ class Stage:
             self.launch(node, command, env)
 
     def launch(self, node, command, env, **options):
-        with open(self.dir / f"{node}.log", "a") as log:
-            self.processes[node] = subprocess.Popen(
-                command, cwd=self.dir, env=env, stdout=log, stderr=log, **options
-            )
+        log = self.dir / f"{node}.log"
+        self.processes[node] = start_logged(command, log, cwd=self.dir, env=env, **options)
 
     def stop(self, *nodes):
         for node in nodes:
