@@ -3,6 +3,7 @@
 import json
 import signal
 import subprocess
+import time
 from typing import Any
 
 import pytest
@@ -113,3 +114,26 @@ def test_an_order_reaches_only_the_attempt_that_it_names(lab: Lab) -> None:
 
     holder.order("cancel", "report")
     assert holder.await_field("cancel") == [holder.ids["report"]]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("trial", range(4))
+def test_a_frozen_leader_does_not_blame_its_job(lab: Lab, trial: int) -> None:
+    """On resuming, the loss of the lease and the timeout are both due, in either order."""
+    leader, *others = members = lab.cluster()
+    for member in members:
+        member.start()
+    client = leader.connect()
+    client.ask("job", name="report", schedule="1s", timeout_ms=2000)
+    client.ask("lead")
+    wait_until(lambda: client.ask("renew").get("start"), "a run starts")
+
+    leader.signal(signal.SIGSTOP)
+    wait_until(lambda: others[0].get("/status")[1]["leader"] in ("b", "c"), "another leads")
+    time.sleep(1)  # past the old lease
+    leader.signal(signal.SIGCONT)
+
+    wait_until(lambda: client.ask("renew") == IDLE, "the client has lost")
+    leader.signal(signal.SIGTERM)
+    leader.process.wait(TIMEOUT)
+    assert "timed out" not in lab.logs()

@@ -254,7 +254,16 @@ impl Running {
 
     /// Cancels the attempt, which has passed its deadline.
     pub(super) fn time_out(&mut self, now: Time) {
-        self.cancel(if now >= self.stop_by { Reason::PlannedStop } else { Reason::TimedOut }, now);
+        let lease = &self.session.lease;
+        let reason = if now >= self.stop_by || lease.loss() == Some(LossCause::DrainLimit) {
+            Reason::PlannedStop
+        } else if lease.is_held(now) {
+            Reason::TimedOut
+        } else {
+            // The lease ended first, as when the whole process was frozen. The job is not at fault.
+            Reason::Crashed
+        };
+        self.cancel(reason, now);
     }
 
     pub(super) fn cancel(&mut self, reason: Reason, now: Time) {
@@ -308,7 +317,6 @@ impl Running {
             _ if is_planned || self.stop_by != Time::NEVER => Reason::PlannedStop,
             _ => Reason::Crashed,
         });
-        let failure = failure.map(|failure| self.session.fences.with_blocker(failure));
         let error = match &failure {
             Some(failure) => Some(WorkFailure::of_error(failure).to_string()),
             None if outcome == Outcome::Interrupted => self.interruption().map(str::to_owned),
@@ -317,7 +325,9 @@ impl Running {
         let is_late = has_returned && !is_continuous && outcome != Outcome::Succeeded;
         let is_unseen = self.stuck_since().is_some();
         let has_died = failure.as_ref().is_some_and(WorkFailure::is_death);
-        let silent_for = self.silent_since.map(|since| lease.now().since(since));
+        let has_failed_run = outcome == Outcome::Failed && !is_continuous;
+        let silent_since = self.silent_since.or(has_failed_run.then(|| self.session.alive_at()));
+        let silent_for = silent_since.map(|since| lease.now().since(since));
         let end =
             End { outcome, reason, error, is_final, is_late, is_unseen, has_died, silent_for };
         (end, failure)

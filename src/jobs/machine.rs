@@ -134,7 +134,7 @@ pub(super) struct End {
     pub(super) is_unseen: bool,
     /// It failed because its process died.
     pub(super) has_died: bool,
-    /// The time since its last progress, if it timed out.
+    /// The time since its last progress, if it timed out or is a run that failed.
     pub(super) silent_for: Option<Duration>,
 }
 

@@ -173,7 +173,7 @@ pub struct JobAttempt {
     pub order: Option<Box<str>>,
     /// Whether it failed because its process died.
     pub(in crate::trace) has_died: bool,
-    /// The time for which it had shown no progress, if it timed out.
+    /// The time for which it had shown no progress, if it timed out or is a run that failed.
     pub(in crate::trace) silent_for: Option<Duration>,
 }
 

@@ -94,16 +94,10 @@ async fn a_job_that_only_a_follower_declares_is_an_incident() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_that_hangs_beside_a_working_job_is_a_gap_of_its_job_alone() {
-    let relay = Job::continuous("relay", |lead: Leadership| async move {
-        while lead.sleep(SECOND / 5).await.is_ok() {
-            lead.alive();
-        }
-        Ok(())
-    });
     let nightly = Job::scheduled("nightly", "30 2 * * *", |_, run: Run| async move {
         if run.attempt == 1 { std::future::pending().await } else { Ok(()) }
     });
-    let group = Recorded::start(1, [relay, nightly.timeout(14 * SECOND)]).await;
+    let group = Recorded::start(1, [working_relay(), nightly.timeout(14 * SECOND)]).await;
     sleep(10 * SECOND).await;
 
     order(&group, JobOrder::run("nightly")).await;
@@ -112,6 +106,30 @@ async fn a_run_that_hangs_beside_a_working_job_is_a_gap_of_its_job_alone() {
     for review in group.reviews() {
         assert!(review.brief().contains("Gap: no success of job nightly"), "{review}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn runs_that_fail_slowly_beside_a_working_job_are_a_gap_of_their_job_alone() {
+    let blocked = Job::scheduled("blocked", "2s", |_, _| async {
+        sleep(4 * SECOND).await;
+        Err("statement timeout".into())
+    });
+    let group = Recorded::start(1, [working_relay(), blocked]).await;
+
+    sleep(30 * SECOND).await;
+
+    for review in group.reviews() {
+        assert!(review.brief().contains("Gap: no success of job blocked"), "{review}");
+    }
+}
+
+fn working_relay() -> Job {
+    Job::continuous("relay", |lead: Leadership| async move {
+        while lead.sleep(SECOND / 5).await.is_ok() {
+            lead.alive();
+        }
+        Ok(())
+    })
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::codes::{JobOutcome, Problem};
 use super::event::Event;
 use super::leaderships::Leaderships;
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
@@ -121,7 +122,7 @@ impl<'h> Finder<'h> {
         // only the last `PAIR_WITHIN` is discounted: its older progress was real work.
         let silence = attempt.silent_for.unwrap_or_default();
         let surely_silent_from = event.at.before(silence.saturating_sub(BACKOFF_MAX));
-        if attempt.ran.is_some_and(|ran| ran > PROGRESS_LEAD) {
+        if attempt.ran.is_some_and(|ran| ran > PROGRESS_LEAD && ran > silence + CLOCK_ERROR) {
             let accounted = began.max(event.at.before(PAIR_WITHIN)).before(PROGRESS_LEAD);
             let recent =
                 self.progress.split_off(self.progress.partition_point(|at| *at < accounted));
