@@ -212,7 +212,7 @@ fn finish_run(
     };
 
     if still_leads || gives_up(&error) {
-        let failure = session.fences.with_blocker(WorkFailure::with_causes(&*error));
+        let failure = session.fences.failure(lease.now(), &*error);
         session.set_work_end(WorkEnd::Failed(failure));
         return ControlFlow::Break(Err(LeadError::Work(error)));
     }

@@ -113,7 +113,9 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
             }
             Ending::GaveUp(failure)
         }
-        Ok(Outcome::Returned(Err(error))) => Ending::Failed(WorkFailure::with_causes(&*error)),
+        Ok(Outcome::Returned(Err(error))) => {
+            Ending::Failed(lead.session.fences.failure(lead.session.lease.now(), &*error))
+        }
         Ok(Outcome::Dropped(_)) => Ending::Interrupted,
         Err(panic) => {
             attempt.end(Ending::Failed(WorkFailure::of_error(panic_message(&*panic))));

@@ -190,8 +190,7 @@ impl System for Etcd {
 }
 
 /// hashicorp/raft, run as a program `hashicorp-node` on PATH. It takes the flags below, and prints
-/// a
-/// line of JSON whenever its member sees another leader, or none (`""`):
+/// a line of JSON whenever its member sees another leader, or none (`""`):
 /// `{"boottime_ns":1173422291708,"is_leader":false,"leader":"a"}`.
 #[derive(Debug, Clone, Copy)]
 pub struct Hashicorp {

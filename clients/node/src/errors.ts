@@ -82,7 +82,8 @@ function hasValues(error: unknown): boolean {
 /** Drizzle appends a query's values, and PostgreSQL quotes an invalid one under SQLSTATE 22. */
 function messageOf(error: Error): string {
   // Code can set a message to anything.
-  const message = String(error.message as unknown).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
+  const original: unknown = error.message;
+  const message = String(original).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
   if (!sqlstateOf(error).startsWith("22")) return message;
 
   // Knex puts the statement first, which quotes names.

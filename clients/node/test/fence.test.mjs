@@ -275,6 +275,21 @@ test("nested blocks on a pool do not wait for each other", async (t) => {
   assert.deepEqual(await committed(), [1]);
 });
 
+test("a failed nested block fails the outer one if it has undone that one's write", async (t) => {
+  const { pool } = await database(t);
+  async function outer(client) {
+    let inside;
+    const written = new Promise((resolve) => (inside = resolve)).then(() => add(client, 1));
+    const nested = fenced(pool, leader(1), (inner) => {
+      inside();
+      return written.then(() => addAndFail(inner));
+    });
+    await Promise.allSettled([nested]);
+  }
+
+  await assert.rejects(fenced(pool, leader(1), outer), RangeError);
+});
+
 test("enter tries again after a pool has lost its connection", async (t) => {
   const { pool, committed } = await database(t);
   await pool.query(`CREATE SEQUENCE tries;

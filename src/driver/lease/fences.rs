@@ -1,12 +1,21 @@
 //! The resources that one attempt or one run of the work has entered.
 
 use std::collections::HashSet;
+use std::error::Error;
+use std::iter::successors;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::observer::WorkFailure;
+use crate::types::Time;
 
 /// Forgetting a resource only costs another entry.
 const ENTERED_MAX: usize = 10_000;
+/// After this, a session that held row locks may be doing something else.
+const BLOCKERS_LIFETIME: Duration = Duration::from_secs(30);
+const SOURCES_MAX: usize = 16;
+/// PostgreSQL's code for a statement that has timed out.
+const TIMED_OUT: &str = "57014";
 
 #[derive(Debug, Default)]
 pub(crate) struct Fences(Mutex<State>);
@@ -15,8 +24,8 @@ pub(crate) struct Fences(Mutex<State>);
 struct State {
     entered: HashSet<String>,
     entering: HashSet<String>,
-    /// Describes a database session that had long held row locks at an entry.
-    blocker: Option<String>,
+    /// When an entry last found old row locks, and the lines of `blocker.sql` about them.
+    blockers: Option<(Time, String)>,
 }
 
 pub(crate) enum FenceEntry<'a> {
@@ -44,14 +53,27 @@ impl Fences {
         }
     }
 
-    pub(crate) fn record_blocker(&self, description: String) {
-        self.state().blocker = Some(description);
+    /// Returns whether these are the first.
+    pub(crate) fn record_blockers(&self, now: Time, lines: String) -> bool {
+        self.state().blockers.replace((now, lines)).is_none()
     }
 
-    /// Adds the session that may have caused it, if one was found, to a failure of the work.
-    pub(crate) fn with_blocker(&self, failure: WorkFailure) -> WorkFailure {
-        match &self.state().blocker {
-            Some(blocker) => WorkFailure::of_error(format_args!("{failure}; {blocker}")),
+    /// Records an error of the work. If a statement has timed out on a table that an entry has just
+    /// found locked, it adds the session that held the locks.
+    pub(crate) fn failure(&self, now: Time, error: &(dyn Error + 'static)) -> WorkFailure {
+        let failure = WorkFailure::with_causes(error);
+        let blockers = self.state().blockers.clone();
+        let Some((_, lines)) = blockers.filter(|(at, _)| now.since(*at) < BLOCKERS_LIFETIME) else {
+            return failure;
+        };
+
+        // Drivers show the server's code and context only in this form.
+        let chain = successors(Some(error), |error| (*error).source()).take(SOURCES_MAX);
+        let details = format!("{:?}", Vec::from_iter(chain)).replace('\\', "");
+
+        let mut found = lines.lines().filter_map(|line| line.split_once('\t'));
+        match found.find(|(table, _)| details.contains(table) && details.contains(TIMED_OUT)) {
+            Some((_, blocker)) => WorkFailure::of_error(format_args!("{failure}; {blocker}")),
             None => failure,
         }
     }

@@ -7,7 +7,7 @@ use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
 use crate::config::TOLERANCE_RECOMMENDED;
-use crate::driver::FenceEntry;
+use crate::driver::{FenceEntry, Session};
 use crate::elector::{BoxError, FenceRefusal, Leadership};
 
 /// Waits on the server, so that a blocking driver needs no runtime.
@@ -53,11 +53,22 @@ pub(super) async fn fence(
 
         // The caller's own statements fail out of this call's sight, so it looks ahead.
         let find = format!(include_str!("postgres/blocker.sql"), grace_ms = limits.grace_ms);
-        if let Some(blocker) = db.fetch(find).await.map_err(failed)? {
-            fences.record_blocker(blocker);
+        if let Some(lines) = db.fetch(find).await.map_err(failed)? {
+            record_blockers(lead, &lines);
         }
     }
     Ok(())
+}
+
+/// Also logs the likeliest, once in each leadership, since a job may time out before its statement.
+fn record_blockers(lead: &Leadership, lines: &str) {
+    let record = |session: &Session| session.fences.record_blockers(lead.now(), lines.to_owned());
+    let is_first_here = record(&lead.session);
+    let is_first = lead.session.parent.as_deref().map_or(is_first_here, record);
+
+    if is_first && let Some(blocker) = lines.split(['\t', '\n']).nth(1) {
+        crate::logging::warn_at_start(blocker);
+    }
 }
 
 fn open_statement(

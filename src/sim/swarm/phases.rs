@@ -152,7 +152,10 @@ impl Swarm {
                     self.require_same_leader(3)?;
                 }
                 _ => {
-                    self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 8)))?;
+                    self.execute(Command::Require(Require::LeaderKept(
+                        "V8",
+                        election_timeout * 8,
+                    )))?;
                 }
             }
         }

@@ -16,7 +16,7 @@ pub(super) const PAUSE_MIN: Duration = Duration::from_millis(2);
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Jitter shortens a pause to no less than this share. It never lengthens one, so limits hold.
 const JITTER_MIN: f64 = 0.8;
-/// After this time without a sign of life, the next one gets the shortest pause again. It is longer
+/// After this time without a contact, the next one gets the shortest pause again. It is longer
 /// than [`PAUSE_MAX`], so that two members whose handshakes fail do not keep prompting each other.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// The time allowed to connect to a peer and send it a request while it listens for a cluster.
@@ -50,7 +50,7 @@ impl Pacing {
 pub(super) struct Backoff {
     outage_began: Instant,
     pause: Duration,
-    /// The pause after a sign of life. It doubles too: in a one-way cut, such signs never end.
+    /// The pause after a contact. It doubles too: in a one-way cut, contacts never end.
     prompted_pause: Duration,
     prompted_at: Instant,
     jitter: Xoshiro256PlusPlus,
@@ -86,7 +86,7 @@ impl Backoff {
     }
 
     /// Waits until the next attempt is due, at most for `limit`. Returns whether `alive` has
-    /// reported a sign of life from the peer, which may shorten the wait.
+    /// reported a contact from the peer, which may shorten the wait.
     pub(super) async fn wait(&mut self, limit: Duration, alive: &Notify) -> bool {
         let began = Instant::now();
         let pause = self.pause.mul_f64(self.jitter.random_range(JITTER_MIN..1.0)).min(limit);

@@ -177,6 +177,17 @@ def test_an_unfenced_row_lock_is_named_and_not_ended(db, start, driver):
     assert db.query("SELECT number FROM counter") == [1]
 
 
+def test_a_row_lock_on_another_table_is_not_blamed(db, start, driver):
+    writer = start(driver, 2)
+    with db.connect() as request, db.connect() as migration:
+        migration.execute("BEGIN; LOCK counter")
+        request.execute("BEGIN; INSERT INTO writes SELECT 0, 0 FROM pg_sleep(1)")
+
+        error = writer.write(INCREMENT, wait_max=1, fails_attempt=True).result()
+
+    assert "statement timeout" in error and "pg_terminate_backend" not in error
+
+
 def test_row_locks_before_the_fence_are_warned_of(start, driver):
     writer = entered(start(driver, 1))
     for before, warnings in [("", 0), ("FOR UPDATE", 1), ("FOR UPDATE", 1)]:

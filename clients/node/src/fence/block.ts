@@ -96,7 +96,7 @@ async function undo(session: Session, claim: Claim): Promise<boolean> {
   try {
     await session.run(sql.UNDO);
     await verify(session, claim);
-    return true;
+    return !session.isInterleaved;
   } catch {
     return false;
   }

@@ -103,9 +103,12 @@ export class Claim {
     );
   }
 
-  /** It only adds to a message, so it never rejects. */
-  findBlocker(session: Session): Promise<string | undefined> {
-    return session.fetch(this.#fill(postgres.BLOCKER)).catch(() => undefined);
+  /** Describes a session with old row locks: on a table of an error's `context`, or on any. */
+  async findBlocker(session: Session, context?: string): Promise<string | undefined> {
+    // It only adds to a message, and the connection may be lost.
+    const lines = await session.fetch(this.#fill(postgres.BLOCKER)).catch(() => undefined);
+    const found = lines?.split("\n").map((line) => line.split("\t"));
+    return found?.find(([table = ""]) => context?.includes(table) ?? true)?.[1];
   }
 
   /** The attempts of a leadership share its token, so the database cannot tell them apart. */

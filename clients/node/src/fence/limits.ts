@@ -47,7 +47,7 @@ async function causeOf(error: Error, session: Session, claim: Claim, elapsed: nu
   const isExplained = /^the fence of|user request/.test(error.message);
   if (code !== TIMED_OUT || elapsed < claim.statementMax || isExplained) return undefined;
 
-  const blocker = await claim.findBlocker(session);
+  const blocker = await claim.findBlocker(session, (error as { where?: string }).where ?? "");
   if (blocker !== undefined) return `a statement outlasted waitMax, and ${blocker}`;
   return blame(claim, "a statement ran or waited for a lock too long. Shorten it or the transaction that blocks it");
 }

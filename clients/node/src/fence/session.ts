@@ -41,6 +41,10 @@ export class Session {
   failure: Error | undefined;
   lostBy: Error | undefined;
   isInBlock = false;
+  /** An outer block has sent a query during this call, which its rollback would undo too. */
+  isInterleaved = false;
+  /** The call that is nested in this block now. */
+  nested: Session | undefined;
 
   constructor(
     readonly client: Client,
@@ -106,6 +110,10 @@ export class Session {
     const client: Client & { getTransactionStatus?: () => unknown } = this.client;
     if (ENDS_TRANSACTION.test(text ?? "") || client.getTransactionStatus?.() === "I") {
       this.failure ??= brokenError();
+    }
+
+    for (let nested = this.nested; nested; nested = nested.nested) {
+      nested.isInterleaved ||= !openBlocks().includes(nested);
     }
 
     const error = this.isInBlock ? (this.lostBy ?? this.failure) : endedError();
@@ -190,6 +198,7 @@ async function listening<T>(session: Session, use: (session: Session) => Promise
     session.lostBy ??= error;
   };
 
+  if (session.outer) session.outer.nested = session;
   session.client.on("error", onError);
   try {
     return await use(session);
@@ -198,6 +207,7 @@ async function listening<T>(session: Session, use: (session: Session) => Promise
     await session.run("").catch(onError);
     throw error;
   } finally {
+    if (session.outer) session.outer.nested = undefined;
     // A lost connection can emit again.
     if (session.lostBy === undefined) session.client.off("error", onError);
   }

@@ -114,6 +114,8 @@ class FencedPostgresSaver(PostgresSaver):
     ) -> Iterator[FencedPostgresSaver]:
         """Returns a saver on a new connection, which is closed at the end of the block."""
         with PostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
+            # Prepared statements fail behind an older PgBouncer.
+            plain.conn.prepare_threshold = None  # type: ignore[union-attr]
             yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
 
     def setup(self) -> None:
@@ -196,6 +198,8 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
     ) -> AsyncIterator[AsyncFencedPostgresSaver]:
         """Returns a saver on a new connection, which is closed at the end of the block."""
         async with AsyncPostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
+            # Prepared statements fail behind an older PgBouncer.
+            plain.conn.prepare_threshold = None  # type: ignore[union-attr]
             yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
 
     async def setup(self) -> None:

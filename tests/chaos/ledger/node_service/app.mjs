@@ -43,3 +43,4 @@ const shutdown = new AbortController();
 process.on("SIGTERM", () => shutdown.abort());
 await whileLeader(process.env.WORK === "loop" ? repeat : jobs, { signal: shutdown.signal });
 server.close();
+await provider.shutdown();

@@ -46,6 +46,7 @@ def main(environment: dict[str, str], log: Path) -> None:
         asyncio.run(serve(agents.langgraph()))
     else:
         asyncio.run(serve(agents.pydantic_ai()))
+    provider.shutdown()
 
 
 async def serve(ask: Callable[[str], Awaitable[object]]) -> None:

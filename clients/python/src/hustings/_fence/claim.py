@@ -119,11 +119,20 @@ class Claim:
         if not await self._returns(driver, postgres.IS_OUTSIDE_SAVEPOINT, "true"):
             raise savepoint_error()
 
-    async def find_blocker(self, driver: Driver, *, in_transaction: bool) -> str | None:
+    async def find_blocker(
+        self, driver: Driver, *, in_transaction: bool, context: str | None = None
+    ) -> str | None:
+        """Describes a session with old row locks: on a table of an error's `context`, or on any."""
+        lines = ""
         # It only adds to a message, and the connection may be lost.
         with contextlib.suppress(Exception):
             async with contextlib.AsyncExitStack() if in_transaction else driver.transaction():
-                return await driver.fetch(self._fill(postgres.BLOCKER))
+                lines = await driver.fetch(self._fill(postgres.BLOCKER)) or ""
+
+        for line in lines.splitlines():
+            table, _, description = line.partition("\t")
+            if context is None or table in context:
+                return description
         return None
 
     def refuse_ended_attempt(self) -> None:

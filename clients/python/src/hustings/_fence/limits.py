@@ -123,13 +123,25 @@ async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> No
     blocker = None
     with contextlib.suppress(Exception):
         in_transaction = await driver.state() is not State.IDLE
-        blocker = await claim.find_blocker(driver, in_transaction=in_transaction)
+        blocker = await claim.find_blocker(
+            driver, in_transaction=in_transaction, context=_context(error)
+        )
 
     if blocker:
         explain(error, f"a statement outlasted wait_max, and {blocker}")
     else:
         cause = "a statement ran or waited for a lock too long"
         _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+
+
+def _context(error: BaseException | None) -> str:
+    """The server's context, which names the table of a row that the statement has waited for."""
+    # SQLAlchemy wraps an error of asyncpg twice.
+    for _ in range(3):
+        if context := getattr(getattr(error, "diag", error), "context", None):
+            return str(context)
+        error = error and error.__cause__
+    return ""
 
 
 def _blame_idling(
