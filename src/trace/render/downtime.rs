@@ -107,7 +107,7 @@ impl Downtime {
     fn of(gap: &Gap, changes: &[&Election]) -> Downtime {
         Downtime {
             time: Band::new(gap.from.0, gap.until.0),
-            lasted: gap.at_most,
+            lasted: gap.downtime_max,
             figure: figure(gap),
             job: gap.job.clone(),
             failures: gap.failures.len(),
@@ -136,12 +136,12 @@ impl Downtime {
 /// Formats the gap's length. It is only a lower bound if its start or end is not recorded, or if
 /// the work may have waited for an unknown time before it failed.
 fn figure(gap: &Gap) -> String {
-    let least = spoken(gap.at_least);
-    let most = spoken(gap.at_most);
+    let least = spoken(gap.downtime_min);
+    let most = spoken(gap.downtime_max);
     let suffix = match gap.after {
         None => " so far",
         // Work ran between the failures.
-        Some(_) if gap.at_most < gap.until.since(gap.from) => " in total",
+        Some(_) if gap.downtime_max < gap.until.since(gap.from) => " in total",
         Some(_) => "",
     };
 

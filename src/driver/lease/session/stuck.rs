@@ -1,5 +1,5 @@
-//! Detects *stuck* work: a session that stays open although its work was cancelled, because that
-//! blocks its thread. Its member cannot lead again until it ends.
+//! Detects stuck work: cancelled work that blocks its thread, and so keeps its session open. The
+//! member cannot lead again until the session ends.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -42,8 +42,10 @@ impl Session {
         let since = *self.overrun_since.get_or_init(|| now);
         let stuck_at = since + self.cancel_limit().max(OVERRUN_LIMIT_MIN);
         if now < stuck_at {
-            // Most work ends at once, and a simulated watchdog's task lasts until its next check.
-            return stuck_at.min(now + now.since(since).max(RECHECK_MIN));
+            // Check early at first: most work ends at once, and a simulated watchdog's task lasts
+            // until its next check. Each wait is as long as all earlier ones together.
+            let doubling_interval = now.since(since).max(RECHECK_MIN);
+            return stuck_at.min(now + doubling_interval);
         }
 
         self.mark_stuck();

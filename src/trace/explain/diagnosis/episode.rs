@@ -248,7 +248,7 @@ impl<'h> Episode<'h> {
     /// Returns the most time for which the group was without work or without a leader.
     pub(crate) fn cost(&self) -> Duration {
         match self.gap {
-            Some(gap) => gap.at_most,
+            Some(gap) => gap.downtime_max,
             None if self.is_outage() => self.until.since(self.from),
             None => Duration::ZERO,
         }
@@ -288,7 +288,7 @@ fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) ->
     // At a first start, a service may load for a while before it asks for leadership.
     let is_start = gap.before.is_none()
         && (of_incidents.is_some() || led.is_none_or(|era| era.runs.idle.is_empty()));
-    let is_long = gap.at_least >= OUTAGE_MIN && gap.after.is_some() && of_incidents.is_some();
+    let is_long = gap.downtime_min >= OUTAGE_MIN && gap.after.is_some() && of_incidents.is_some();
     match (is_idle, is_open) {
         (true, true) => Some(Severity::Ongoing),
         _ if is_start => None,

@@ -47,7 +47,7 @@ impl Verdict {
 
         // A planned change needs a remedy too if it caused an outage.
         let is_costly = episode.severity >= Severity::Fault
-            && episode.gap.is_some_and(|gap| gap.at_least >= OUTAGE_MIN);
+            && episode.gap.is_some_and(|gap| gap.downtime_min >= OUTAGE_MIN);
         let cause = &mut verdict.causes[0];
         if is_costly && cause.cause == Cause::Planned && cause.is_routine() {
             cause.remedy = Remedy::ShortenDowntime;

@@ -109,9 +109,9 @@ fn has_recovered_within(gap: &Gap, run: &Run) -> bool {
 }
 
 /// Whether the records prove that no work ran. A gap can also come from missing records: its proven
-/// length, `at_least`, is then zero.
+/// length, `downtime_min`, is then zero.
 fn is_shown(history: &History, gap: &Gap) -> bool {
-    !gap.at_least.is_zero() || !gap.failures.is_empty() || history.is_stopped()
+    !gap.downtime_min.is_zero() || !gap.failures.is_empty() || history.is_stopped()
 }
 
 /// Returns since when no work has run, and whether it is known to have run until then. A gap can

@@ -131,8 +131,8 @@ impl Period {
             json!({
                 "from": iso(listed.from),
                 "to": listed.until.map(iso),
-                "min_s": gap.map(|gap| gap.at_least.as_secs_f64()),
-                "max_s": gap.and_then(Gap::upper_bound).map(|most| most.as_secs_f64()),
+                "min_s": gap.map(|gap| gap.downtime_min.as_secs_f64()),
+                "max_s": gap.and_then(Gap::proven_downtime_max).map(|most| most.as_secs_f64()),
                 "job": gap.and_then(|gap| gap.job.as_deref()),
                 "cause": listed.cause.cause.code(),
                 "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),

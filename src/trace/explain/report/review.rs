@@ -212,7 +212,7 @@ impl Review {
         );
         explanation.trigger = self.verdict.causes.get(1).map(Diagnosis::of);
         if let Some(gap) = episode.gap {
-            explanation.workless = if gap.job.is_none() { gap.workless() } else { None };
+            explanation.workless = if gap.job.is_none() { gap.recorded_downtime() } else { None };
             let is_series = asked.is_none() && gap.losses.len() > 1;
             if self.verdict.causes[0].is_of_work() || is_series || incident.is_none() {
                 explanation.from = gap.from;
@@ -294,7 +294,7 @@ impl Review {
         let is_unexplained = self.verdict.causes.iter().all(|it| it.cause == Cause::ColdStart)
             && self.outage.is_none_or(|outage| !outage.has_beginning);
         let gap = history.gaps.first().filter(|gap| gap.before != Some(Work::Running))?;
-        (is_unexplained && gap.at_least.as_secs() > 0).then(|| {
+        (is_unexplained && gap.downtime_min.as_secs() > 0).then(|| {
             let until = gap.until.clock();
             format!("read from an earlier time, to see why no work ran before {until}.")
         })

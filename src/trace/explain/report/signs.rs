@@ -339,7 +339,7 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
 fn describe_failures(failures: &Failures) -> String {
     let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
     let what = match (errors.is_empty(), has_stalled) {
-        (true, true) if last.job.is_some() && !last.has_end && *count == 1 => {
+        (true, true) if last.job.is_some() && !last.has_exact_until && *count == 1 => {
             "overran its next due time".to_owned()
         }
         (true, true) if first.job.is_some() && last.job.is_some() => "timed out".to_owned(),
@@ -351,7 +351,7 @@ fn describe_failures(failures: &Failures) -> String {
     let from = first.until.clock();
     let until = last.until.clock();
     let when = match count {
-        1 if first.has_end => format!("at {from}"),
+        1 if first.has_exact_until => format!("at {from}"),
         1 => format!("before {from}"),
         _ if *is_partial => format!("at least {count} times from {from} to {until}"),
         _ => format!("{count} times from {from} to {until}"),
@@ -359,7 +359,7 @@ fn describe_failures(failures: &Failures) -> String {
 
     let subject = describe_work(&Vec::from_iter(jobs.iter().cloned()));
     let mut text = format!("{subject} on {} {what} {when}", list(nodes));
-    if last.has_start && last.has_end {
+    if last.has_start && last.has_exact_until {
         let run = if *count == 1 { "it" } else { "the last run" };
         let had = if last.end == End::Stalled && jobs.is_empty() {
             "had shown progress"

@@ -8,7 +8,7 @@ use toml::de::{DeTable, DeValue};
 use super::stats::Stats;
 use crate::trace::agents::{TaskStats, is_same_currency};
 use crate::trace::explain::timeline::moment::spoken;
-use crate::trace::explain::timeline::spread::{AvailabilityBounds, Spread};
+use crate::trace::explain::timeline::spread::Spread;
 use crate::trace::printable;
 use crate::trace::time::duration;
 
@@ -24,6 +24,8 @@ pub struct Objective {
 
 #[derive(Debug, Clone)]
 enum Measure {
+    /// A limit on the length of each outage, which is known only within bounds.
+    Outages(Duration),
     /// A limit on each duration of a distribution.
     Each(fn(&Stats) -> &Spread, Duration),
     /// The share of the time with a leader, an exclusive leader or running work.
@@ -35,14 +37,14 @@ enum Measure {
     Cost(f64, String),
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 enum Available {
     Leader,
     Exclusive,
     Work,
 }
 
-/// The result of evaluating a service level [`Objective`]: whether it was met, and by what figures.
+/// The verdict on an [`Objective`], with the measured figures.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Judged {
     /// The name of the objective.
@@ -71,6 +73,8 @@ pub enum ObjectiveVerdict {
 
 const KEYS: &str = "leaderless, time_to_election, time_to_leadership, heartbeat_gap, availability or share; \
                     for tasks: outcome, task_duration, time_to_resume, overhead, tokens or cost";
+/// Marks an undecided result in `Judged::told`. A field for the verdict would break users' struct
+/// literals, because `Judged` was released with only public fields.
 const UNDECIDED: &str = "undecided: ";
 
 impl Objective {
@@ -103,36 +107,37 @@ impl Objective {
     pub fn parse(text: &str) -> Result<Vec<Objective>, String> {
         let text = text.trim_start_matches('\u{feff}');
         let line = |at: usize| text.as_bytes()[..at].split(|byte| *byte == b'\n').count();
-        let wrong = |at: usize, expected: &str| {
+        let error_at = |at: usize, expected: &str| {
             let found = text.lines().nth(line(at) - 1).unwrap_or_default().trim();
             format!("line {}: expected {expected}, found {found:?}", line(at))
         };
 
         let tables = DeTable::parse(text).map_err(|error| {
-            wrong(error.span().map_or(0, |span| span.start), &format!("TOML ({})", error.message()))
+            let at = error.span().map_or(0, |span| span.start);
+            error_at(at, &format!("TOML ({})", error.message()))
         })?;
         let mut objectives = Vec::new();
         for (name, table) in tables.get_ref() {
             let table = table.get_ref().as_table().ok_or_else(|| {
-                wrong(name.span().start, "a table header such as [failover] first")
+                error_at(name.span().start, "a table header such as [failover] first")
             })?;
 
             let mut measures = Vec::new();
             let mut share = 1.0;
             for (key, value) in table {
-                let wrong = |expected| wrong(key.span().start, expected);
+                let invalid = |expected| error_at(key.span().start, expected);
                 let value = match value.get_ref() {
                     DeValue::String(text) => text.trim(),
                     DeValue::Integer(number) if number.radix() == 10 => number.as_str(),
                     DeValue::Float(number) => number.as_str(),
-                    _ => return Err(wrong("a quoted string or a number")),
+                    _ => return Err(invalid("a quoted string or a number")),
                 };
                 match &**key.get_ref() {
                     "share" => {
                         share = fraction(value)
-                            .ok_or_else(|| wrong("a share from 0 to 1, or \"99.9%\""))?;
+                            .ok_or_else(|| invalid("a share from 0 to 1, or \"99.9%\""))?;
                     }
-                    key => measures.push((key, Measure::parse(key, value).map_err(wrong)?)),
+                    key => measures.push((key, Measure::parse(key, value).map_err(invalid)?)),
                 }
             }
 
@@ -159,23 +164,23 @@ impl Objective {
     /// Evaluates this objective against `stats`. With nothing to measure, the verdict is `NoData`.
     #[must_use]
     pub fn judge(&self, stats: &Stats) -> Judged {
-        let (name, asked) =
-            (self.name.clone(), format!("the target is {} %", (self.share * 1e6).round() / 1e4));
-        let Share { least, most, is_final, told } = match self.measure.evaluate(stats) {
+        let name = self.name.clone();
+        let target = format!("the target is {} %", (self.share * 1e6).round() / 1e4);
+        let Share { least, most, is_final, summary } = match self.measure.evaluate(stats) {
             Ok(share) => share,
-            Err(told) => {
-                let told = format!("{told}; {asked}");
+            Err(reason) => {
+                let told = format!("{reason}; {target}");
                 return Judged { name, is_met: false, told, budget_used: 0.0 };
             }
         };
         let is_met = least >= self.share && is_final;
         if !is_met && most >= self.share {
-            let told = format!("{UNDECIDED}{told}; {asked}");
+            let told = format!("{UNDECIDED}{summary}; {target}");
             return Judged { name, is_met, told, budget_used: 0.0 };
         }
         let budget_used =
             if least < 1.0 { ((1.0 - least) / (1.0 - self.share)).min(f64::MAX) } else { 0.0 };
-        Judged { name, is_met, told: format!("{told}; {asked}"), budget_used }
+        Judged { name, is_met, told: format!("{summary}; {target}"), budget_used }
     }
 }
 
@@ -184,40 +189,37 @@ struct Share {
     least: f64,
     most: f64,
     is_final: bool,
-    told: String,
+    summary: String,
 }
 
 impl Share {
-    fn exact(share: f64, told: String) -> Share {
-        Share { least: share, most: share, is_final: true, told }
+    fn exact(share: f64, summary: String) -> Share {
+        Share { least: share, most: share, is_final: true, summary }
     }
 }
 
 impl Measure {
-    fn parse(key: &str, quoted: &str) -> Result<Measure, &'static str> {
-        let each = |of: fn(&Stats) -> &Spread| {
-            let limit = duration(quoted).ok_or("a duration such as \"2.5s\"")?;
-            Ok::<_, &str>(Measure::Each(of, limit))
-        };
+    fn parse(key: &str, value: &str) -> Result<Measure, &'static str> {
+        let limit = || duration(value).ok_or("a duration such as \"2.5s\"");
         Ok(match key {
-            "leaderless" => each(|stats| &stats.leaderless)?,
-            "time_to_election" => each(|stats| &stats.time_to_election)?,
-            "time_to_leadership" => each(|stats| &stats.time_to_leadership)?,
-            "heartbeat_gap" => each(|stats| &stats.gaps)?,
-            "task_duration" => each(|stats| &stats.tasks.duration)?,
-            "time_to_resume" => each(|stats| &stats.tasks.time_to_resume)?,
-            "availability" => Measure::Time(match quoted {
+            "leaderless" => Measure::Outages(limit()?),
+            "time_to_election" => Measure::Each(|stats| &stats.time_to_election, limit()?),
+            "time_to_leadership" => Measure::Each(|stats| &stats.time_to_leadership, limit()?),
+            "heartbeat_gap" => Measure::Each(|stats| &stats.gaps, limit()?),
+            "task_duration" => Measure::Each(|stats| &stats.tasks.duration, limit()?),
+            "time_to_resume" => Measure::Each(|stats| &stats.tasks.time_to_resume, limit()?),
+            "availability" => Measure::Time(match value {
                 "leader" => Available::Leader,
                 "exclusive" => Available::Exclusive,
                 "work" => Available::Work,
                 _ => return Err("\"leader\", \"exclusive\" or \"work\""),
             }),
-            "outcome" if quoted.is_empty() => return Err("a task outcome such as \"done\""),
-            "outcome" => Measure::Outcome(quoted.to_owned()),
-            "overhead" => Measure::Overhead(percent(quoted).ok_or("a percentage such as \"80%\"")?),
-            "tokens" => Measure::Tokens(quoted.parse().map_err(|_| "a number such as \"2000\"")?),
+            "outcome" if value.is_empty() => return Err("a task outcome such as \"done\""),
+            "outcome" => Measure::Outcome(value.to_owned()),
+            "overhead" => Measure::Overhead(percent(value).ok_or("a percentage such as \"80%\"")?),
+            "tokens" => Measure::Tokens(value.parse().map_err(|_| "a number such as \"2000\"")?),
             "cost" => {
-                let (amount, currency) = price(quoted).ok_or("a price such as \"0.01 EUR\"")?;
+                let (amount, currency) = price(value).ok_or("a price such as \"0.01 EUR\"")?;
                 Measure::Cost(amount, currency.to_owned())
             }
             _ => return Err(KEYS),
@@ -228,19 +230,17 @@ impl Measure {
     fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
-            Measure::Each(of, limit) if of(stats).availability.is_some() => {
-                outages(of(stats), *limit)
-            }
+            Measure::Outages(limit) => outages(&stats.leaderless, *limit),
             Measure::Each(of, limit) => within(of(stats), *limit, &spoken(*limit)),
             Measure::Time(of) => available(stats, *of),
-            Measure::Outcome(wanted) => ended(tasks, wanted),
+            Measure::Outcome(wanted) => outcome_share(tasks, wanted),
             Measure::Overhead(limit) => {
                 within(&tasks.overhead, *limit, &format!("{:.0} % overhead", limit * 100.0))
             }
             Measure::Tokens(limit) => {
-                let told = format!("{limit} tokens");
-                partial_usage(&tasks.tokens, *limit as f64, &told)
-                    .map_or_else(|| within(&tasks.tokens, *limit, &told), Ok)
+                let label = format!("{limit} tokens");
+                usage_within(&tasks.tokens, *limit as f64, &label)
+                    .map_or_else(|| within(&tasks.tokens, *limit, &label), Ok)
             }
             Measure::Cost(limit, currency) => cost(tasks, *limit, currency),
         }
@@ -250,113 +250,118 @@ impl Measure {
 fn cost(tasks: &TaskStats, limit: f64, currency: &str) -> Result<Share, String> {
     let found = tasks.cost.iter().find(|(recorded, _)| is_same_currency(recorded, currency));
     if let Some((currency, spread)) = found {
-        let told = format!("{limit} {currency}");
-        return partial_usage(spread, limit, &told)
-            .map_or_else(|| within(spread, limit, &told), Ok);
+        let label = format!("{limit} {currency}");
+        return usage_within(spread, limit, &label)
+            .map_or_else(|| within(spread, limit, &label), Ok);
     }
 
-    let told = format!("nothing was measured in {}", printable(currency));
+    let summary = format!("nothing was measured in {}", printable(currency));
     if tasks.cost.is_empty() {
-        return Err(told);
+        return Err(summary);
     }
     let recorded: Vec<String> = tasks.cost.keys().map(ToString::to_string).collect();
-    let told = format!("{told}: write the limit in {}", recorded.join(" or "));
-    Ok(Share { least: 0.0, most: 1.0, is_final: false, told })
+    let summary = format!("{summary}: write the limit in {}", recorded.join(" or "));
+    Ok(Share { least: 0.0, most: 1.0, is_final: false, summary })
 }
 
-/// Judges tokens or costs, of which a lower bound can miss a limit but not meet it. Returns `None`
-/// if the samples were not measured from tasks that used anything.
-fn partial_usage<T>(spread: &Spread<T>, limit: f64, told: &str) -> Option<Share> {
+/// Bounds the share of tasks whose tokens or cost are within `limit`. A task with only a lower
+/// bound may have exceeded it. Returns `None` if every task's usage is exactly zero.
+fn usage_within<T>(spread: &Spread<T>, limit: f64, label: &str) -> Option<Share> {
     let usage = &spread.task_usage;
     usage.iter().find(|(amount, is_lower_bound)| *amount > 0.0 || *is_lower_bound)?;
 
     let below = usage.iter().filter(|(amount, _)| *amount <= limit);
     let unsure = below.clone().filter(|(_, is_lower_bound)| *is_lower_bound).count();
     let good = below.count() - unsure;
-    let mut told = format!("{good} of {} within {told}", usage.len());
+    let mut summary = format!("{good} of {} within {label}", usage.len());
     if unsure > 0 {
-        told += &format!(", and {unsure} with only a lower bound");
+        summary += &format!(", and {unsure} with only a lower bound");
     }
 
     let share = |count: usize| count as f64 / usage.len() as f64;
-    Some(Share { least: share(good), most: share(good + unsure), is_final: true, told })
+    Some(Share { least: share(good), most: share(good + unsure), is_final: true, summary })
 }
 
-fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Result<Share, String> {
-    match (spread.within(limit), spread.len()) {
-        (_, 0) => Err("nothing was measured".to_owned()),
-        (good, all) => {
-            Ok(Share::exact(good as f64 / all as f64, format!("{good} of {all} within {told}")))
-        }
+fn within<T: Copy + PartialOrd>(of: &Spread<T>, limit: T, label: &str) -> Result<Share, String> {
+    if of.is_empty() {
+        return Err("nothing was measured".to_owned());
     }
+    let good = of.within(limit);
+    let all = of.len();
+    Ok(Share::exact(good as f64 / all as f64, format!("{good} of {all} within {label}")))
 }
 
 /// Bounds the share of outages within `limit`, from the bounds on the length of each.
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
-    let bounds = spread.availability.as_deref().filter(|bounds| !bounds.outages_min.is_empty());
-    let bounds = bounds.ok_or("no failover was measured")?;
-    let (good, all) = (spread.within(limit), bounds.outages_min.len());
+    // Only statistics of elections have bounds.
+    let Some(bounds) = &spread.availability else { return within(spread, limit, &spoken(limit)) };
+    let all = bounds.outages_min.len();
+    if all == 0 {
+        return Err("no failover was measured".to_owned());
+    }
+
+    let good = spread.within(limit);
     let perhaps = bounds.outages_min.iter().filter(|least| **least <= limit).count();
-    let mut told = format!("{good} of {all} within {}", spoken(limit));
+    let mut summary = format!("{good} of {all} within {}", spoken(limit));
     let ongoing = bounds.ongoing.map(spoken);
-    told.extend(ongoing.map(|lasted| format!(", the last still ongoing after {lasted}")));
-    let (least, most) = (good as f64 / all as f64, perhaps as f64 / all as f64);
-    Ok(Share { least, most, is_final: bounds.ongoing.is_none(), told })
+    summary.extend(ongoing.map(|lasted| format!(", the last still ongoing after {lasted}")));
+    let least = good as f64 / all as f64;
+    let most = perhaps as f64 / all as f64;
+    Ok(Share { least, most, is_final: bounds.ongoing.is_none(), summary })
 }
 
 /// Bounds the share of the time in which `of` was available. Unobserved time widens the bounds.
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let bounds = stats.leaderless.availability.as_deref().ok_or("the input has no elections")?;
-    let bounds = Some(bounds).filter(|bounds| !bounds.is_start_only);
-    let bounds = bounds.ok_or("the evidence ends right after the first election")?;
+    if bounds.is_start_only {
+        return Err("the evidence ends right after the first election".to_owned());
+    }
 
-    let AvailabilityBounds { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
-    let (good, unobserved, perhaps, opening, ongoing) = match of {
-        Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
-        Available::Exclusive => {
-            (stats.exclusive, unobserved + unrecorded, perhaps_led + unrecorded, opening, ongoing)
-        }
-        Available::Work => (
-            stats.worked,
-            bounds.work_unobserved,
-            bounds.perhaps_worked,
-            opening,
-            ongoing.or(bounds.workless),
+    let (good, unobserved, perhaps) = match of {
+        Available::Leader => (stats.led, bounds.unobserved, bounds.perhaps_led),
+        Available::Exclusive => (
+            stats.exclusive,
+            bounds.unobserved + bounds.unrecorded,
+            bounds.perhaps_led + bounds.unrecorded,
         ),
+        Available::Work => (stats.worked, bounds.work_unobserved, bounds.perhaps_worked),
     };
+    let is_down =
+        bounds.ongoing.is_some() || (of == Available::Work && bounds.ongoing_gap.is_some());
 
-    // The objective is judged from the leader's first sign of life on.
+    // Exclusivity and work are judged only from the leader's first sign of life on.
+    let opening = if of == Available::Leader { Duration::ZERO } else { bounds.opening };
     let total = stats.until.since(stats.from).saturating_sub(opening).max(Duration::from_nanos(1));
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
     let least = share(good);
-    let unobserved = share(unobserved.saturating_sub(opening));
-    let mut told = format!("{:.3} % of the time", least * 100.0);
-    if unobserved >= 0.000_005 {
-        told += &format!(", and {:.3} % is unobserved", unobserved * 100.0);
+    let unobserved_share = share(unobserved.saturating_sub(opening));
+    let mut summary = format!("{:.3} % of the time", least * 100.0);
+    if unobserved_share >= 0.000_005 {
+        summary += &format!(", and {:.3} % is unobserved", unobserved_share * 100.0);
     }
-    told.extend(ongoing.map(|_| ", and an outage is ongoing"));
+    summary.extend(is_down.then_some(", and an outage is ongoing"));
     let most = share(good + perhaps.saturating_sub(opening));
-    Ok(Share { least, most, is_final: ongoing.is_none(), told })
+    Ok(Share { least, most, is_final: !is_down, summary })
 }
 
 /// Returns the share of the ended or stuck tasks that have the outcome `wanted`.
-fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
+fn outcome_share(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     let all = tasks.outcomes.values().sum::<u64>() + tasks.stuck;
-    let rest = match tasks.untold {
+    let unended_note = match tasks.untold {
         0 => String::new(),
-        untold => format!("; {untold} more with no recorded end"),
+        count => format!("; {count} more with no recorded end"),
     };
     if all == 0 {
-        return Err(format!("nothing was measured{rest}"));
+        return Err(format!("nothing was measured{unended_note}"));
     }
     let good = tasks.outcomes.get(wanted).copied().unwrap_or_default();
-    let mut told = format!("{good} of {all} tasks {wanted}");
+    let mut summary = format!("{good} of {all} tasks {wanted}");
     let others = tasks.outcomes.iter().filter(|(outcome, _)| **outcome != *wanted);
-    others.for_each(|(outcome, count)| told += &format!(", {count} {outcome}"));
+    others.for_each(|(outcome, count)| summary += &format!(", {count} {outcome}"));
     if tasks.stuck > 0 {
-        told += &format!(", {} stuck", tasks.stuck);
+        summary += &format!(", {} stuck", tasks.stuck);
     }
-    Ok(Share::exact(good as f64 / all as f64, told + &rest))
+    Ok(Share::exact(good as f64 / all as f64, summary + &unended_note))
 }
 
 fn fraction(text: &str) -> Option<f64> {
@@ -375,8 +380,7 @@ fn price(text: &str) -> Option<(f64, &str)> {
 }
 
 impl Judged {
-    /// Returns whether the objective was met or missed, had nothing to measure, or is undecided
-    /// because of unobserved time or an ongoing outage.
+    /// Returns the verdict on the objective.
     #[must_use]
     pub fn verdict(&self) -> ObjectiveVerdict {
         match self.is_met {

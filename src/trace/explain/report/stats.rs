@@ -237,7 +237,7 @@ impl Stats {
             bounds.opening = opening;
         }
         let open = history.gaps.last().filter(|gap| gap.after.is_none() && !history.is_stopped());
-        bounds.workless = open.map(|gap| gap.at_most);
+        bounds.ongoing_gap = open.map(|gap| gap.downtime_max);
     }
 
     /// Returns the total time for which the records do not show whether the work ran: the leader's

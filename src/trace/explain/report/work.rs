@@ -99,16 +99,17 @@ impl Gap {
     }
 
     pub(crate) fn length(&self) -> String {
+        let most = spoken(self.downtime_max);
         if let Some(job) = &self.job {
             let so_far = if self.after.is_none() { ", to the end of the evidence" } else { "" };
             let bound = if self.after == Some(Work::Unrecorded) { "at least" } else { "up to" };
-            return format!("no success of job {job} for {bound} {}{so_far}", spoken(self.at_most));
+            return format!("no success of job {job} for {bound} {most}{so_far}");
         }
 
-        let (least, most) = (spoken(self.at_least), spoken(self.at_most));
+        let least = spoken(self.downtime_min);
         let begins_amid_failures = self.before.is_none() && self.has_fault();
         let mut text = match self.after {
-            _ if begins_amid_failures && self.at_least.as_secs() == 0 => {
+            _ if begins_amid_failures && self.downtime_min.as_secs() == 0 => {
                 format!("no proven work for {most}")
             }
             after
@@ -119,11 +120,11 @@ impl Gap {
                 format!("no work for at least {least}")
             }
             _ if least == most => format!("no work for {most}"),
-            _ if self.at_least.as_secs() == 0 => format!("no work for up to {most}"),
+            _ if self.downtime_min.as_secs() == 0 => format!("no work for up to {most}"),
             _ => format!("no work for up to {most} (at least {least})"),
         };
         let whole = self.until.since(self.from);
-        if whole > self.at_most {
+        if whole > self.downtime_max {
             text += &format!(" in total, within {}", spoken(whole));
         }
         text += match self.before {
@@ -143,8 +144,8 @@ impl Gap {
             "from": iso(self.from),
             "to": self.after.map(|_| iso(self.until)),
             "length_s": self.until.since(self.from).as_secs_f64(),
-            "min_s": self.at_least.as_secs_f64(),
-            "max_s": self.upper_bound().map(|it| it.as_secs_f64()),
+            "min_s": self.downtime_min.as_secs_f64(),
+            "max_s": self.proven_downtime_max().map(|it| it.as_secs_f64()),
             "failures": self.failures.len(),
             "job": self.job.as_deref(),
         })
@@ -174,7 +175,7 @@ impl DroppedWork {
             "at": iso(self.at),
             "cause": self.cause.code(),
             "drain_limit_s": self.drain_limit.as_secs_f64(),
-            "workless_s": self.gap.as_ref().map(|gap| gap.at_most.as_secs_f64()),
+            "workless_s": self.gap.as_ref().map(|gap| gap.downtime_max.as_secs_f64()),
             "advice": self.advice(),
         })
     }

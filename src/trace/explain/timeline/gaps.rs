@@ -1,5 +1,4 @@
-//! Finds the times without work, and joins those in which one fault repeats. Idle time counts
-//! towards `at_least`. Unobserved and unproven time counts only towards `at_most`.
+//! Finds the times without work, and joins those in which one fault repeats.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,9 +25,10 @@ pub(crate) struct Gap {
     /// The stretches before and after it; `None` at an end of the evidence.
     pub(crate) before: Option<Work>,
     pub(crate) after: Option<Work>,
-    /// The bounds on the time without work.
-    pub(crate) at_least: Duration,
-    pub(crate) at_most: Duration,
+    /// The time in which the work was provably down.
+    pub(crate) downtime_min: Duration,
+    /// `downtime_min` plus the unobserved and unproven time.
+    pub(crate) downtime_max: Duration,
     /// The runs that failed, each with the position of its era.
     pub(crate) failures: Vec<(usize, Run)>,
     /// The leaders that were lost while they ran the work.
@@ -63,15 +63,7 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
         }
     }
 
-    // Members' records never begin and end at the same moment, which looks like a gap at each edge.
-    // Drop it unless it has proven idle time or a failure. At the end it must also be short: at
-    // most two intervals between signs of life.
-    let ragged_max = known.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
-    gaps.retain(|gap| {
-        let is_ragged_edge =
-            gap.before.is_none() || gap.after.is_none() && gap.at_most <= ragged_max;
-        !is_ragged_edge || !gap.at_least.is_zero() || gap.has_fault()
-    });
+    gaps.retain(|gap| !gap.is_edge_artifact(known.members));
 
     // Three or more repeats are joined across longer pauses than two are.
     let mut joined = Vec::new();
@@ -117,8 +109,8 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
     // The recorded end of a run shows that work ran just before, even if nothing else does. That
     // excludes an era whose failed run is missing, and a run that failed at once.
     let eras = known.eras.iter().filter(|era| !era.hides_failure());
-    let ended =
-        eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
+    let runs = eras.flat_map(|era| &era.runs.all);
+    let ended = runs.filter(|run| run.end != End::Open && run.has_exact_until);
     let ends: BTreeSet<_> = ended.filter(|run| run.is_work()).map(|run| run.until).collect();
 
     let mut gaps = Vec::new();
@@ -131,10 +123,11 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
         }
 
         let from = part[0].from;
+        let idle = part.iter().filter(|one| one.work == Work::Idle);
         gaps.push(Gap {
             before: if ends.contains(&from) { Some(Work::Running) } else { before },
             after: work.get(at).map(|one| one.work),
-            at_least: part.iter().filter(|one| one.work == Work::Idle).map(Stretch::lasted).sum(),
+            downtime_min: idle.map(Stretch::lasted).sum(),
             ..Gap::new(from, part[part.len() - 1].until)
         });
     }
@@ -146,22 +139,17 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
 fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
     let mut failures = Vec::new();
     for (at, era) in known.eras.iter().enumerate() {
-        failures.extend(
-            era.runs
-                .all
-                .iter()
-                .filter(|run| run.has_failed() && run.job.is_none())
-                .map(|run| (at, run.clone())),
-        );
+        let failed = era.runs.all.iter().filter(|run| run.has_failed() && run.job.is_none());
+        failures.extend(failed.map(|run| (at, run.clone())));
     }
     failures.extend(jobs.iter().filter(|job| !job.is_alone).flat_map(|job| job.failures.clone()));
     failures.order_by_key(|(_, run)| run.until);
 
     for (era, run) in failures {
         let at = gaps.partition_point(|gap| gap.until < run.until);
-        if let Some(gap) = gaps.get_mut(at)
-            && (run.job.is_none() || gap.from <= run.until)
-        {
+        let Some(gap) = gaps.get_mut(at) else { continue };
+        // A job can fail while its scheduler runs on, so a later gap is not due to that failure.
+        if run.job.is_none() || gap.from <= run.until {
             gap.failures.push((era, run));
         }
     }
@@ -199,8 +187,8 @@ impl Gap {
             until,
             before: Some(Work::Running),
             after: None,
-            at_least: Duration::ZERO,
-            at_most: until.since(from),
+            downtime_min: Duration::ZERO,
+            downtime_max: until.since(from),
             failures: Vec::new(),
             losses: Vec::new(),
             job: None,
@@ -215,10 +203,10 @@ impl Gap {
                 Sequel::Recovered => Some(Work::Running),
                 Sequel::Unrecorded => Some(Work::Unrecorded),
             },
-            at_least: if failing.sequel == Sequel::Unrecorded {
-                failing.until.since(failing.from)
-            } else {
-                Duration::ZERO
+            // Without later records, `until` is the last known failure: the job was down that long.
+            downtime_min: match failing.sequel {
+                Sequel::Unrecorded => failing.until.since(failing.from),
+                Sequel::StillFailing | Sequel::Recovered => Duration::ZERO,
             },
             failures: failing.failures,
             job: Some(failing.job),
@@ -230,6 +218,14 @@ impl Gap {
         !self.failures.is_empty() || self.condition.is_some()
     }
 
+    /// Whether the gap exists only because the members' records begin or end at different times.
+    fn is_edge_artifact(&self, members: &Members) -> bool {
+        let lag_max = members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
+        let is_at_start = self.before.is_none();
+        let is_brief_at_end = self.after.is_none() && self.downtime_max <= lag_max;
+        (is_at_start || is_brief_at_end) && self.downtime_min.is_zero() && !self.has_fault()
+    }
+
     /// Whether the work failed in both gaps, or two leaders in a row were lost in the same way.
     fn repeats_in(&self, next: &Gap, within: Duration) -> bool {
         let fails_again = match (self.failures.last(), next.failures.first()) {
@@ -239,10 +235,8 @@ impl Gap {
             }
             _ => false,
         };
-        let is_lost_again = match (self.losses.last(), next.losses.first()) {
-            (Some((_, loss)), Some((_, next_loss))) => loss == next_loss,
-            _ => false,
-        };
+        let losses = self.losses.last().zip(next.losses.first());
+        let is_lost_again = losses.is_some_and(|((_, one), (_, other))| one == other);
         (fails_again || is_lost_again) && next.from.since(self.until) <= within
     }
 
@@ -255,25 +249,25 @@ impl Gap {
 
         self.until = next.until;
         self.after = next.after;
-        self.at_least += next.at_least;
-        self.at_most += next.at_most + unknown;
+        self.downtime_min += next.downtime_min;
+        self.downtime_max += next.downtime_max + unknown;
         self.failures.extend(next.failures);
         self.losses.extend(next.losses);
         self.condition = next.condition.or(self.condition);
         self
     }
 
-    /// Returns `at_most`, unless the gap begins the records or is followed by unrecorded work.
-    pub(crate) fn workless(&self) -> Option<Duration> {
-        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
+    /// Returns `downtime_max`, unless the records lack the gap's start or the work after it.
+    pub(crate) fn recorded_downtime(&self) -> Option<Duration> {
+        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.downtime_max)
     }
 
-    /// Returns `at_most` if the evidence shows that the work cannot have been down for longer.
-    pub(crate) fn upper_bound(&self) -> Option<Duration> {
+    /// Returns `downtime_max` if the evidence shows that the work cannot have been down for longer.
+    pub(crate) fn proven_downtime_max(&self) -> Option<Duration> {
         if self.before != Some(Work::Running) || self.follows_unknown_wait() {
             return None;
         }
-        self.workless()
+        self.recorded_downtime()
     }
 
     /// Whether the gap begins with a single error of work that reported no progress. That work may

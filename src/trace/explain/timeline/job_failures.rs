@@ -3,7 +3,7 @@
 //! A recorded success ends a scheduled job's failures. A continuous job's recovery is inferred from
 //! signs of life. Failures that are no longer reported count as over after `PAIR_WITHIN` for a
 //! continuous job, and after `STREAK_WITHIN` for a scheduled one. An attempt that hangs is stored
-//! as a `Run` without `has_end`.
+//! as a `Run` without `has_exact_until`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,7 +108,7 @@ impl<'h> Finder<'h> {
             let Some(mut failing) = self.open.remove(&attempt.job) else { return };
             // The run that hung has ended, and shows when it began.
             if let [(_, hang)] = &*failing.failures
-                && !hang.has_end
+                && !hang.has_exact_until
                 && began < hang.until
             {
                 failing.from = began;
@@ -164,7 +164,8 @@ impl<'h> Finder<'h> {
 
         let success = self.successes.iter().rfind(|(_, name)| **name == job);
         let run = Run::new(success.map_or(event.at, |(at, _)| *at), event.at, End::Stalled);
-        self.add_failure(event, job, Run { has_start: false, has_end: false, ..run }, false);
+        let hang = Run { has_start: false, has_exact_until: false, ..run };
+        self.add_failure(event, job, hang, false);
     }
 
     fn add_failure(&mut self, event: &Event, job: Name, run: Run, is_continuous: bool) {
@@ -187,7 +188,7 @@ impl<'h> Finder<'h> {
         });
         failing.until = event.at;
         // The timeout of a run that was known to hang is no second failure.
-        failing.failures.pop_if(|(_, hang)| !hang.has_end);
+        failing.failures.pop_if(|(_, hang)| !hang.has_exact_until);
         failing.failures.push((era, Run { job: Some(job), ..run }));
     }
 
@@ -302,7 +303,7 @@ impl FailingJob {
         else {
             return false;
         };
-        let until = if last.has_end { last.from } else { self.until.before(PROGRESS_LEAD) };
+        let until = if last.has_exact_until { last.from } else { self.until.before(PROGRESS_LEAD) };
         self.silences.iter().chain([&(first.until, until)]).any(|(from, until)| {
             progress.get(progress.partition_point(|at| at <= from)).is_some_and(|at| at < until)
         })

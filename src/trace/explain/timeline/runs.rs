@@ -23,7 +23,7 @@ pub(crate) struct Run {
     /// False if the run began before `from`.
     pub(crate) has_start: bool,
     /// False if the run ended at an unknown time before `until`.
-    pub(crate) has_end: bool,
+    pub(crate) has_exact_until: bool,
     pub(crate) end: End,
     /// The job whose attempt this is, or whose failure ended this run of the scheduler.
     pub(crate) job: Option<Name>,
@@ -88,7 +88,7 @@ impl Run {
             from,
             until,
             has_start: true,
-            has_end: true,
+            has_exact_until: true,
             end,
             progress: None,
             waited: None,
@@ -345,7 +345,7 @@ impl Runs {
         if reports_stall && self.is_open() {
             self.stall(at);
             if let Some(run) = self.all.last_mut() {
-                run.has_end = false;
+                run.has_exact_until = false;
             }
         }
     }
@@ -373,7 +373,7 @@ impl Runs {
         // A sign of life that came just before the report has ended the run too late.
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Stalled) {
             run.until = run.until.min(last_progress.max(run.from));
-            run.has_end |= run.has_start || run.from <= last_progress;
+            run.has_exact_until |= run.has_start || run.from <= last_progress;
         }
         self.close(last_progress, End::Stalled);
         self.is_masked = true;

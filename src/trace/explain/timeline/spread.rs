@@ -39,7 +39,7 @@ pub(crate) struct AvailabilityBounds {
     /// The time at the beginning, before the leader's first sign of life.
     pub(crate) opening: Duration,
     /// The upper bound on a gap in the work that is ongoing, unless all members have shut down.
-    pub(crate) workless: Option<Duration>,
+    pub(crate) ongoing_gap: Option<Duration>,
     /// Whether the records end right after the first election.
     pub(crate) is_start_only: bool,
     /// The upper bound of each stall that cost a leader its lease.

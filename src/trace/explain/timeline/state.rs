@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
+use super::eras::Era;
 use super::event::Event;
 use super::history::History;
 use super::moment::{Moment, iso};
@@ -69,47 +70,45 @@ impl MemberState {
         }
     }
 
-    /// Clears what no longer holds at `at`, because the process has ended, is silent or was
-    /// deposed.
+    /// Clears the fields that no longer hold at `at`: the process ended, is silent or was deposed.
     fn expire(&mut self, history: &History, at: Moment) {
-        let (Some(process), next) = history.members.process_at(&self.node, at) else { return };
-        let is_absent =
-            history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
-
-        // Without signs of life, silence shows nothing.
-        let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
-        let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
-        // A role holds until the next sign of life is due, also beyond the members' last record.
-        let is_outdated = match process.interval {
-            Some(_) => process.is_overdue(at),
-            None => at > history.span().1,
-        };
-        let is_unobserved = has_left || at > process.last && is_outdated;
-
-        // Followers may show that a leader still led after its own last record.
+        let (Some(process), restart) = history.members.process_at(&self.node, at) else { return };
+        let records_end = history.span().1;
         let mut eras = history.eras().iter();
         let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
-        let leads = era.is_some_and(|era| at <= era.led_until());
-        let is_deposed = self.role == Some(Role::Leader)
-            && era.and_then(|era| era.until).is_some_and(|until| until < at);
+
         // In release 0.1.0 (b7a8ccd), a command keeps its `Leadership` after it has finished.
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
 
-        let is_stopped = self.role == Some(Role::Stopped);
-        if !is_stopped && process.refused_at.is_some_and(|refused| refused <= at) {
-            (self.is_gone, self.is_working) = (true, false);
-        } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
-            (self.role, self.leader, self.is_working) = (None, None, false);
+        // Followers may show that a leader still led after its own last record.
+        let is_silent = at > process.last && era.is_none_or(|era| at > era.led_until());
+        let is_down = history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
+        // A healthy process can be silent too, so its departure needs further evidence.
+        let has_left =
+            is_silent && (restart.is_some() || is_down || process.is_overdue(at.min(records_end)));
+        // A role holds until the next sign of life is due, even beyond the end of the records.
+        let is_role_stale =
+            if process.interval.is_some() { process.is_overdue(at) } else { at > records_end };
+
+        if self.role != Some(Role::Stopped) {
+            if process.refused_at.is_some_and(|refused| refused <= at) {
+                (self.is_gone, self.is_working) = (true, false);
+            } else if has_left || (is_silent && is_role_stale) || self.is_deposed(era, at) {
+                (self.role, self.leader, self.is_working) = (None, None, false);
+            }
         }
 
         // An agent's state ends with its process, and is unknown where the journal omits lines.
-        let is_absent = is_stopped || self.is_gone || has_left && !leads;
-        let is_omitted = || is_thinned(history, &self.node, at);
-        if self.agent.take_if(|_| is_absent || is_omitted()).is_some() {
-            self.status = None;
+        let has_ended = self.role == Some(Role::Stopped) || self.is_gone || has_left;
+        if self.agent.is_some() && (has_ended || is_thinned(history, &self.node, at)) {
+            (self.agent, self.status) = (None, None);
         }
+    }
+
+    fn is_deposed(&self, era: Option<&Era>, at: Moment) -> bool {
+        self.role == Some(Role::Leader) && era.and_then(|era| era.until).is_some_and(|end| end < at)
     }
 
     fn apply(&mut self, event: &Event) {
