@@ -40,7 +40,7 @@ impl Application {
     fn if_down(history: &History, node: &Name, at: Moment) -> Option<Application> {
         let members = &history.members;
         let process = members.process(node, at)?;
-        if process.is_overdue(at) || process.is_stopped && process.last <= at {
+        if process.is_overdue(at) || (process.is_stopped && process.last <= at) {
             return None;
         }
 

@@ -49,7 +49,7 @@ pub(crate) struct ContactFailure<'h> {
 
 impl<'h> IncidentContext<'h> {
     pub(crate) fn new(history: &'h History, incident: &'h Incident) -> IncidentContext<'h> {
-        let (members, end) = (&history.members, history.span().1);
+        let members = &history.members;
         let timeout = members.timeout(incident.from);
         let era = |at: Option<usize>| at.map(|at| &history.eras()[at]);
         let (before, after, until) = match incident.kind {
@@ -63,8 +63,8 @@ impl<'h> IncidentContext<'h> {
             era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
         });
         let earliest = incident.from.before(2 * timeout);
-        let (from, until) =
-            (began.map_or(incident.from, |at| at.clamp(earliest, incident.from)), until.min(end));
+        let from = began.map_or(incident.from, |at| at.clamp(earliest, incident.from));
+        let until = until.min(history.span().1);
 
         let mut misses = Vec::new();
         for event in history.during(from, until.after(2 * timeout)) {

@@ -117,9 +117,9 @@ impl IncidentContext<'_> {
         // Stalls lengthen round trips too, which then say nothing about the network.
         let is_stalling =
             found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
+        let network = if is_stalling { None } else { self.slow_network() };
         // `cut` looks for broken links, and does not blame them for the calls of `faulty` members.
-        let network = self.slow_network().filter(|_| !is_stalling).or_else(|| self.cut(&faulty));
-        found.extend(network);
+        found.extend(network.or_else(|| self.cut(&faulty)));
 
         found.order_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
         found
@@ -169,7 +169,8 @@ impl IncidentContext<'_> {
             .any(|process| !process.has_start && process.first <= self.until);
         let is_first = self.incident.is_start(self.history)
             && self.after.is_some_and(|era| {
-                era.term == 1 || !ran_before && self.members.blocks_quorum(started.len(), self.from)
+                era.term == 1
+                    || (!ran_before && self.members.blocks_quorum(started.len(), self.from))
             });
         let sign = Sign::Started(owned(&started));
         (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], sign))
@@ -240,11 +241,11 @@ impl IncidentContext<'_> {
         let failed: u64 = failures.values().sum();
         let (began, lost) = self.time_lost();
         let is_prolonged = self.incident.until.is_none()
-            || lost * 2 >= outage && (failed > 0 || lost >= self.timeout);
-        let misconfigured = is_prolonged.then(|| {
-            take(found, |f| matches!(f.cause, Cause::Misconfigured | Cause::CertificateExpired))
-        });
-        if let Some(finding) = misconfigured.flatten().or(no_quorum) {
+            || (lost * 2 >= outage && (failed > 0 || lost >= self.timeout));
+        let is_setup =
+            |f: &Fault| matches!(f.cause, Cause::Misconfigured | Cause::CertificateExpired);
+        let misconfigured = if is_prolonged { take(found, is_setup) } else { None };
+        if let Some(finding) = misconfigured.or(no_quorum) {
             return Some(finding);
         }
 
@@ -252,16 +253,16 @@ impl IncidentContext<'_> {
         let count = |outcomes: [ElectionOutcome; 2]| -> u64 {
             outcomes.iter().filter_map(|o| failures.get(o)).sum()
         };
+        let late = count([ElectionOutcome::VotesLate, ElectionOutcome::NotEstablished]);
         let mut slow = self.slow_writes();
         slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
         // Blame the slowest write if it took half of an outage without failed elections, if the
         // winner waited for it, or if elections failed on late votes or an uncommitted no-op.
         if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause != Cause::SlowDisk)
-            && (failed == 0 && took * 2 >= outage
+            && ((failed == 0 && took * 2 >= outage)
                 || self.has_waited_for_writes(took, outage)
-                || is_prolonged
-                    && count([ElectionOutcome::VotesLate, ElectionOutcome::NotEstablished]) > 0)
+                || (is_prolonged && late > 0))
         {
             let sign = Sign::ElectionWaitedForDisk { node: node.clone(), took };
             let finding = Fault::new(Cause::SlowDisk, &[node], began, sign);
@@ -280,12 +281,10 @@ impl IncidentContext<'_> {
             && first.is_none_or(|first| first.cause != Cause::ShortTimeouts);
         let blocks =
             |f: &Fault| !matches!(f.cause, Cause::Planned | Cause::Crash | Cause::RestartLoop);
-        let obstacle = || {
-            take(found, blocks).or(is_split.then(|| Fault::new(Cause::SplitVote, &[], began, sign)))
-        };
         if is_prolonged && first.is_none_or(|first| first.cause != Cause::FailedDisk) {
-            let sign = Sign::ElectionsFailed(lost);
-            return obstacle().or_else(|| self.hidden_obstacle(began, sign));
+            return take(found, blocks)
+                .or(is_split.then(|| Fault::new(Cause::SplitVote, &[], began, sign)))
+                .or_else(|| self.hidden_obstacle(began, Sign::ElectionsFailed(lost)));
         }
 
         // On a slow disk no election fails, but the one that is won takes long.

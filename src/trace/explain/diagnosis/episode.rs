@@ -170,7 +170,7 @@ pub(crate) fn other_faults<'e, 'h>(
     let is_shown = |it: &&Episode<'_>| {
         explained.is_some_and(|explained| {
             std::ptr::eq(*it, explained)
-                || !it.is_outage() && explained.distance(it.from, it.from) <= NEAR
+                || (!it.is_outage() && explained.distance(it.from, it.from) <= NEAR)
         })
     };
     series.iter().filter(|series| !series.iter().any(is_shown)).map(|series| series[0]).collect()
@@ -282,7 +282,7 @@ fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) ->
         let since = era.exclusive.unwrap_or(era.led_until()).max(gap.from);
         gap.until.min(era.led_until()).since(since) >= PASSING
             || era.runs.reports_idleness(since, gap.until)
-            || is_open && history.members.standby(&era.leader, gap.until).is_some()
+            || (is_open && history.members.standby(&era.leader, gap.until).is_some())
     });
 
     // At a first start, a service may load for a while before it asks for leadership.

@@ -122,16 +122,17 @@ impl<'h> IncidentContext<'h> {
     /// member itself does not explain a miss at `at`.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
         let Some(process) = self.members.process(node, since) else { return false };
-        // Without signs of life, a process records nothing under a stable leader, so it may have
-        // run beyond its `last` record.
+        // A process that records no periodic signs of life is quiet under a stable leader, so it
+        // may have run beyond its `last` record.
         let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
-        let is_there = process.last >= if process.is_stopped { at.after(CLOCK_ERROR) } else { at }
-            || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
+        let is_same = self.members.process(node, at).is_some_and(|it| it.first == process.first);
+        let needed_until = if process.is_stopped { at.after(CLOCK_ERROR) } else { at };
+        let is_up = process.last >= needed_until || (is_quiet && is_same);
         // Connections take a while after a start within the incident.
         let is_settled = !process.has_start
             || process.first.after(2 * self.timeout) < self.from
             || at.since(process.first) > (5 * self.timeout).max(Duration::from_secs(1));
-        is_there
+        is_up
             && is_settled
             && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
@@ -148,7 +149,7 @@ impl<'h> IncidentContext<'h> {
             let has_woken = stalls.iter().any(|stall| stall.is_exact);
             let is_explained = faulty.contains(&miss.peer)
                 || faulty.contains(&miss.by)
-                || miss.cause == Problem::Unheard && (had_ended || has_woken);
+                || (miss.cause == Problem::Unheard && (had_ended || has_woken));
             !is_explained
                 && miss.cause != Problem::Untried
                 && self.voters().contains(miss.peer)

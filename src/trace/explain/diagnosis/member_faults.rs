@@ -163,7 +163,7 @@ impl<'h> IncidentContext<'h> {
         };
         let is_unheard = era.last_contact.is_some_and(|contact| contact < earlier);
         let down = self.voters().iter().filter(|node| {
-            was_down(node) || self.members.processes(node).is_empty() && self.is_refusing(node)
+            was_down(node) || (self.members.processes(node).is_empty() && self.is_refusing(node))
         });
 
         era.handover == Some(Reason::Request)
@@ -389,11 +389,12 @@ impl<'h> IncidentContext<'h> {
         // A member without records is not blamed if it won the election, which shows that it ran.
         // Nor is it at the first election, if it was reached in the end: it may have started late.
         let has_won = self.after.is_some_and(|era| era.leader == *node)
-            && (!self.is_lost_leader(node) || self.has_quorum_stalled() && !self.is_refusing(node));
+            && (!self.is_lost_leader(node)
+                || (self.has_quorum_stalled() && !self.is_refusing(node)));
         let absent = self.history.absent.iter().find(|(absent, _)| absent == node);
         let is_absent = absent.is_some_and(|(_, since)| *since <= self.until.after(self.timeout));
         let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
-        if process.is_none() && (has_won || is_start && !is_absent && self.was_reached(node)) {
+        if process.is_none() && (has_won || (is_start && !is_absent && self.was_reached(node))) {
             return None;
         }
 

@@ -53,7 +53,7 @@ pub(crate) fn shortages<'h>(context: &IncidentContext<'h>) -> Vec<Shortage<'h>> 
 pub(crate) fn no_quorum(context: &IncidentContext<'_>) -> Option<Fault> {
     let outage = context.history.outage(context.incident)?;
     let is_brief = outage.is_over && outage.at_most < context.timeout;
-    if is_brief || !outage.is_over && context.history.is_stopped() {
+    if is_brief || (!outage.is_over && context.history.is_stopped()) {
         return None;
     }
 

@@ -34,8 +34,8 @@ impl Incident {
             let process = history.members.process(&era.leader, era.since);
             era.ended_as_planned()
                 && !process.is_some_and(|it| {
-                    it.is_outlived && it.is_duplicate
-                        || it.has_failed() && it.last.since(era.led_until()) < NEAR
+                    (it.is_outlived && it.is_duplicate)
+                        || (it.has_failed() && it.last.since(era.led_until()) < NEAR)
                 })
         };
 

@@ -115,9 +115,8 @@ impl Verdict {
         if count >= REPEATED {
             let sign = Sign::Flapped { nodes: common.clone(), count };
             *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
-            self.others.retain(|other| {
-                !is_cut(other) || !common.iter().any(|node| other.members.contains(node))
-            });
+            let shares_member = |it: &Fault| common.iter().any(|node| it.members.contains(node));
+            self.others.retain(|other| !(is_cut(other) && shares_member(other)));
         }
 
         // A link that flaps accounts for the brief losses of contact around it.

@@ -126,8 +126,8 @@ impl Verdict {
         let joined = Fault::new(causes[0], &Vec::from_iter(leaders), gap.from, sign)
             .with_remedy(Remedy::InspectWork(*loss));
         self.others.append(&mut self.causes);
-        self.others
-            .retain(|fault| !causes.contains(&fault.cause) || !fault.is_about_part_of(&joined));
+        let is_joined = |it: &Fault| causes.contains(&it.cause) && it.is_about_part_of(&joined);
+        self.others.retain(|fault| !is_joined(fault));
         self.causes.push(joined);
     }
 
@@ -180,7 +180,7 @@ fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<
     let weight = |at: &usize| {
         let Fault { cause, .. } = faults[*at];
         let is_minor =
-            cause == Cause::ColdStart || cause == Cause::Planned && by_cause[&cause] < OUTAGE_MIN;
+            cause == Cause::ColdStart || (cause == Cause::Planned && by_cause[&cause] < OUTAGE_MIN);
         (!is_minor, cause != Cause::ColdStart, by_cause[&cause], by_fault[at])
     };
     by_fault.keys().copied().max_by_key(weight)
@@ -192,7 +192,7 @@ fn is_trigger(first: &Fault, cause: &Fault) -> bool {
     if cause.cause == Cause::Drained && first.is_handover_only() {
         return false;
     }
-    first.cause != cause.cause || !first.is_about_part_of(cause) && !first.is_routine()
+    first.cause != cause.cause || (!first.is_about_part_of(cause) && !first.is_routine())
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl WorkStatus {
                 (WorkState::Running, Some((gap.until, true)))
             }
             (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
-            (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
+            (Some(gap), None) if gap.after.is_none() && is_proven(history, gap) => {
                 (WorkState::Absent, Some(absent_since(history, gap)))
             }
             (_, None) if history.is_stopped() && history.silent().is_empty() => {
@@ -75,7 +75,7 @@ impl WorkStatus {
         let stop_request =
             era.and_then(|era| era.revoked.as_ref()).filter(|_| state == WorkState::Running);
         let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
-        let is_partial = gap.is_some_and(|gap| history.may_lack_failures(gap));
+        let failing = if state == WorkState::Failing { gap } else { None };
 
         WorkStatus {
             stopping: stop_request.map(|(at, _)| (*at, end.since(*at))),
@@ -85,11 +85,9 @@ impl WorkStatus {
             since: began.map(|(since, _)| since),
             has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
             lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
-            failures: gap
-                .filter(|_| state == WorkState::Failing)
-                .map_or(0, |gap| gap.failures.len()),
+            failures: failing.map_or(0, |gap| gap.failures.len()),
             has_returned: gap.is_some_and(has_returned),
-            is_partial,
+            is_partial: gap.is_some_and(|gap| history.may_lack_failures(gap)),
         }
     }
 
@@ -108,9 +106,8 @@ fn has_recovered_within(gap: &Gap, run: &Run) -> bool {
     gap.job.is_none() && gap.after.is_some() && gap.failures.last().is_some_and(is_within)
 }
 
-/// Whether the records prove that no work ran. A gap can also come from missing records: its proven
-/// length, `downtime_min`, is then zero.
-fn is_shown(history: &History, gap: &Gap) -> bool {
+/// Whether the records prove that no work ran. A gap can also come from missing records.
+fn is_proven(history: &History, gap: &Gap) -> bool {
     !gap.downtime_min.is_zero() || !gap.failures.is_empty() || history.is_stopped()
 }
 

@@ -326,8 +326,8 @@ impl Explanation {
         let last = self.story.len().saturating_sub(2);
         for (at, (when, what)) in self.story.iter().enumerate() {
             // The brief text omits the first of many failed elections, and those of a cold start.
-            let is_usual = self.story.len() > 4 && at == 1
-                || self.cause.cause == Cause::ColdStart && (1..last).contains(&at);
+            let is_usual = (self.story.len() > 4 && at == 1)
+                || (self.cause.cause == Cause::ColdStart && (1..last).contains(&at));
             if in_full {
                 let after = spoken(when.since(self.from));
                 let _ = writeln!(text, "  {}  +{after:<10} {what}.", when.clock());

@@ -45,7 +45,7 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     conditions.order_by_key(|it| (it.severity != Severity::Page, !it.is(ConditionKind::WorkStuck)));
     let is_ongoing = faults.first().is_some_and(|fault| !fault.is_past);
     let urgent = conditions.iter().find(|it| {
-        !is_ongoing || it.severity == Severity::Page && !it.is(ConditionKind::LeadsWithoutWork)
+        !is_ongoing || (it.severity == Severity::Page && !it.is(ConditionKind::LeadsWithoutWork))
     });
     let mut steps = Vec::from_iter(urgent.and_then(|it| state.remedy_for(it)));
     steps.extend(of_faults.next());

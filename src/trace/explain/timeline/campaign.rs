@@ -97,7 +97,7 @@ impl Campaign {
         let last = self.rounds.last().map_or(self.at, |last| last.at);
         let is_near = round.at.since(last).max(last.since(round.at)) < PAUSE;
         let is_recorded = self.trigger.is_some() && round.quorum.is_some();
-        self.ended.is_none() && (is_recorded || is_near && self.term() == Some(round.term))
+        self.ended.is_none() && (is_recorded || (is_near && self.term() == Some(round.term)))
     }
 }
 

@@ -172,7 +172,7 @@ impl Era {
 
         // Work whose end is not recorded may have outlasted the leadership.
         let is_open = self.runs.is_open();
-        if self.until.is_some() && (is_open || self.end.is_none() && !is_complete) {
+        if self.until.is_some() && (is_open || (self.end.is_none() && !is_complete)) {
             self.may_work_until = stopped;
         }
         self.work_began = self.runs.all.first().map(|run| run.from);

@@ -171,8 +171,8 @@ impl History {
         let within =
             self.intervals()[first..].iter().take_while(|interval| interval.until <= until);
         let unobserved = within.filter(|interval| interval.kind == IntervalKind::Unobserved);
-        let (at_most, unobserved) =
-            (until.since(incident.from), unobserved.map(Interval::lasted).sum());
+        let at_most = until.since(incident.from);
+        let unobserved = unobserved.map(Interval::lasted).sum();
 
         // A leader that did not record its end may have held its lease after the last contact.
         let unannounced = before

@@ -243,7 +243,7 @@ impl<'h> MemberIncidents<'h> {
         // The member and its leader both record the same incident.
         let last = self.newest.get(&key).map(|place| &mut self.found[*place]);
         if let Some(last) =
-            last.filter(|last| last.until.is_none() || from < last.end() && is_apart)
+            last.filter(|last| last.until.is_none() || (from < last.end() && is_apart))
         {
             last.until = None;
             return;

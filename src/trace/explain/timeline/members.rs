@@ -230,15 +230,15 @@ impl Members {
         self.has_custom_transport |= sign.has_custom_transport;
         sign.idle.iter().for_each(|idle| self.apply_standby(me, at, idle));
         change(&mut self.timeouts, at, sign.election_timeout);
-        if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {
+        if sign.role == Role::Leader || (self.voters.is_empty() && !sign.peers.is_empty()) {
             let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
             change(&mut self.voters, at, others.chain([me]).cloned().collect());
         }
 
         // A sign of life does not say when in its interval the stall was.
         if sign.stall >= sign.election_timeout / 2 {
-            let (stalls, from) = (self.stalls.entry(me.clone()).or_default(), sign.interval);
-            let from = at.before(from + sign.stall);
+            let stalls = self.stalls.entry(me.clone()).or_default();
+            let from = at.before(sign.interval + sign.stall);
             if stalls.last().is_none_or(|last| !last.is_exact || last.until < from) {
                 stalls.push(Stall { from, until: at, lag: sign.stall, is_exact: false });
             }

@@ -84,7 +84,7 @@ impl Process {
     /// Whether it stopped itself, because of an error, or was dropped before it had any work.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.stop, Some((Reason::Error | Reason::WorkFailed, _)))
-            || matches!(self.stop, Some((Reason::Dropped, _))) && self.has_start && !self.had_work
+            || (matches!(self.stop, Some((Reason::Dropped, _))) && self.has_start && !self.had_work)
     }
 
     /// Whether a start recorded at `at` must be that of another process: this one has its start

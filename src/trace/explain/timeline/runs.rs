@@ -295,9 +295,7 @@ impl Runs {
             Some(run) if run.end == End::Stopped => run.end = end,
             Some(_) => {}
             None if self.is_masked => {}
-            None => {
-                self.all.push(Run::new(began, at, end));
-            }
+            None => self.all.push(Run::new(began, at, end)),
         }
     }
 

@@ -33,8 +33,8 @@ pub(crate) enum Proof {
 pub(crate) fn unproven(runs: &[&Run], proof: Proof) -> Vec<(Moment, Moment)> {
     // A run without a recorded end was lost with its leader.
     let is_lost = |at: usize| runs[at].end == End::Open && at + 1 < runs.len();
-    let failed =
-        (0..runs.len()).filter(|at| runs[*at].has_failed() || is_lost(*at) && proof != Proof::None);
+    let failed = (0..runs.len())
+        .filter(|at| runs[*at].has_failed() || (is_lost(*at) && proof != Proof::None));
     let failed = Vec::from_iter(failed);
     let ran_between = |one: usize, next: usize| -> Duration {
         runs[one + 1..=next].iter().map(|run| run.lasted()).sum()
@@ -82,8 +82,8 @@ impl Unproven<'_> {
         // long before it failed, so it counts only if its wait was recorded, or follows from
         // progress reports.
         let has_own_wait = series[0].waited.is_some()
-            || self.proof == Proof::Reports
-                && (series[0].progress.is_some() || series[0].lasted() <= ATTEMPT_MAX);
+            || (self.proof == Proof::Reports
+                && (series[0].progress.is_some() || series[0].lasted() <= ATTEMPT_MAX));
         let attempts = series
             .iter()
             .skip(usize::from(!has_own_wait))

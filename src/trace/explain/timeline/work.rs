@@ -133,7 +133,7 @@ fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) 
         .flat_map(|era| &era.runs.all);
     let mut later = runs.filter(|run| (failed.until..thinned.until).contains(&run.from));
     later.all(|run| {
-        run.from > thinned.from || run.until < thinned.until && run.lasted() <= STREAK_WITHIN
+        run.from > thinned.from || (run.until < thinned.until && run.lasted() <= STREAK_WITHIN)
     })
 }
 
