@@ -204,7 +204,7 @@ impl Jobs {
     }
 
     /// Use this instead of `Service::run_jobs` in a test cluster, or with a bare
-    /// [`Elector`](crate::Elector). Pass `|lead| jobs.run(lead)` as the work, which then runs the
+    /// [`Elector`]. Pass `|lead| jobs.run(lead)` as the work, which then runs the
     /// jobs under one leadership.
     ///
     /// Each attempt is a task of the current tokio runtime. This returns `Ok` when it was asked to

@@ -67,6 +67,11 @@ BEGIN
         PERFORM set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
       EXCEPTION WHEN lock_not_available THEN
       END;
+
+      PERFORM pg_stat_clear_snapshot();
+      PERFORM pg_sleep(0.2) WHERE wanted <> key AND EXISTS (SELECT FROM pg_stat_activity
+        WHERE datname = current_database() AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'
+          AND query ~ '^SELECT[^A-Z]+CASE WHEN current_setting..transaction_timeout');
     END LOOP;
   END LOOP;
 
