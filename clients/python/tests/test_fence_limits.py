@@ -1,6 +1,7 @@
 """An error names `wait_max` if that has caused it, and only then."""
 
 import asyncio
+import time
 
 import pytest
 from databases import each_postgres_driver, leader, with_drivers
@@ -16,6 +17,8 @@ HOLDERS = "SELECT DISTINCT pid FROM pg_locks WHERE locktype = 'advisory'"
 
 
 def wait_for_disconnect(store):
+    # The server's idle time begins before the client's, which alone can explain the error.
+    time.sleep(WAIT_MAX / 2)
     wait_for("the session's end", lambda: not store.committed(HOLDERS))
 
 
