@@ -1,5 +1,5 @@
-//! What a drop of a future leaves behind, and how long calls may take: nothing hangs, and nothing
-//! is left in hiding.
+//! Cancellation safety and time limits of calls: no call hangs, and a dropped future leaves no
+//! hidden state.
 
 use std::future::Future;
 use std::task::Poll;
@@ -70,7 +70,7 @@ async fn call(what: &str, elector: &Elector, lead: &Leadership) {
     }
 }
 
-/// Whoever waits for a driver that dies is told, and so is whoever asks after its death.
+/// Covers both the calls that are pending when the driver is dropped and later calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_returns_when_the_driver_is_dropped() {
     let mut calls = tokio::task::JoinSet::new();
@@ -105,7 +105,7 @@ async fn every_call_returns_when_the_driver_is_dropped() {
     patiently(calls.join_all()).await;
 }
 
-/// What was asked while the driver stood still, beyond every lease, is answered when it goes on.
+/// Calls made during a stall longer than any lease return when the driver resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_returns_after_a_driver_stall() {
     let mut calls = tokio::task::JoinSet::new();

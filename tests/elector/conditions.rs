@@ -1,5 +1,4 @@
-//! What a person is told without asking: log lines without telemetry, and what lasts with its
-//! cause.
+//! Diagnostics that need no setup: log lines without telemetry, and conditions with their causes.
 
 use std::time::Duration;
 
@@ -44,7 +43,7 @@ async fn wait_for_lines(group: &str, node: &str, name: &str) -> Vec<Line> {
     logged(group, node, name)
 }
 
-/// Nobody has to ask for the log, and whoever asks for traces gets each line once.
+/// Logging is on by default, and enabling traces does not duplicate its lines.
 #[tokio::test]
 async fn lines_need_no_telemetry_and_are_written_once_with_it() {
     log::start();
@@ -272,7 +271,7 @@ async fn only_a_drain_that_drops_work_warns() {
     assert!(log::lines(is_failure).is_empty());
 }
 
-/// Who drops a leader says nothing to the others before its process may end.
+/// A dropped leader may not notify its peers before the process exits.
 #[tokio::test]
 async fn dropping_a_leader_without_shutdown_logs_the_lease_wait() {
     log::start();

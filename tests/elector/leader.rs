@@ -1,4 +1,4 @@
-//! Who leads, for whatever runs beside the work.
+//! Observing the current leader from code outside the work.
 
 use hustings::elector::{Elector, StartError, TransferError};
 use hustings::message::ADVERTISED_LEN_MAX;

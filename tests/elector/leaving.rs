@@ -210,7 +210,7 @@ async fn a_campaign_that_is_dropped_keeps_the_leadership() {
     assert!(next.fence().term() == term && next.is_valid());
 }
 
-/// Who is dropped and begun again at once waits for itself.
+/// The new instance waits for the dropped one to stop.
 #[tokio::test]
 async fn a_member_that_was_dropped_can_be_started_again_at_once() {
     let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));

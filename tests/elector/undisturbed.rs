@@ -1,5 +1,5 @@
-//! Nobody costs a leader its lease: no stranger that floods, no observer, propagator or transport
-//! of a user.
+//! A leader keeps its lease despite a flood of requests, or a misbehaving custom observer,
+//! propagator or transport.
 
 use std::future::Future;
 use std::io::Write;
@@ -117,7 +117,7 @@ fn ask(elector: &Elector, request: Request) -> Option<Result<Reply, HandleError>
     }
 }
 
-/// What is asked under one name, true or not, leaves room for the others.
+/// Requests under one sender name, real or forged, leave room in the queue for other senders.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_name_cannot_fill_the_queue() {
     let brake = Brake::default();

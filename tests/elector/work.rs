@@ -321,7 +321,7 @@ async fn work_starts_again_after_each_lapsed_lease() {
     works.abort_all();
 }
 
-/// What becomes of clones of the leadership that outlive the work, in every way out of it.
+/// Covers clones of `Leadership` that outlive the work, for each way in which work can end.
 #[tokio::test]
 async fn leadership_clones_are_invalid_after_the_work_ends() {
     for way in ["returns", "fails", "panics", "is aborted", "resigns"] {

@@ -1,4 +1,5 @@
-//! The journal through its public face: nothing is changed, lost in silence, or waited for.
+//! The journal's public API: events survive a round trip, dropped events are counted, and a stalled
+//! disk blocks neither `observe` nor `drop`.
 
 use std::io::{self, Write};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -52,7 +53,7 @@ fn paused(who: &Arc<Identity>, sequence: u64) -> Event {
     event(who, sequence, EventKind::Paused { duration: Duration::from_nanos(1_000_000_001) })
 }
 
-/// The place of a kind in the list of all: a new kind does not compile until it is listed here.
+/// Returns the index of an event kind. A new kind does not compile until it is listed here.
 fn position(kind: &EventKind) -> usize {
     macro_rules! positions {
         ($($name:ident)*) => {{
@@ -81,13 +82,13 @@ fn context() -> TraceContext {
 /// At least one of each kind, with the values that a format gets wrong: large numbers, `None`,
 /// nested enums, text.
 fn samples() -> Vec<EventKind> {
-    let mut kinds = of_elections();
-    kinds.extend(of_messages());
-    kinds.extend(of_leadership());
+    let mut kinds = election_samples();
+    kinds.extend(message_samples());
+    kinds.extend(leadership_samples());
     kinds
 }
 
-fn of_elections() -> Vec<EventKind> {
+fn election_samples() -> Vec<EventKind> {
     let (term, record) = (Term(3), RecordId { term: Term(3), index: u64::MAX });
     let waited = TimeoutWait {
         min: Duration::from_millis(150),
@@ -165,7 +166,7 @@ fn of_elections() -> Vec<EventKind> {
     ]
 }
 
-fn of_messages() -> Vec<EventKind> {
+fn message_samples() -> Vec<EventKind> {
     let (id, kind, asked_term) = (RequestId(u64::MAX), RequestKind::AppendEntries, Term(4));
     let (call, from) = (
         CallId(1),
@@ -216,7 +217,7 @@ fn of_messages() -> Vec<EventKind> {
     ]
 }
 
-fn of_leadership() -> Vec<EventKind> {
+fn leadership_samples() -> Vec<EventKind> {
     let (id, parent) = (RecordId { term: Term(4), index: 3 }, RecordId { term: Term(3), index: 2 });
     let (write, call, term) = (WriteId(3), CallId(3), Term(4));
     let causes = vec![
@@ -298,7 +299,7 @@ fn lines(bytes: &[u8]) -> Vec<Result<Line, JournalError>> {
 }
 
 /// Summarizes each line as `run n3/i1`, `event 7`, `dropped 2` or `error <code>`.
-fn told(lines: impl IntoIterator<Item = Result<Line, JournalError>>) -> Vec<String> {
+fn summarize(lines: impl IntoIterator<Item = Result<Line, JournalError>>) -> Vec<String> {
     let one = |line: Result<Line, JournalError>| match line {
         Ok(Line::Run(run)) => format!("run {}/{}", run.node, run.incarnation),
         Ok(Line::Event(event)) => format!("event {}", event.sequence),
@@ -342,8 +343,8 @@ fn every_kind_of_event_survives_a_round_trip() {
     assert_eq!(back, events);
 }
 
-/// One line of each kind, as release 0.1 wrote it. What it did not say reads as zero, or as the
-/// likeliest cause.
+/// The fixture has a line of each kind, as release 0.1 wrote it. A missing duration is read as
+/// zero, and a missing trigger as `ElectionTimeout`.
 #[test]
 fn a_version_1_journal_is_read_as_current_events() {
     let former = include_bytes!("journal/version_1.jsonl");
@@ -355,7 +356,7 @@ fn a_version_1_journal_is_read_as_current_events() {
         })
         .collect();
     let mut samples = samples();
-    // It knew of no other interval than the configured one.
+    // Version 1 had no adaptive heartbeat interval.
     samples.retain(|kind| !matches!(kind, EventKind::PaceChanged { .. }));
     let mut seen = [false; KINDS];
     read.iter().for_each(|kind| seen[position(kind)] = true);
@@ -363,12 +364,12 @@ fn a_version_1_journal_is_read_as_current_events() {
     assert_eq!(missing.count(), 0, "a kind without a line: {seen:?}");
     assert_eq!(read.len(), samples.len());
     for (read, expected) in read.iter().zip(samples) {
-        assert_eq!(*read, as_version_1_told(expected));
+        assert_eq!(*read, with_version_1_defaults(expected));
     }
 }
 
-/// The event without what version 1 left out.
-fn as_version_1_told(mut kind: EventKind) -> EventKind {
+/// Resets the fields that version 1 did not record to the reader's defaults.
+fn with_version_1_defaults(mut kind: EventKind) -> EventKind {
     match &mut kind {
         EventKind::ElectionEnded { trigger, took, .. } => {
             (*trigger, *took) = (Trigger::ElectionTimeout, Duration::ZERO);
@@ -416,14 +417,14 @@ fn a_second_start_appends_with_a_header_of_its_own() {
     }
     let expected = ["run n3/i1", "event 1", "event 2", "run n3/i2", "event 1", "event 2"];
     assert_eq!(
-        told(read(&path).expect("the journal")),
+        summarize(read(&path).expect("the journal")),
         expected,
         "and dropping it wrote everything"
     );
 }
 
-/// As logrotate does it, in each of its ways: no event is lost, and the new file can be read by
-/// itself.
+/// Renames, truncates and deletes the file, as logrotate can. No event is lost, and each new file
+/// starts with its own header.
 #[cfg(unix)]
 #[test]
 fn a_file_rotated_by_another_program_is_reopened() {
@@ -439,19 +440,19 @@ fn a_file_rotated_by_another_program_is_reopened() {
     std::fs::rename(&path, &old).expect("renamed");
     write(2);
     write(3);
-    assert_eq!(told(read(&old).expect("the old one")), ["run n3/i1", "event 1"]);
-    assert_eq!(told(read(&path).expect("the new one")), ["run n3/i1", "event 2", "event 3"]);
+    assert_eq!(summarize(read(&old).expect("the old one")), ["run n3/i1", "event 1"]);
+    assert_eq!(summarize(read(&path).expect("the new one")), ["run n3/i1", "event 2", "event 3"]);
     std::fs::copy(&path, &old)
         .and_then(|_| std::fs::File::create(&path))
         .expect("copied and emptied");
     write(4);
-    assert_eq!(told(read(&path).expect("the same one")), ["run n3/i1", "event 4"]);
+    assert_eq!(summarize(read(&path).expect("the same one")), ["run n3/i1", "event 4"]);
     std::fs::remove_file(&path).expect("deleted");
     write(5);
-    assert_eq!(told(read(&path).expect("a new one")), ["run n3/i1", "event 5"]);
+    assert_eq!(summarize(read(&path).expect("a new one")), ["run n3/i1", "event 5"]);
 }
 
-/// The newest events are there, in one row over both files, and each file can be read alone.
+/// The two files hold the newest events without a gap, and each has its own header.
 #[test]
 fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     const BYTES_MAX: u64 = 20_000;
@@ -461,7 +462,7 @@ fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     let mut journal = Journal::create_within(&path, BYTES_MAX).expect("a journal");
     for sequence in 1..=500 {
         journal.observe(&paused(&who, sequence));
-        // The second finds nothing to write, and makes no room for it.
+        // The second flush has nothing to write, so it must not rotate the file.
         (0..2).for_each(|_| journal.flush().expect("a sound disk"));
         assert_ne!(path.metadata().expect("the newest").len(), 0, "after event {sequence}");
     }
@@ -469,15 +470,15 @@ fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     let sizes: Vec<u64> = files.map(|file| file.unwrap().metadata().unwrap().len()).collect();
     let size = sizes.iter().sum::<u64>();
     assert!(sizes.len() == 2 && size < BYTES_MAX + 1_000, "{sizes:?}");
-    let [former, newest] =
-        [dir.path().join("n3.journal.1"), path].map(|file| told(read(file).expect("one of both")));
+    let [former, newest] = [dir.path().join("n3.journal.1"), path]
+        .map(|file| summarize(read(file).expect("one of both")));
     assert_eq!([&former[0], &newest[0]], ["run n3/i1"; 2]);
     let events = [&former[1..], &newest[1..]].concat();
     let expected: Vec<_> = (501 - events.len()..=500).map(|at| format!("event {at}")).collect();
     assert_eq!(events, expected);
 }
 
-/// What cannot be opened anew is told, and the gap, too, once it can.
+/// `flush` fails while the file cannot be reopened. The new file counts the dropped events.
 #[cfg(unix)]
 #[test]
 fn a_deleted_directory_fails_the_flush_and_the_gap_is_recorded() {
@@ -494,7 +495,7 @@ fn a_deleted_directory_fails_the_flush_and_the_gap_is_recorded() {
     std::fs::create_dir(&dir).expect("a directory");
     journal.observe(&paused(&who, 2));
     journal.flush().expect("it has one again");
-    assert_eq!(told(read(&path).expect("a new one")), ["dropped 1", "run n3/i1", "event 2"]);
+    assert_eq!(summarize(read(&path).expect("a new one")), ["dropped 1", "run n3/i1", "event 2"]);
 }
 
 #[test]
@@ -505,11 +506,11 @@ fn several_nodes_may_share_a_journal() {
     for who in [&n1, &n2, &n1] {
         journal.observe(&paused(who, 1));
     }
-    // The same life may speak through a new identity, once it knows its cluster's founding.
+    // A member's `Identity` can change within one incarnation. That writes no new header.
     journal.observe(&paused(&Arc::new(Identity { amnesiac: false, ..(*n1).clone() }), 2));
     journal.flush().expect("memory");
     assert_eq!(
-        told(lines(&sink.bytes())),
+        summarize(lines(&sink.bytes())),
         ["run n1/i1", "event 1", "run n2/i1", "event 1", "event 1", "event 2"]
     );
 }
@@ -533,18 +534,18 @@ fn a_torn_last_line_leaves_the_other_lines_readable() {
             matches!(torn.last(), Some(Err(JournalError::Torn { line: 2, .. }))),
             "cut at {cut}: {torn:?}"
         );
-        assert_eq!(told(torn), ["run n3/i1", "error journal_torn"]);
+        assert_eq!(summarize(torn), ["run n3/i1", "error journal_torn"]);
         write(2, 9);
         let expected = ["run n3/i1", "error journal_torn", "run n3/i2", "event 9"];
         assert_eq!(
-            told(read(&path).expect("the journal")),
+            summarize(read(&path).expect("the journal")),
             expected,
             "the next start is not glued to it"
         );
     }
     std::fs::write(&path, &whole[..whole.len() - 1]).expect("the file");
     assert_eq!(
-        told(read(&path).expect("the journal")),
+        summarize(read(&path).expect("the journal")),
         ["run n3/i1", "event 1"],
         "only the line's end is missing"
     );
@@ -577,7 +578,7 @@ fn errors_name_file_line_and_reason() {
 fn a_bad_line_does_not_end_the_reading() {
     let text = b"{\"v\":1,\"dropped\":1}\n\xff\xfe\n\n{\"v\":9,\"x\":[]}\n{\"v\":1,\"dropped\":2,\"new\":{\"a\":1}}\n";
     let expected = ["dropped 1", "error journal_malformed", "error journal_version", "dropped 2"];
-    assert_eq!(told(lines(text)), expected);
+    assert_eq!(summarize(lines(text)), expected);
 }
 
 #[test]
@@ -587,10 +588,10 @@ fn unknown_journal_fields_are_ignored() {
     value["kind"]["temperature"] = 12.into();
     value["who"]["rack"] = "r1".into();
     let text = format!("{{\"v\":2,\"event\":{value},\"checksum\":1}}\n");
-    assert_eq!(told(lines(text.as_bytes())), ["event 7"]);
+    assert_eq!(summarize(lines(text.as_bytes())), ["event 7"]);
 }
 
-/// A sink in memory that can be held and made to fail.
+/// An in-memory writer whose writes can be blocked or made to fail.
 #[derive(Clone)]
 struct Memory {
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -604,12 +605,13 @@ impl Memory {
         (Memory { bytes: Arc::default(), gate: Arc::default(), entered }, seen)
     }
 
-    /// Every write waits for a word, until the sender of words is dropped.
+    /// Returns a writer, a sender of write results, and a receiver that signals the start of each
+    /// write. A write blocks until its result is sent. Once the sender is dropped, writes succeed.
     fn gated() -> (Memory, Sender<io::Result<()>>, Receiver<()>) {
         let (sink, seen) = Memory::new();
-        let (word, gate) = channel();
+        let (write_results, gate) = channel();
         *sink.gate.lock().expect("the gate") = Some(gate);
-        (sink, word, seen)
+        (sink, write_results, seen)
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -634,7 +636,7 @@ impl Write for Memory {
 
 #[test]
 fn a_stalled_disk_does_not_block_observe_and_the_gap_is_recorded() {
-    let (sink, word, entered) = Memory::gated();
+    let (sink, write_results, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink.clone(), 3).expect("a journal");
     let who = identity("n3", 1);
     journal.observe(&paused(&who, 1));
@@ -642,38 +644,38 @@ fn a_stalled_disk_does_not_block_observe_and_the_gap_is_recorded() {
     for sequence in 2..=9 {
         journal.observe(&paused(&who, sequence));
     }
-    drop(word);
+    drop(write_results);
     journal.flush().expect("memory");
     journal.observe(&paused(&who, 10));
     drop(journal);
     let expected =
         ["run n3/i1", "event 1", "event 2", "event 3", "event 4", "dropped 5", "event 10"];
-    assert_eq!(told(lines(&sink.bytes())), expected);
+    assert_eq!(summarize(lines(&sink.bytes())), expected);
 }
 
 #[test]
 fn a_failed_write_fails_the_flush_and_the_gap_is_recorded() {
-    let (sink, word, entered) = Memory::gated();
+    let (sink, write_results, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink.clone(), 10).expect("a journal");
     let who = identity("n3", 1);
-    word.send(Err(io::Error::other("disk full"))).expect("the gate");
+    write_results.send(Err(io::Error::other("disk full"))).expect("the gate");
     journal.observe(&paused(&who, 1));
     entered.recv().expect("the write that fails");
-    drop(word);
+    drop(write_results);
     let error = journal.flush().expect_err("the disk was full").to_string();
     assert_eq!(error, "journal (a writer): cannot write: disk full");
     journal.observe(&paused(&who, 2));
     journal.flush().expect("the disk works again");
-    assert_eq!(told(lines(&sink.bytes())), ["dropped 1", "run n3/i1", "event 2"]);
+    assert_eq!(summarize(lines(&sink.bytes())), ["dropped 1", "run n3/i1", "event 2"]);
 }
 
-/// The end of a process waits for no disk for ever.
+/// A process must be able to exit while a write is blocked.
 #[test]
 fn a_stalled_disk_does_not_block_drop() {
-    let (sink, word, entered) = Memory::gated();
+    let (sink, write_results, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink, 10).expect("a journal");
     journal.observe(&paused(&identity("n3", 1), 1));
     entered.recv().expect("the writer is at the disk, and stays there");
     drop(journal);
-    drop(word);
+    drop(write_results);
 }

@@ -299,8 +299,8 @@ fn machine_readable_formats_report_the_same_violation() {
     assert!(written(Format::Text, false).ends_with("\nViolated.\n"));
 }
 
-/// Whoever deletes all data and starts again has another cluster of the same name: its first terms have
-/// other leaders.
+/// Deleting all data and restarting creates a new cluster with the same name, which reuses the
+/// first terms with different leaders.
 #[test]
 fn a_cluster_that_was_bootstrapped_again_is_checked_separately() {
     let swapped = |text: &str| {

@@ -79,7 +79,7 @@ fn a_trace_id_selects_its_incident() {
     assert!(explain(&history, Wanted::Trace(7)).expect_err("no such trace").contains("no trace"));
 }
 
-/// Who reads both a journal and its spans counts nothing twice.
+/// A journal and the spans of the same run describe the same events.
 #[test]
 fn events_in_both_journals_and_spans_count_once() {
     let once = stats(&history(JOURNALS));

@@ -1,4 +1,4 @@
-//! What was exported is read back, whatever it went through.
+//! Reading exported events back from each supported format.
 //!
 //! The samples are one run of three members, of which b's wall clock was 2 s ahead: c was elected
 //! and killed, a followed, c came back, and a handed over to b. Their journals, and their spans as

@@ -1,4 +1,5 @@
-//! Thinned journals of real members, and what `check` makes of them.
+//! The verdicts of `check` on thinned journals. The rules still hold if idle time was thinned. They
+//! are unprovable if a loop of work failures or of member restarts was thinned.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,6 +18,8 @@ use tokio::time::sleep;
 use crate::support::samples;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// The `strict` argument of `Outcome::overall`: a rule that no record exercises counts as holding.
+const NOT_STRICT: bool = false;
 
 struct Group {
     cluster: TestCluster,
@@ -66,7 +69,8 @@ impl Group {
         }
     }
 
-    /// The writers run in real time, and must keep up.
+    /// Advances virtual time. Flushes each minute, so that the journals' writers, which run in real
+    /// time, keep up.
     async fn run_for_minutes(&self, minutes: u32) {
         for _ in 0..minutes {
             sleep(60 * SECOND).await;
@@ -99,11 +103,13 @@ async fn check_holds_across_thinned_idle_time() {
 
     assert!(records.iter().any(|it| matches!(it.fact, Fact::Thinned { is_steady: true, .. })));
     let outcome = check(&records);
-    assert_eq!(outcome.overall(false), Overall::Holds, "{outcome}");
+    assert_eq!(outcome.overall(NOT_STRICT), Overall::Holds, "{outcome}");
     assert_eq!(outcome.reports[0].leaderships, 2);
 }
 
-async fn assert_loop_is_thinned(kibibytes: [u64; 3], minutes: u32) {
+/// Makes the work fail at every start for `minutes`. The thinned journals must still count every
+/// failure.
+async fn assert_failure_loop_is_thinned(kibibytes: [u64; 3], minutes: u32) {
     let group = Group::start(kibibytes).await;
     group.run_for_minutes(1).await;
     group.is_broken.store(true, Ordering::Relaxed);
@@ -120,14 +126,15 @@ async fn assert_loop_is_thinned(kibibytes: [u64; 3], minutes: u32) {
     });
     assert_eq!(failures.sum::<u64>(), group.failures.load(Ordering::Relaxed));
     assert_eq!(records.iter().filter(|it| matches!(it.fact, Fact::Started { .. })).count(), 3);
+    // An upper bound, not an exact count: thinning must keep the journals small.
     assert!(records.len() < 100_000, "{}", records.len());
 
     let outcome = check(&records);
-    assert_no_verdict(&outcome);
+    assert_unprovable(&outcome);
     assert!(outcome.to_string().contains("a loop that node-1's journal thinned"), "{outcome}");
 }
 
-fn assert_no_verdict(outcome: &Outcome) {
+fn assert_unprovable(outcome: &Outcome) {
     for judgement in &outcome.reports[0].judgements {
         assert!(matches!(judgement.verdict, Verdict::Unprovable { .. }), "{outcome}");
     }
@@ -146,8 +153,9 @@ fn the_stored_archives_of_a_restart_loop_open() {
         Fact::Thinned { restarts, .. } => restarts,
         _ => 0,
     });
+    // In the recording, `c` started once and was restarted 84 times.
     assert_eq!(starts.sum::<u64>(), 85);
-    assert_no_verdict(&check(&records));
+    assert_unprovable(&check(&records));
 }
 
 /// Returns a marker for the events from `first` to `last`.
@@ -166,24 +174,24 @@ fn marker(first: &Record, last: &Record) -> Record {
 }
 
 /// Thins `len` events at every place of a recording in which all rules held.
-fn assert_no_verdict_wherever_thinned(files: &[&str], len: usize) {
+fn assert_unprovable_wherever_thinned(files: &[&str], len: usize) {
     let mut records = samples::read(files).0;
     records.retain(|record| record.sequence.is_some());
-    assert_ne!(check(&records).overall(false), Overall::Violated, "{files:?}");
+    assert_ne!(check(&records).overall(NOT_STRICT), Overall::Violated, "{files:?}");
 
     for (at, range) in records.windows(len + 2).enumerate() {
         let (opening, closing) = (&range[0], &range[len + 1]);
         if range.iter().all(|record| record.who.node == opening.who.node) {
             let marker = marker(opening, closing);
             let thinned = records[..=at].iter().chain([&marker]).chain(&records[at + len + 1..]);
-            assert_no_verdict(&check(thinned));
+            assert_unprovable(&check(thinned));
         }
     }
 }
 
 #[test]
 fn check_neither_accuses_nor_passes_wherever_events_are_thinned() {
-    assert_no_verdict_wherever_thinned(samples::JOURNALS, 3);
+    assert_unprovable_wherever_thinned(samples::JOURNALS, 3);
 }
 
 mod long {
@@ -192,8 +200,8 @@ mod long {
     #[tokio::test(start_paused = true)]
     #[ignore = "runs three members for two hours of virtual time"]
     async fn a_loop_keeps_its_start_and_its_count_and_check_names_what_it_lacks() {
-        assert_loop_is_thinned([600, 700, 800], 10).await;
-        assert_loop_is_thinned([16 * 1024, 12 * 1024, 8 * 1024], 2 * 60).await;
+        assert_failure_loop_is_thinned([600, 700, 800], 10).await;
+        assert_failure_loop_is_thinned([16 * 1024, 12 * 1024, 8 * 1024], 2 * 60).await;
     }
 
     #[test]
@@ -203,7 +211,7 @@ mod long {
             ["contested_restart", "cut_leader", "hasty_restarts", "pause_all", "split_start"]
         {
             for len in [1, 2, 7, 40] {
-                assert_no_verdict_wherever_thinned(&[&format!("incidents/{name}.journal.gz")], len);
+                assert_unprovable_wherever_thinned(&[&format!("incidents/{name}.journal.gz")], len);
             }
         }
     }

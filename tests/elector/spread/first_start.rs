@@ -1,4 +1,5 @@
-//! The spread after a first start, without any option.
+//! After a cluster's first start, the leaders of its groups are balanced across the members, even
+//! without `rebalance_after`: the numbers of groups that they lead differ by at most one.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
-use super::shards::{Shards, pass};
+use super::shards::{Shards, sleep_seconds};
 use crate::support::electors::node;
 
 #[tokio::test]
@@ -17,8 +18,8 @@ async fn members_that_start_together_are_even_without_a_restart_of_work() {
             shards.is_volatile = is_volatile;
             let shards = shards.running().await;
 
-            shards.until_even(None).await;
-            assert_eq!(shards.starts(), groups, "{size} members, volatile: {is_volatile}");
+            shards.until_balanced().await;
+            assert_eq!(shards.work_starts(), groups, "{size} members, volatile: {is_volatile}");
             shards.stop_all().await;
         }
     }
@@ -49,9 +50,9 @@ async fn start_apart(seed: u64, groups: usize) {
         sleep(Duration::from_millis(shards.random.random_range(0..2_000))).await;
     }
 
-    shards.until_even(witness).await;
-    shards.assert_no_restart_for(6).await;
-    assert!(shards.starts() <= groups * 5 / 2, "{} starts", shards.starts());
+    shards.until_balanced_excluding(witness).await;
+    shards.assert_no_restart_for_seconds(6).await;
+    assert!(shards.work_starts() <= groups * 5 / 2, "{} starts", shards.work_starts());
     shards.stop_all().await;
 }
 
@@ -69,7 +70,7 @@ async fn a_transfer_right_after_the_start_is_not_undone() {
         elector.transfer_to(Some(node(0))).await.expect("n0 can work");
     }
 
-    pass(10).await;
+    sleep_seconds(10).await;
     assert_eq!(shards.loads(), [4, 0, 2]);
 }
 
@@ -83,7 +84,7 @@ async fn a_restarted_member_gets_no_group_back() {
         shards.crash(0).await;
         shards.start(0).await;
         shards.work(0);
-        shards.assert_no_restart_for(10).await;
+        shards.assert_no_restart_for_seconds(10).await;
         shards.stop_all().await;
     }
 }
@@ -93,9 +94,9 @@ async fn a_member_of_low_priority_gets_no_group() {
     let shards = Shards::new(1, 3, 6, |at, it| if at == 0 { it.priority(10) } else { it });
     let shards = shards.running().await;
 
-    shards.until_even(Some(0)).await;
-    shards.assert_no_restart_for(10).await;
-    assert_eq!(shards.starts_on(0), 0);
+    shards.until_balanced_excluding(Some(0)).await;
+    shards.assert_no_restart_for_seconds(10).await;
+    assert_eq!(shards.work_starts_on(0), 0);
 }
 
 mod long {

@@ -1,4 +1,4 @@
-//! `rebalance_after`.
+//! With `rebalance_after`, the groups' leaders are balanced again after a member restarts.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use hustings::ElectorBuilder;
 use hustings::config::Timing;
 use rand::seq::SliceRandom;
 
-use super::shards::{Shards, fewest_moves, pass};
+use super::shards::{Shards, fewest_moves, sleep_seconds};
 use crate::support::site::{self, Site};
 use crate::support::waiting::until;
 use crate::support::{log, process, virtual_time};
@@ -19,7 +19,7 @@ fn rebalancing(_: usize, builder: ElectorBuilder) -> ElectorBuilder {
 async fn after_restart(configure: fn(usize, ElectorBuilder) -> ElectorBuilder) -> Shards {
     let mut shards = Shards::new(1, 3, 6, configure).running().await;
     shards.crash(2).await;
-    shards.until_even(Some(2)).await;
+    shards.until_balanced_excluding(Some(2)).await;
     shards.start(2).await;
     shards
 }
@@ -39,17 +39,17 @@ async fn restart_minority(seed: u64, groups: usize) {
     for &at in &minority {
         shards.crash(at).await;
     }
-    pass(20).await;
+    sleep_seconds(20).await;
 
-    let expected = shards.starts() + fewest_moves(&shards.loads());
+    let expected = shards.work_starts() + fewest_moves(&shards.loads());
     for &at in &minority {
         shards.start(at).await;
         shards.work(at);
-        pass(1).await;
+        sleep_seconds(1).await;
     }
-    shards.until_even(None).await;
-    shards.assert_no_restart_for(5).await;
-    assert_eq!(shards.starts(), expected);
+    shards.until_balanced().await;
+    shards.assert_no_restart_for_seconds(5).await;
+    assert_eq!(shards.work_starts(), expected);
     shards.stop_all().await;
 }
 
@@ -63,24 +63,24 @@ async fn an_idle_unfit_or_drained_member_gets_groups_only_once_it_can_work() {
     let mut shards = after_restart(rebalancing).await;
     let groups = shards.members[2].clone();
     let set_fit = |fit| groups.iter().for_each(|it| it.set_fit(fit, "").expect("it runs"));
-    shards.assert_no_restart_for(8).await;
+    shards.assert_no_restart_for_seconds(8).await;
 
     set_fit(false);
     shards.work(2);
-    shards.assert_no_restart_for(8).await;
+    shards.assert_no_restart_for_seconds(8).await;
 
-    // It is never fit for a whole period.
+    // The member never stays fit for the whole `rebalance_after` period.
     for fit in [true, false].repeat(3) {
         set_fit(fit);
-        shards.assert_no_restart_for(2).await;
+        shards.assert_no_restart_for_seconds(2).await;
     }
 
     groups[0].drain().await.expect("it leads nothing");
     set_fit(true);
-    shards.assert_no_restart_for(8).await;
+    shards.assert_no_restart_for_seconds(8).await;
 
     groups[0].undrain().await.expect("it runs");
-    shards.until_even(None).await;
+    shards.until_balanced().await;
 }
 
 #[tokio::test]
@@ -89,18 +89,18 @@ async fn a_member_that_stops_its_groups_one_by_one_gets_none() {
     shards.work(2);
     for elector in &shards.members[2] {
         elector.shutdown().await;
-        shards.assert_no_restart_for(1).await;
+        shards.assert_no_restart_for_seconds(1).await;
     }
 }
 
 #[tokio::test]
 async fn a_member_whose_work_fails_is_tried_with_one_group() {
     let mut shards = after_restart(rebalancing).await;
-    let before = shards.starts_on(2);
+    let before = shards.work_starts_on(2);
     shards.work_with(2, |_| async { Err("broken".into()) });
 
-    pass(40).await;
-    assert_eq!(shards.starts_on(2) - before, 1);
+    sleep_seconds(40).await;
+    assert_eq!(shards.work_starts_on(2) - before, 1);
     assert_eq!(shards.loads(), [3, 3, 0]);
 }
 
@@ -124,13 +124,13 @@ async fn failback_takes_precedence() {
     });
     let mut shards = shards.running().await;
     shards.crash(2).await;
-    shards.until_even(Some(2)).await;
+    shards.until_balanced_excluding(Some(2)).await;
 
     shards.start(2).await;
     shards.work(2);
-    shards.assert_no_restart_for(9).await;
+    shards.assert_no_restart_for_seconds(9).await;
     until("all groups have failed back", || shards.loads() == [0, 0, 6]).await;
-    shards.assert_no_restart_for(15).await;
+    shards.assert_no_restart_for_seconds(15).await;
 }
 
 #[tokio::test]
@@ -160,12 +160,12 @@ async fn groups_spread_and_return_over_real_sockets() {
         shards.members[at] = start(at).await;
         shards.work(at);
     }
-    shards.until_even(None).await;
+    shards.until_balanced().await;
 
     shards.stop(2).await;
     shards.members[2] = start(2).await;
     shards.work(2);
-    shards.until_even(None).await;
+    shards.until_balanced().await;
     shards.stop_all().await;
 }
 
@@ -185,11 +185,15 @@ mod long {
     async fn a_member_that_gives_groups_back_is_tried_ever_less_often() {
         let mut shards = after_restart(rebalancing).await;
         shards.work_with(2, |_| async { Ok(()) });
-        pass(100).await;
+        sleep_seconds(100).await;
 
-        let before = shards.starts_on(2);
-        pass(50).await;
-        assert!(shards.starts_on(2) - before <= 2, "{} tries", shards.starts_on(2) - before);
+        let before = shards.work_starts_on(2);
+        sleep_seconds(50).await;
+        assert!(
+            shards.work_starts_on(2) - before <= 2,
+            "{} tries",
+            shards.work_starts_on(2) - before
+        );
     }
 
     #[cfg(feature = "jobs")]
@@ -219,15 +223,15 @@ mod long {
                 shards.start(at).await;
             }
             shards.work_with(0, always_busy);
-            pass(130).await;
+            sleep_seconds(130).await;
             assert_eq!(shards.loads(), [2, 0, 0]);
 
             shards.work_with(1, always_busy);
-            pass(2).await;
+            sleep_seconds(2).await;
             if !is_automatic {
                 assert_eq!(hustings::elector::balance(&shards.members[0]).await, 1);
             }
-            pass(70).await;
+            sleep_seconds(70).await;
 
             assert_eq!(shards.loads(), [1, 1, 0]);
             assert!(UNFINISHED.load(Ordering::Relaxed) <= 2, "only those in progress");

@@ -145,11 +145,11 @@ impl Shards {
         self.members.iter().map(load).collect()
     }
 
-    pub(super) fn starts(&self) -> usize {
+    pub(super) fn work_starts(&self) -> usize {
         self.starts.lock().expect("unpoisoned").values().sum()
     }
 
-    pub(super) fn starts_on(&self, at: usize) -> usize {
+    pub(super) fn work_starts_on(&self, at: usize) -> usize {
         self.starts.lock().expect("unpoisoned").get(&at).copied().unwrap_or(0)
     }
 
@@ -157,9 +157,14 @@ impl Shards {
         until("all work runs", || self.loads().iter().sum::<usize>() == self.names.len()).await;
     }
 
-    /// Waits until all members but `without` share the work evenly.
-    pub(super) async fn until_even(&self, without: Option<usize>) {
-        let is_even = || {
+    /// Waits until all work runs and the members' loads differ by at most one.
+    pub(super) async fn until_balanced(&self) {
+        self.until_balanced_excluding(None).await;
+    }
+
+    /// Like `until_balanced`, but the other members run all work without the one at index `without`.
+    pub(super) async fn until_balanced_excluding(&self, without: Option<usize>) {
+        let is_balanced = || {
             let mut loads = self.loads();
             if let Some(at) = without {
                 loads.remove(at);
@@ -169,21 +174,21 @@ impl Shards {
 
         // `until` also limits real time, and a thousand groups need more of that.
         let deadline = tokio::time::Instant::now() + PATIENCE;
-        while !is_even() {
+        while !is_balanced() {
             assert!(tokio::time::Instant::now() < deadline, "uneven: {:?}", self.loads());
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    pub(super) async fn assert_no_restart_for(&self, seconds: u64) {
-        let before = (self.starts(), self.loads());
-        pass(seconds).await;
-        assert_eq!((self.starts(), self.loads()), before);
+    pub(super) async fn assert_no_restart_for_seconds(&self, seconds: u64) {
+        let before = (self.work_starts(), self.loads());
+        sleep_seconds(seconds).await;
+        assert_eq!((self.work_starts(), self.loads()), before);
     }
 }
 
 /// Lets virtual time pass.
-pub(super) async fn pass(seconds: u64) {
+pub(super) async fn sleep_seconds(seconds: u64) {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
