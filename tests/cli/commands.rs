@@ -397,7 +397,7 @@ pub(super) async fn ask(arguments: &[&str]) -> (i32, String, String) {
 #[tokio::test]
 async fn status_shows_the_leader_and_unreachable_members() {
     let (electors, addresses) = members().await;
-    // Nobody works: they lead idly, which is told after a while.
+    // A leader without work is reported as idle after a while, so start work on every member.
     let work = electors.iter().cloned().map(|elector| {
         tokio::spawn(async move {
             elector

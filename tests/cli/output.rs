@@ -1,4 +1,4 @@
-//! What holds for the output of every command: reports have a JSON form, and foreign text stays text.
+//! Output rules for every command: reports have a JSON form, and untrusted text is escaped.
 
 use serde_json::{Value, json};
 

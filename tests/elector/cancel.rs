@@ -191,8 +191,8 @@ async fn order(call: &str, elector: &Elector, lead: &Leadership) -> &'static str
     transferred.err().map_or("done", |error| error.code())
 }
 
-/// What would wait for the end of the work returns inside it, once the order is taken: else the
-/// work would be dropped in the call, at the drain limit, and say nothing.
+/// Inside the work, a call that normally waits for the work to end returns once it is accepted.
+/// Otherwise it would block until the drain limit, and the work would be dropped silently.
 #[tokio::test]
 async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
     for (call, expected) in [

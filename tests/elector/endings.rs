@@ -1,4 +1,4 @@
-//! What follows when work resigns, hands over, gives up, panics or finishes.
+//! The elector's behaviour when work resigns, hands over, gives up, panics or finishes.
 
 use std::future::{Future, pending, ready};
 use std::time::Duration;

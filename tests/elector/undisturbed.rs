@@ -158,8 +158,7 @@ async fn foreign_requests_are_refused_before_they_reach_the_core() {
     }
 }
 
-/// Whoever asks, and whatever they claim: another cluster, a stranger of this one, a member of this
-/// one.
+/// The requests claim to come from another cluster, from an unknown node and from a member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_flood_at_the_leader_does_not_end_its_lease() {
     for (cluster, name, width) in

@@ -95,7 +95,7 @@ impl Activity {
 
     async fn ended_before_the_successor_began(&self, old: usize) {
         let successor = until("somebody takes over", || self.successor_began(old)).await;
-        // Whoever still acted would do so meanwhile.
+        // Gives any work that is still running time to act.
         tokio::time::sleep(Duration::from_millis(50)).await;
         let (told, dropped) = self.newest(old);
         assert!(

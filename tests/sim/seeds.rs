@@ -163,7 +163,7 @@ fn the_same_seed_gives_the_same_run_with_a_recovery() {
     assert_eq!((first.fingerprint, first.steps), (second.fingerprint, second.steps), "seed {seed}");
 }
 
-/// Whatever a seed does can be told: the story gives the same events as the seed.
+/// Every seeded run can be written as a scenario script that reproduces it.
 #[test]
 fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {

@@ -49,7 +49,7 @@ fn pinned_seeds_replay_to_the_last_event() {
     assert_eq!(pinned.lines().count(), now.lines().count());
 }
 
-/// What stories require is able to fail: with every third message lost, leaders change.
+/// Shows that a scenario's `require` can fail: with 30% message loss, the leader changes.
 #[test]
 fn a_liveness_requirement_fails_under_message_loss() {
     let script = "nodes a b\nstart a b\nrun until leader\nlink all delay=1ms loss=0.3\nrequire V12 for 30s\n";

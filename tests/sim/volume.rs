@@ -1,5 +1,5 @@
-//! What an hour without a quorum weighs, in the log and in the journal, and that both still say what
-//! matters of it. Ten minutes are played: the hours after are like them.
+//! Log and journal volume during an hour without a quorum. Both must still report the outage. Only
+//! ten minutes are simulated, because the rest repeats them.
 
 use std::time::Duration;
 

@@ -28,8 +28,8 @@ fn settled() -> TempDir {
     dir
 }
 
-/// Whatever is deleted, renamed or replaced: the next save does not count, a look without one
-/// notices it, and starting over makes it good.
+/// After a file is deleted, renamed or replaced, the next save fails, a check without a save
+/// detects the loss too, and rewriting the state repairs it.
 #[test]
 fn deleted_or_replaced_files_are_detected_and_rewritten() {
     type Vanish = fn(&Path);

@@ -261,8 +261,8 @@ async fn a_carrier_has_the_fence_and_continues_the_callers_trace() {
     traced.stop().await;
 }
 
-/// What a propagator of the application injected stays, its baggage is there once, and the fence is
-/// beside it.
+/// Headers from the application's propagator are kept, and the fence is added without duplicating
+/// their baggage.
 #[tokio::test]
 async fn inject_merges_the_fence_into_existing_headers() {
     use opentelemetry::baggage::BaggageExt;

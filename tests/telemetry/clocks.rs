@@ -1,4 +1,4 @@
-//! What a leader learns of the wall clocks of its followers.
+//! A leader's measurement of its followers' wall clocks.
 
 use std::time::Duration;
 

@@ -166,8 +166,7 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
         members(&event)
     );
 
-    // Whoever changes its mind a thousand times is told of once a second, and the last word is
-    // told.
+    // Status changes are reported at most once a second, and the final status is always reported.
     for at in 0..1000 {
         traced.electors[follower].set_status(format!("step {at}")).expect("it runs");
     }
@@ -183,7 +182,7 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
     traced.elections.assert_sound();
 }
 
-/// What agents say of themselves comes back from what their members export.
+/// The agents' states can be read back from their members' exported spans.
 #[tokio::test]
 pub(crate) async fn agents_that_wait_for_each_other_are_found_in_the_trace() {
     let traced = TracedCluster::of(3).await;

@@ -498,7 +498,7 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
     assert_eq!(fired, 0, "no timeout was waited for");
 }
 
-/// Who looks at the trace sees one row for it, red where it is news.
+/// Retries to the voter share one span, and only a new failure is marked as an error.
 #[test]
 pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_once() {
     let exported = Exported::default();

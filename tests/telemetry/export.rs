@@ -153,7 +153,7 @@ fn spans_arrive_although_metrics_are_refused() {
     }
 }
 
-/// Who looks at the metrics sees that traces are missing.
+/// The count lets an operator see from the metrics that traces are missing.
 #[test]
 fn spans_that_cannot_be_exported_are_counted() {
     if process::passed_in_child() {
@@ -274,7 +274,7 @@ fn to_failing(collector: &Collector, by: By, authority: &Authority) -> Init {
     to(collector.address(), by)
 }
 
-/// Whatever becomes of an export, heartbeats come on time and the shutdown ends.
+/// Asserts that heartbeats stay on time and shutdown completes despite the export failure.
 fn assert_harmless(failure: Failure, by: By) {
     log::start();
     let (collector, authority) = (Collector::start(failure), Authority::new());

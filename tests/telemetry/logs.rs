@@ -118,8 +118,7 @@ fn a_missing_provider_is_logged_once_with_the_required_version() {
     );
 }
 
-/// What a person on call does: from a refusal in the viewer to the voter's log, and from a line of
-/// a log to the trace.
+/// An operator navigates from a refused vote in the trace to the voter's log line, and back.
 #[test]
 fn the_line_of_a_vote_is_found_from_its_span_and_the_span_from_the_line() {
     let exported = Exported::default();

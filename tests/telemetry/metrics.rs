@@ -415,7 +415,7 @@ fn a_provider_that_is_installed_later_is_seen() {
     assert_eq!((rounds.value, rounds.count), (2.0, 1));
 }
 
-/// What was exported last is what a backend shows for minutes.
+/// A backend keeps showing the last exported value for minutes.
 #[test]
 fn a_dropped_node_exports_the_stopped_role_once() {
     let measured = Measured::default();

@@ -211,7 +211,7 @@ fn the_registry_page_is_up_to_date() {
     assert!(committed == page, "registry.md is not up to date: HUSTINGS_REWRITE=1 rewrites it");
 }
 
-/// What the guide tells people to look for is emitted: a value that was renamed is renamed there.
+/// Fails if an emitted value is renamed and `docs/alerts.md` is not updated.
 #[test]
 fn the_page_of_alerts_names_values_that_exist() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/alerts.md");

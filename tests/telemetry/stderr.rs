@@ -1,4 +1,4 @@
-//! What [`init`] writes to standard error where that is no terminal and nobody set `RUST_LOG`.
+//! The output of [`init`] when standard error is not a terminal and `RUST_LOG` is unset.
 //!
 //! The test runs itself a second time, as a process whose standard error is a pipe.
 

@@ -144,7 +144,7 @@ fn place(line: &str) -> [f64; 4] {
     })
 }
 
-/// Whatever a trace says: a name that would break a diagram, spans in a circle, numbers without bounds.
+/// Covers a name that would break a diagram, a cycle of spans, and huge numbers.
 #[test]
 fn markup_cycles_and_huge_numbers_in_a_trace_break_no_report() {
     let span = |id: u64, parent: u64, name: &str, tags: &str| {

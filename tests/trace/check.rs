@@ -196,7 +196,7 @@ fn a_lease_that_begins_too_early_is_found() {
     assert_eq!(violated(&report), ["E1"], "{report}");
 }
 
-/// Whatever single line is lost: an honest run is never accused, and a violation never acquitted.
+/// Losing any one line neither makes a correct run a violation nor lets a violation pass.
 #[test]
 fn missing_lines_make_no_false_verdict() {
     let honest = journals();

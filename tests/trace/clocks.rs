@@ -43,7 +43,7 @@ fn synchronized_clocks_show_no_skew() {
     }
 }
 
-/// Whoever is asked about a time after the clock was set is told of the clock as it is then.
+/// A query for a time after the clock step gets the new offset.
 #[test]
 fn a_clock_step_changes_the_offset_only_for_later_times() {
     let (records, _) = read(JOURNALS);

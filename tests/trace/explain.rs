@@ -255,7 +255,7 @@ fn times_and_durations_are_parsed_and_formatted() {
     assert_eq!(spoken, ["2.4 ms", "27 ms", "6.10 s", "3 min 43 s", "2 h 3 min"]);
 }
 
-/// Whoever is woken by an alert finds its causes in the guide, and each alert is one of the rules.
+/// Operators look up alerts in the guide, so its alert names must match the alerting rules.
 #[test]
 fn every_alert_in_the_incident_guide_is_a_rule() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -239,7 +239,7 @@ fn a_journal_of_the_first_version_is_read() {
     )));
 }
 
-/// Whatever bytes are damaged, the rest is read and judged.
+/// The undamaged part of the input is still read and checked.
 #[test]
 fn damaged_input_causes_no_panic() {
     for file in ["b.journal.gz", "jaeger-v3.json.gz"] {

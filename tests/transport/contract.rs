@@ -171,7 +171,7 @@ mod faults {
         drop(answers);
     }
 
-    /// What still runs under a killed name can do no harm, also once the node has returned.
+    /// Tasks that still hold the killed transport must not affect the cluster.
     #[tokio::test]
     async fn a_killed_transport_stays_disconnected_after_its_node_restarts() {
         let network = MemoryNetwork::new(1);

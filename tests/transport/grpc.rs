@@ -791,8 +791,7 @@ async fn grpc_status(
     response.headers().get("grpc-status").and_then(|status| status.to_str().ok()).map(str::to_owned)
 }
 
-/// What a client of another make, or of another version, may say: each gets its status, and none
-/// reaches the node.
+/// Invalid requests, as another implementation or version might send, never reach the node.
 #[tokio::test]
 async fn an_invalid_grpc_request_gets_an_error_status() {
     let mut b = Node::start("b", &[]).await;

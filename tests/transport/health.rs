@@ -1,5 +1,5 @@
-//! What outsiders see of a member: health, as probes ask for it with a gRPC client of their own, and
-//! its status; over real sockets.
+//! A member's health and status, queried over real sockets. Health is read with an independent gRPC
+//! client, as a probe would.
 #![cfg(feature = "grpc")]
 
 use std::collections::BTreeMap;

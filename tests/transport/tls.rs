@@ -173,7 +173,7 @@ async fn certificates_may_name_members_by_name_domain_or_uri() {
     ];
     let mut electors = Vec::new();
     for (name, tls) in NAMES.into_iter().zip(named) {
-        // Who dials b must know the domain, too.
+        // Members that connect to b need the domain too.
         let tls = tls.domain("planner.svc");
         electors.push(places.start(name, disk.path(), Some(tls)).await.expect("it starts"));
     }
@@ -285,7 +285,7 @@ async fn a_certificate_near_its_expiry_logs_a_warning() {
     }
 }
 
-/// Whoever cannot connect says so, and so does whoever it cannot reach, with the cause.
+/// Both the connecting and the accepting member report the failure.
 #[tokio::test]
 async fn a_failed_handshake_raises_a_condition_with_its_cause_on_both_sides() {
     let (authority, other, places) = (Authority::new(), Authority::new(), Places::new());
@@ -306,7 +306,7 @@ async fn a_failed_handshake_raises_a_condition_with_its_cause_on_both_sides() {
     }
 }
 
-/// Whoever has no certificate, one of another authority, or that of another node, changes nothing.
+/// Covers no certificate, one from another authority, and one issued to another node.
 #[tokio::test]
 async fn clients_with_a_missing_or_wrong_certificate_are_refused() {
     log::start();
@@ -345,7 +345,7 @@ async fn clients_with_a_missing_or_wrong_certificate_are_refused() {
         transport.stop().await;
     }
     assert_eq!((leader(&all).await, electors[0].view().term), (first, term));
-    // Who runs the members is told, too.
+    // The refusal is also logged for the operator.
     let told = || log::all().contains("a connection from 127.0.0.1 was refused: ");
     until("a warning", told).await;
     for elector in &electors {
@@ -353,7 +353,7 @@ async fn clients_with_a_missing_or_wrong_certificate_are_refused() {
     }
 }
 
-/// Whoever has a certificate may ask, and operators may give orders, too.
+/// Any valid certificate allows queries. Only an operator's allows admin commands.
 #[tokio::test]
 async fn admin_commands_need_an_operator_certificate() {
     let (authority, places) = (Authority::new(), Places::new());

@@ -79,8 +79,7 @@ fn an_acknowledgement_carries_the_followers_willingness() {
     assert_eq!(says(&a.heartbeat("b", 2)), Willingness::Unfit);
 }
 
-/// Who does not contend lets the others go first, by one smallest election timeout, and stands all
-/// the same.
+/// An idle node lets the others campaign first, by one minimum election timeout.
 #[test]
 fn an_idle_node_campaigns_one_election_timeout_later() {
     let mut a = abc().start();
@@ -357,7 +356,7 @@ fn a_write_that_ends_in_time_is_not_a_stall() {
     assert!(!happened(&out, |kind| matches!(kind, EventKind::PersistStalled { .. })));
 }
 
-/// Whoever campaigns while its disk stalls stops: its own vote will not be durable.
+/// The candidate cannot make its own vote durable while its disk is stalled.
 #[test]
 fn a_candidate_with_a_stalled_disk_stops_campaigning() {
     let mut a = abc().slow_disk().start();

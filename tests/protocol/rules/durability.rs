@@ -224,8 +224,8 @@ fn a_node_neither_votes_nor_promises_after_a_failed_write() {
     );
 }
 
-/// What starts over is the whole state of that moment; once it is durable the node votes, promises
-/// and stands as before.
+/// Recovery rewrites the whole current state. Once that is durable, the node votes, grants leases
+/// and campaigns as before.
 #[test]
 fn a_node_votes_and_promises_again_after_storage_recovers() {
     let mut a = abc().slow_disk().start();
@@ -380,7 +380,7 @@ fn the_same_inputs_give_the_same_outputs() {
     assert_eq!(run(), run());
 }
 
-/// Whoever may not stand keeps its leader when it is told to campaign.
+/// An ineligible node keeps following its leader when it is asked to campaign.
 #[test]
 fn a_manual_campaign_is_ignored_by_an_ineligible_node() {
     let mut a = abc().slow_disk().start();

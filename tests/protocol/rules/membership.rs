@@ -245,7 +245,7 @@ fn adding_a_second_voter_limits_the_lease_to_its_promise() {
     assert_eq!(a.role(), Role::Follower, "it is not alone any more");
 }
 
-/// What a member without a vote promises and holds counts for no quorum.
+/// A non-voter's lease grants and stored records count towards no quorum.
 #[test]
 fn a_non_voter_counts_for_neither_commit_nor_lease() {
     let mut a = with_newcomer("abc");
@@ -456,7 +456,7 @@ fn a_new_disk_is_admitted_while_still_a_non_voter() {
     assert_eq!(verdict(&a.request_vote("c", 2, id(2, 3))), refused(Reason::StaleTerm));
 }
 
-/// Who joins a cluster never founds one, whoever else is without a record.
+/// A joining node does not bootstrap even if its peers have no record either.
 #[test]
 fn a_node_with_join_existing_never_bootstraps() {
     let join_existing = |setup: &mut Setup| setup.config.join_existing = true;

@@ -69,7 +69,7 @@ fn requests_with_a_wrong_identity_change_nothing() {
     }
 }
 
-/// Who the transport authenticated is who speaks; a message that says otherwise changes nothing.
+/// A message changes no state if its sender is not the peer that the transport authenticated.
 #[test]
 fn a_sender_that_differs_from_the_authenticated_peer_is_refused() {
     let mut a = abc().start();

@@ -199,8 +199,8 @@ fn a_shortened_heartbeat_interval_does_not_shorten_the_handover_timeout() {
     assert_eq!(a.node.deadline().since(a.now), Timing::default().election_timeout_min / 2);
 }
 
-/// Who hears of quick heartbeats notices sooner that they are missing, and campaigns with the time
-/// that is configured: votes wait for disks.
+/// A shortened heartbeat interval speeds up failure detection only. The campaign uses the
+/// configured timing, because votes wait for disk writes.
 #[test]
 fn a_campaign_uses_the_configured_timing_after_a_shortened_interval() {
     let mut a = abc().start();

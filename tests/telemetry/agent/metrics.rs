@@ -1,4 +1,4 @@
-//! What is measured, held against the table of conventions.
+//! Checks agent metrics against the table of conventions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;

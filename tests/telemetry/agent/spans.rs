@@ -1,4 +1,4 @@
-//! What is exported, held against the table of conventions.
+//! Checks exported agent spans against the table of conventions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
@@ -19,7 +19,7 @@ use tracing_subscriber::layer::SubscriberExt;
 
 use crate::support::process;
 
-/// Whatever the layer of `tracing-opentelemetry` adds by itself.
+/// Attributes that the `tracing-opentelemetry` layer adds itself.
 const OF_THE_LAYER: &[&str] = &["code.", "thread.", "busy_ns", "idle_ns", "target", "level"];
 
 /// Runs `play` under a subscriber with the layer, and gives what it exports.
@@ -157,7 +157,7 @@ fn spans_are_named_and_linked_as_viewers_need_it() {
     assert_eq!(types.collect::<Vec<_>>(), ["triggered_by", "resumed_from", "delegated_by"]);
 }
 
-/// What must not be told is taken out; where no rule says what that is, nothing is told.
+/// The rule removes sensitive content. Without a rule, no content is recorded.
 #[test]
 fn content_is_recorded_only_through_the_applications_redaction_rule() {
     let spans = exported(play_all);

@@ -1,4 +1,4 @@
-//! What an agent says of itself, as the status of its member.
+//! An agent's state, published as its member's status.
 
 use std::time::Duration;
 

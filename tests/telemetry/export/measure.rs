@@ -1,4 +1,4 @@
-//! What exporting costs a heartbeat, whatever the collector does. Figures, and no test:
+//! Measures how export delays heartbeats, for each collector behaviour. This is a benchmark:
 //!
 //! ```text
 //! cargo test --release --all-features --test telemetry export::measure -- --ignored --nocapture

@@ -1,4 +1,4 @@
-//! What readers learn about runs from spans, from journals, and from thinned archives.
+//! Reading job runs from spans, journals and thinned archives.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Whatever spans a kill loses, the reports show no more than there was.
+//! Reports do not overstate what happened when a killed process loses spans.
 
 use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
 use rand::rngs::StdRng;
