@@ -116,8 +116,8 @@ FROM (SELECT convert_from(decode('{resource_hex}', 'hex'), 'UTF8') COLLATE "defa
 
 /** A line for each old row lock: the quoted name of its table or index, a tab, and a description. */
 export const BLOCKER = `SELECT string_agg(concat('"', named.relname, '"', chr(9), 'session ', pid, ' (', state,
-  ') may block writes to ', locked.relname, '. If a former leader left it, run SELECT pg_terminate_backend(', pid,
-  '). Lock rows only after the fence'), chr(10) ORDER BY state = 'active', xact_start)
+  ') may block writes to ', locked.relname, '. Run SELECT pg_terminate_backend(', pid,
+  ') only if a former leader left it'), chr(10) ORDER BY state = 'active', xact_start)
 FROM pg_stat_activity JOIN pg_locks USING (pid) JOIN pg_class AS locked ON locked.oid = relation
   JOIN pg_class AS named ON named.oid = ANY (relation || ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = relation))
 WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_xid IS NOT NULL
