@@ -267,8 +267,13 @@ test("nested blocks on a pool do not wait for each other", async (t) => {
       await addAndFail(client);
     });
 
+  const { mock: warnings } = t.mock.method(globalThis.console, "warn", () => undefined);
   await assert.rejects(nest(pool, "orders"), RangeError);
+  assert.equal(warnings.callCount(), 0);
+
   await assert.rejects(nest(single, "other"), RangeError);
+  assert.equal(warnings.callCount(), 1);
+  assert.match(warnings.calls[0].arguments[0], /the pool is full, .* rolled back if that one fails/);
   assert.deepEqual(await committed(), []);
 
   await assert.rejects(nest(pool, "other"), RangeError);

@@ -1,6 +1,7 @@
 // The use of one pg connection by a fenced call: borrowing it, taking turns, and losing it.
 
 import { AsyncLocalStorage, inspect } from "../builtins.js";
+import { warningOnce } from "../warnings.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -33,6 +34,8 @@ const lenders = new WeakMap<object, Session>();
 const turns = new WeakMap<object, Promise<unknown>>();
 /** The number of calls that have or await a connection of each pool. */
 const borrowers = new WeakMap<Pool, number>();
+
+const warn = warningOnce();
 
 const ENDS_TRANSACTION = /^\s*(commit|end|abort|rollback(?!(\s+\w+)?\s+to\b))\b/i;
 
@@ -165,7 +168,14 @@ function blockToJoin(pool: Pool, resource: string): Session | undefined {
   const isExhausted = (borrowers.get(pool) ?? 0) >= size;
 
   const blocks = openBlocks().filter((block) => block.pool === pool);
-  return blocks.find((block) => block.resource === resource) ?? (isExhausted ? blocks[0] : undefined);
+  const lockHolder = blocks.find((block) => block.resource === resource);
+  if (lockHolder !== undefined || !isExhausted || blocks.length === 0) return lockHolder;
+
+  warn(
+    "the pool is full, so a nested block of another resource joins the outer block, and is rolled " +
+      "back if that one fails. Give it a pool of its own to commit alone, or pass the outer block's client",
+  );
+  return blocks[0];
 }
 
 /** Refusing it would be wrong if the connections lead to different databases. */
