@@ -93,6 +93,41 @@ async fn an_unreachable_member_blocks_a_rollout_and_only_a_voter_degrades_the_gr
 }
 
 #[tokio::test]
+async fn a_restarted_leader_does_not_lead_although_its_followers_still_name_it() {
+    // A candidate may have won between the queries.
+    for (role, verdict) in [
+        ("follower", "LEADERLESS (page): no_leader; a rollout must wait"),
+        ("candidate", "DEGRADED (ticket): other_leader; a rollout must wait"),
+    ] {
+        let [a, ..] = group(|[a, ..]| {
+            a["role"] = role.into();
+            a["leader"] = Value::Null;
+        })
+        .await;
+        assert_verdict(&[&a], 1, verdict).await;
+    }
+}
+
+#[tokio::test]
+async fn a_voter_that_answers_the_tool_but_not_the_leader_is_unreachable() {
+    let unreachable = "DEGRADED (page): unreachable; a rollout must wait";
+    for (leader_ms, heard_ms, exit, verdict) in [
+        (9_000, Some(8_000), 1, unreachable),
+        (9_000, None, 1, unreachable),
+        (9_000, Some(2_000), 0, "HEALTHY"),
+        (100, Some(8_000), 0, "HEALTHY"),
+    ] {
+        let [a, ..] = group(|[a, ..]| {
+            a["promise_ms"] = 2_600.into();
+            a["leader_ms"] = leader_ms.into();
+            a["members"][1]["heard_ms"] = json!(heard_ms);
+        })
+        .await;
+        assert_verdict(&[&a], exit, verdict).await;
+    }
+}
+
+#[tokio::test]
 async fn a_partial_view_claims_neither_health_nor_the_lack_of_a_leader() {
     let unseen = "the conditions of b, c are not known from here";
     let [a, ..] = group(|_| {}).await;

@@ -323,13 +323,22 @@ impl Group {
         self.members().into_iter().filter(|node| !self.statuses.contains_key(*node)).collect()
     }
 
-    /// The leader with the highest term that any status names, and that term.
+    /// The leader with the highest term that any status names, and that term. Followers name a
+    /// restarted leader until they time out, so its own status overrules theirs.
     pub(crate) fn leader(&self) -> Option<(&NodeId, u64)> {
         let named = self
             .statuses
             .values()
             .filter_map(|status| Some((status.leader.as_ref()?, status.term)));
-        named.max_by_key(|(_, term)| *term)
+        let (leader, term) = named.max_by_key(|(_, term)| *term)?;
+
+        // A candidate of that term may have won between the queries.
+        let has_stepped_down = self.statuses.get(leader).is_some_and(|own| {
+            own.term >= term
+                && own.leader.is_none()
+                && !matches!(&*own.role, "leader" | "candidate")
+        });
+        (!has_stepped_down).then_some((leader, term))
     }
 
     /// The statuses of the members that claim to lead.

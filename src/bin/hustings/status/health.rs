@@ -214,6 +214,7 @@ fn outside_view(group: &Group) -> Vec<Problem> {
     };
 
     for status in group.statuses.values() {
+        problems.extend(cut_off_from_leader(group, &status.node));
         problems.extend(other_leader(group, status));
         if let Some(reason) = &status.unready {
             let text = format!("{} is not ready: {}", status.node, printable(reason));
@@ -242,6 +243,22 @@ fn unreachable(group: &Group, node: &NodeId) -> Problem {
     };
     Problem::outage("unreachable", Some(node), printable(&text).into_owned())
         .with_remedy(partial::UNREACHABLE_REMEDY)
+}
+
+/// A member that answers this tool is no spare if the leader has not heard it for a whole lease.
+fn cut_off_from_leader(group: &Group, node: &NodeId) -> Option<Problem> {
+    let leader = group.statuses.get(group.leader()?.0)?;
+
+    // Followers do not talk to each other, so silence before the election does not count.
+    let leads_for_ms = leader.leader_ms?;
+    let silent_ms = leader.member(node)?.heard_ms.unwrap_or(leads_for_ms).min(leads_for_ms);
+    if silent_ms <= leader.promise_ms?.max(partial::CONTACT_WINDOW_MS_MIN) {
+        return None;
+    }
+
+    let text = format!("{node} answers here, but the leader {} does not hear it", leader.node);
+    let remedy = "Repair the network between the two, and check their peer lists.";
+    Some(Problem::outage("unreachable", Some(node), text).with_remedy(remedy))
 }
 
 fn other_leader(group: &Group, status: &Status) -> Option<Problem> {

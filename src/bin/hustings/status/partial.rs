@@ -13,7 +13,7 @@ use crate::survey::{Group, PartialView, format_age};
 pub(super) const UNREACHABLE_REMEDY: &str = "Start that member, or repair the network to it.";
 
 /// A member counts as in contact for three heartbeat intervals, and for at least this long.
-const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
+pub(super) const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
 
 /// Whether the reporting member is in contact with another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
