@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 LAG = 8  # seconds by which a view may trail: a sign of life, or a scrape and an evaluation
@@ -46,7 +47,24 @@ class Health(NamedTuple):
 def lasting_disagreements(samples: list[Sample]) -> list[str]:
     """The views are not read at one instant, so a pair must differ in every sample."""
     found = [dict(disagreements(sample)) for sample in samples]
+
+    # No scrape can follow a verdict that changes every few seconds. The page for flapping covers it.
+    alerts = {(it["alertname"], it["severity"]) for it in samples[-1].alerts}
+    if is_flapping(samples) and ("RaftLeadershipFlaps", "page") in alerts:
+        found[-1].pop("alerts", None)
+
     return [text for pair, text in found[-1].items() if all(pair in each for each in found)]
+
+
+def time_to_agree(samples: list[Sample]) -> float:
+    """The alert for flapping takes seven terms."""
+    return 4 * LAG if is_flapping(samples) else LAG
+
+
+def is_flapping(samples: list[Sample]) -> bool:
+    """Whether the verdict of `status` changed more than once."""
+    verdicts = [health_of(sample.status) for sample in samples]
+    return sum(earlier != later for earlier, later in pairwise(verdicts)) > 1
 
 
 def disagreements(sample: Sample) -> Iterator[tuple[str, str]]:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from agreement import LAG, Sample, lasting_disagreements
+from agreement import Sample, lasting_disagreements, time_to_agree
 from kinds import Kind
 from link import Link
 from processes import process_tree, signal_all
@@ -64,7 +64,7 @@ class Hosts(Stage):
         """Samples the views until they have agreed or had time to, and copies the records."""
         began = time.time()
         samples = [self.sample(answering)]
-        while lasting_disagreements(samples) and samples[-1].at < began + LAG:
+        while lasting_disagreements(samples) and samples[-1].at < began + time_to_agree(samples):
             self.wait(2)
             samples.append(self.sample(answering))
 

@@ -67,6 +67,15 @@ def test_a_view_may_trail() -> None:
     assert "are silent" in found
 
 
+def test_the_page_for_flapping_covers_only_a_verdict_that_keeps_changing() -> None:
+    def differences(statuses: list[tuple[str, int]], *alerts: str) -> list[str]:
+        return lasting_disagreements([sample(it, "degraded ticket", *alerts) for it in statuses])
+
+    assert not differences([MISSED, SILENT, MISSED], "RaftLeadershipFlaps page")
+    assert differences([MISSED, SILENT, MISSED])
+    assert differences([SILENT, MISSED, MISSED], "RaftLeadershipFlaps page")
+
+
 def test_only_delays_are_shortened() -> None:
     rule = "  expr: rate(x[10m]) > 6 and age > {} # seconds\n  for: {}\n"
     assert shorten_delays(rule.format(30, "1m30s")) == rule.format(6, "18000ms")
