@@ -3,6 +3,7 @@
 //! A steady group handles heartbeats on a fast path (`step/steady.rs`); `steady = None` makes its
 //! next step a full one. `receive_any` and `drive_any_deadline` choose between the two.
 
+mod bootstrap;
 mod startup;
 
 use std::collections::HashMap;
@@ -379,27 +380,6 @@ impl Driver {
             self.io.observers.log(move || {
                 tracing::error!(target: "hustings::driver", %node, "the transport panicked while removing a peer");
             });
-        }
-    }
-
-    /// While some group has no record, updates the members that it would bootstrap with.
-    fn review_bootstrap(&mut self) {
-        let bootstrap = &mut self.io.bootstrap;
-        // `is_open`: some group had no record at the last review. `is_stale`: a group may have
-        // changed since. See `policy/bootstrap.rs`.
-        if !bootstrap.is_open || !bootstrap.is_stale {
-            return;
-        }
-        let groups = self.groups.iter().flatten();
-        bootstrap.review(groups.map(|group| (&group.node, group.diagnosis.record_holders())));
-
-        if !bootstrap.is_open
-            && let Some(group) = self.groups.iter().flatten().next()
-        {
-            // These nodes were probed before the bootstrap, and may not exist.
-            let mut unlisted = self.io.addresses.all();
-            unlisted.retain(|node, _| !group.node.config().members.contains(node));
-            unlisted.keys().for_each(|node| self.forget(node));
         }
     }
 

@@ -8,6 +8,7 @@ use hustings::types::NodeId;
 use crate::support::electors::{node, steady};
 use crate::support::site::{Site, condition, lead, ready, start_one, stop};
 use crate::support::waiting::until;
+use crate::support::{log, process};
 
 /// Restarts the first members with empty disks, and expects that they report this and elect nobody.
 async fn wipe_founders(
@@ -72,6 +73,37 @@ async fn a_member_that_listens_before_its_bootstrap_reports_nothing() {
         alone.readiness().is_ready()
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_member_without_join_warns_after_a_lost_disk_or_an_added_member() {
+    if process::passed_in_child() {
+        return;
+    }
+    log::start();
+    let site = Site::in_virtual_time();
+    let mut all = site.three().await;
+    let leader = all[0].clone();
+    lead(&leader).await;
+
+    let mut warnings_after_restart = async |is_wiped: bool, joins: bool| {
+        stop([&all[2]]).await;
+        if is_wiped {
+            site.wipe(2);
+        }
+        let builder = site.member(2, &[0, 1, 2]);
+        all[2] = start_one(if joins { builder.join_existing() } else { builder }).await;
+        ready(&all).await;
+        log::all().matches("without join").count()
+    };
+
+    assert_eq!(warnings_after_restart(false, false).await, 0);
+    assert_eq!(warnings_after_restart(true, true).await, 0);
+    assert_eq!(warnings_after_restart(true, false).await, 1);
+
+    let _added = site.add(&leader, 3, &[0, 1, 2]).await;
+    assert_eq!(warnings_after_restart(false, true).await, 1);
+    assert_eq!(warnings_after_restart(false, false).await, 2);
 }
 
 /// No rule and no list tells the founders of `n3`.

@@ -101,6 +101,20 @@ impl Bootstrap {
         }
     }
 
+    /// Whether the record of `node` shows that this member needs `join`: it has lost a disk, or the
+    /// cluster has outgrown its list. With an address rule, it finds later members by itself.
+    pub(crate) fn needs_join(&self, node: &Node) -> bool {
+        let config = node.config();
+        let Some(record) = &node.hard_state().record else { return false };
+        if config.join_existing || config.volatile || self.has_rule {
+            return false;
+        }
+
+        // In a bootstrap, too, a disk has no vote until the first record is stored.
+        let has_lost_disk = node.is_amnesiac() && record.id.index > 0;
+        has_lost_disk || record.members.iter().any(|member| !config.members.contains(&member.node))
+    }
+
     /// Updates the shared state from each local group's core and the holders that it has seen.
     pub(crate) fn review<'a>(
         &mut self,
