@@ -105,7 +105,9 @@ fn classify(error: BoxError, resource: &FencedResource, lead: &Leadership) -> Fe
         ("no_transaction", NO_TRANSACTION),
         (
             "upgrade",
-            FenceError::Misuse("a shared transaction cannot become exclusive. Begin it so"),
+            FenceError::Misuse(
+                "a shared transaction cannot become exclusive: begin it as an exclusive one",
+            ),
         ),
     ];
 
