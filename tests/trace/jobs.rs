@@ -1,5 +1,6 @@
 //! Jobs in journals and spans: their volume, and what `check` and `why` make of them.
 
+mod edges;
 mod undone;
 
 use std::collections::BTreeMap;

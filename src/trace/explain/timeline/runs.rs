@@ -176,6 +176,14 @@ impl Runs {
                 let Some(run) = self.all.last_mut() else { return };
                 return run.add_progress(at.before(*lasted), at);
             }
+            // The records begin during a run, which a success shows before any sign of life does.
+            Fact::JobAttempt(attempt)
+                if self.known.is_none() && attempt.ending() == JobOutcome::Succeeded =>
+            {
+                self.unrecorded.push((known, at));
+                self.open(at, false);
+                self.apply_attempt(at, attempt);
+            }
             Fact::JobAttempt(attempt) => return self.apply_attempt(at, attempt),
             // The stall is over (`holds` is false), and the resumed work counts as a new run.
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
