@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { format } from "node:util";
 
@@ -38,6 +39,7 @@ const leader = (fence, group) => leadershipOf(leaseOf(fence, group));
 const add = (db, number) => db.query("INSERT INTO orders VALUES ($1)", [number]);
 const fenced = (db, lead, body) => transaction(db, "orders", lead, body, PATIENT);
 const write = (db, lead) => fenced(db, lead, (client) => add(client, lead.fence));
+const writeOther = (db) => transaction(db, "other", leader(1), (client) => add(client, 1), PATIENT);
 
 /** Imports a JavaScript block of the manual. */
 function documented(index) {
@@ -49,6 +51,18 @@ function documented(index) {
 async function addAndFail(client) {
   await add(client, 9);
   throw new RangeError("the work failed");
+}
+
+function gate() {
+  let open;
+  const opened = new Promise((resolve) => (open = resolve));
+  return { open, opened };
+}
+
+function poolOf(t, max) {
+  const pool = new pg.Pool({ ...SERVER, max });
+  t.after(() => pool.end());
+  return pool;
 }
 
 /** An empty table `orders`, on which leader 1 has entered. Nothing listens for errors. */
@@ -257,27 +271,97 @@ test("mistakes get an error that names the remedy", async (t) => {
   await assert.rejects(transaction(pool, "orders", addAndFail), /fourth argument/);
 });
 
-test("nested blocks on a pool do not wait for each other", async (t) => {
+test("a nested block on a pool joins only a block of its own resource", async (t) => {
   const { pool, committed } = await database(t);
-  const single = new pg.Pool({ ...SERVER, max: 1 });
-  t.after(() => single.end());
-  const nest = (db, resource) =>
-    fenced(db, leader(1), async (client) => {
-      await transaction(db, resource, leader(1), (inner) => add(inner, 1));
+  const nest = (resource) =>
+    fenced(pool, leader(1), async (client) => {
+      await transaction(pool, resource, leader(1), (inner) => add(inner, 1));
       await addAndFail(client);
     });
 
-  const { mock: warnings } = t.mock.method(globalThis.console, "warn", () => undefined);
-  await assert.rejects(nest(pool, "orders"), RangeError);
-  assert.equal(warnings.callCount(), 0);
-
-  await assert.rejects(nest(single, "other"), RangeError);
-  assert.equal(warnings.callCount(), 1);
-  assert.match(warnings.calls[0].arguments[0], /the pool is full, .* rolled back if that one fails/);
+  await assert.rejects(nest("orders"), RangeError);
   assert.deepEqual(await committed(), []);
 
-  await assert.rejects(nest(pool, "other"), RangeError);
+  await assert.rejects(nest("other"), RangeError);
   assert.deepEqual(await committed(), [1]);
+});
+
+test("a nested block waits for a full pool, and commits alone", async (t) => {
+  const { committed } = await database(t);
+  const pool = poolOf(t, 2);
+  const nesting = gate();
+
+  const busy = transaction(pool, "busy", leader(1), () => nesting.opened, PATIENT);
+  const outer = fenced(pool, leader(1), async (client) => {
+    nesting.open();
+    await writeOther(pool);
+    await addAndFail(client);
+  });
+
+  await Promise.all([busy, assert.rejects(outer, RangeError)]);
+  assert.deepEqual(await committed(), [1]);
+});
+
+test("a nested block that is awaited later commits alone on a pool of one", async (t) => {
+  const { committed } = await database(t);
+  const pool = poolOf(t, 1);
+
+  let nested;
+  const outer = fenced(pool, leader(1), (client) => {
+    nested = writeOther(pool);
+    return addAndFail(client);
+  });
+
+  await assert.rejects(outer, RangeError);
+  await nested;
+  assert.deepEqual(await committed(), [1]);
+});
+
+for (const shared of [false, true]) {
+  test(`a block that waits for its own connection fails, and names the pool (shared: ${shared})`, async (t) => {
+    const { committed } = await database(t);
+    const pool = poolOf(t, 1);
+    const body = (client) => add(client, 9).then(() => writeOther(pool));
+
+    const outer = transaction(pool, "orders", leader(1), body, { waitMax: 1000, shared });
+
+    await assert.rejects(outer, { code: "25P03", message: /pool was full.* block's client/ });
+    assert.deepEqual(await committed(), [1]);
+  });
+}
+
+test("only a block's own use of the pool is warned of, and only once", async (t) => {
+  const { committed } = await database(t);
+  const pool = poolOf(t, 2);
+  const { mock: warnings } = t.mock.method(globalThis.console, "warn", () => undefined);
+
+  /** Queries the pool from outside a block, while that block runs `body`. */
+  function queryBeside(body) {
+    const block = gate();
+    const queries = block.opened.then(() => Promise.all([1, 2, 3].map(() => pool.query("SELECT 1"))));
+    return fenced(pool, leader(1), () => {
+      block.open();
+      return Promise.all([body(), queries]);
+    });
+  }
+
+  // The queries get a connection that a nested block opened, an idle one, and one that the block releases.
+  await queryBeside(() => writeOther(pool));
+  await queryBeside(() => undefined);
+  const held = await pool.connect();
+  await queryBeside(() => setImmediate().then(() => held.release()));
+
+  const end = gate();
+  const [afterwards] = await fenced(pool, leader(1), () => [end.opened.then(() => pool.query("SELECT 1"))]);
+  end.open();
+  await afterwards;
+  assert.equal(warnings.callCount(), 0);
+
+  await assert.rejects(fenced(pool, leader(1), () => addAndFail(pool)), RangeError);
+  await fenced(pool, leader(1), () => add(pool, 2));
+  assert.equal(warnings.callCount(), 1);
+  assert.match(warnings.calls[0].arguments[0], /pool\.query.* not fenced.* block's client/);
+  assert.deepEqual(await committed(), [1, 2, 9]);
 });
 
 test("a failed nested block fails the outer one if it has undone that one's write", async (t) => {

@@ -40,7 +40,10 @@ async function causeOf(error: Error, session: Session, claim: Claim, elapsed: nu
   const code = codeOf(error);
   if (code === IDLE_TIMED_OUT && elapsed >= claim.idleMax) {
     const cause = `the transaction was idle for over ${claim.idleMax} ms, which closes its connection`;
-    return blame(claim, `${cause}. Do slow work outside the block`);
+    const remedy = session.wasPoolFull
+      ? "The pool was full: give nested calls the block's client, enlarge the pool, do slow work outside the block"
+      : "Do slow work outside the block";
+    return blame(claim, `${cause}. ${remedy}`);
   }
 
   // The fence's own wait names its cause, and a cancellation is the application's.

@@ -22,6 +22,11 @@ export interface Pool<C extends Client = Client> {
   connect(callback: never): void;
 }
 
+interface ObservablePool extends Pool {
+  readonly waitingCount: number;
+  on(event: "acquire" | "release", listener: () => void): unknown;
+}
+
 interface PoolClient extends Client {
   release(destroy: boolean): void;
 }
@@ -32,8 +37,7 @@ const enclosing = new AsyncLocalStorage<Session[]>();
 const lenders = new WeakMap<object, Session>();
 /** The end of the last call on a client, or of the last one nested in a session's block. */
 const turns = new WeakMap<object, Promise<unknown>>();
-/** The number of calls that have or await a connection of each pool. */
-const borrowers = new WeakMap<Pool, number>();
+const watchedPools = new WeakSet<Pool>();
 
 const warn = warningOnce();
 
@@ -43,6 +47,8 @@ export class Session {
   /** A failure that the block must report at its end, even if its function has caught it. */
   failure: Error | undefined;
   lostBy: Error | undefined;
+  /** Calls were waiting for the pool when this connection was lost. */
+  wasPoolFull = false;
   isInBlock = false;
   /** An outer block has sent a query during this call, which its rollback would undo too. */
   isInterleaved = false;
@@ -144,8 +150,10 @@ export async function withSession<T>(
   }
 
   if ("totalCount" in db) {
-    const joined = blockToJoin(db, resource);
-    return joined ? withSession(joined.client, resource, use) : borrowing(db, resource, use);
+    // On another connection, the call would wait in vain for the enclosing block's lock.
+    const lockHolder = openBlocks().find((block) => block.pool === db && block.resource === resource);
+    if (lockHolder !== undefined) return withSession(lockHolder.client, resource, use);
+    return borrowing(db as ObservablePool, resource, use);
   }
 
   const lender = lenders.get(db);
@@ -162,22 +170,6 @@ export async function withSession<T>(
   return result;
 }
 
-/** Returns the enclosing block whose lock or connection a new one would wait for in vain. */
-function blockToJoin(pool: Pool, resource: string): Session | undefined {
-  const size = (pool as { options?: { max?: number } }).options?.max ?? Infinity;
-  const isExhausted = (borrowers.get(pool) ?? 0) >= size;
-
-  const blocks = openBlocks().filter((block) => block.pool === pool);
-  const lockHolder = blocks.find((block) => block.resource === resource);
-  if (lockHolder !== undefined || !isExhausted || blocks.length === 0) return lockHolder;
-
-  warn(
-    "the pool is full, so a nested block of another resource joins the outer block, and is rolled " +
-      "back if that one fails. Give it a pool of its own to commit alone, or pass the outer block's client",
-  );
-  return blocks[0];
-}
-
 /** Refusing it would be wrong if the connections lead to different databases. */
 function warnIfNested(resource: string): void {
   if (!openBlocks().some((block) => block.resource === resource)) return;
@@ -187,19 +179,60 @@ function warnIfNested(resource: string): void {
   );
 }
 
-async function borrowing<T>(pool: Pool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+async function borrowing<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
   warnIfNested(resource);
+  watchForUnfencedUse(pool);
 
-  borrowers.set(pool, (borrowers.get(pool) ?? 0) + 1);
-  try {
-    const client = (await pool.connect()) as PoolClient;
-    const session = new Session(client, resource, pool, undefined);
-    return await listening(session, use).finally(() => {
-      client.release(session.lostBy !== undefined);
+  const client = (await outsideBlocks(() => pool.connect())) as PoolClient;
+  const session = new Session(client, resource, pool, undefined);
+
+  let isReleased = false;
+  function release(destroy: boolean): void {
+    if (isReleased) return;
+    isReleased = true;
+    client.off("error", onLoss);
+    outsideBlocks(() => {
+      client.release(destroy);
     });
-  } finally {
-    borrowers.set(pool, (borrowers.get(pool) ?? 1) - 1);
   }
+
+  // A block may be waiting for the pool that it has filled. Its idle limit ends that wait here.
+  function onLoss(): void {
+    session.wasPoolFull = pool.waitingCount > 0;
+    release(true);
+  }
+
+  client.on("error", onLoss);
+  try {
+    return await listening(session, use);
+  } finally {
+    release(session.lostBy !== undefined);
+  }
+}
+
+/** pg emits "acquire" in the async context of the call that asks for a connection, unless the pool is full. */
+function watchForUnfencedUse(pool: ObservablePool): void {
+  if (watchedPools.has(pool)) return;
+  watchedPools.add(pool);
+
+  // A full pool emits it in the context that releases one, although other code has asked.
+  const releasers = new WeakSet<Session>();
+  pool.on("release", () => {
+    for (const block of openBlocks()) releasers.add(block);
+  });
+
+  pool.on("acquire", () => {
+    if (!openBlocks().some((block) => block.pool === pool && !releasers.has(block))) return;
+    warn(
+      "code in a fenced block took another connection of the pool, as pool.query does. Its queries are " +
+        "not fenced, and do not roll back with the block. Use the block's client, or drizzle(client)",
+    );
+  });
+}
+
+/** Keeps the fence's own use of a pool from counting as that of an enclosing block. */
+function outsideBlocks<T>(call: () => T): T {
+  return enclosing.run([], call);
 }
 
 /** pg emits a lost connection as an event, which ends the process if nobody listens. */
