@@ -128,6 +128,7 @@ impl Checker {
         }
 
         let Who { cluster, group, .. } = &*record.who;
+        // Fast path: most input has only one group, whose key then need not be cloned.
         if let Some(mut only) = self.groups.first_entry()
             && only.key().0 == *cluster
             && only.key().1 == *group

@@ -19,7 +19,7 @@ use super::span::{Found, Spans, Within};
 use super::span_reader::SpanReader;
 use super::{Each, Flaw};
 
-const BLOCK: usize = 64 * 1024;
+const BUFFER_LEN: usize = 64 * 1024;
 /// Longer lines are streamed instead of buffered.
 const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
 /// The most bytes in one span of a streamed document, or between two.
@@ -62,11 +62,11 @@ pub struct Reader {
     span_reader: SpanReader,
     recognised: u64,
     /// The first line, last line and count of this file's unrecognised lines.
-    foreign: Option<(u64, u64, u64)>,
+    skipped_lines: Option<(u64, u64, u64)>,
     /// The buffered parts of a line that a container runtime split, for stdout and stderr.
-    split: [Vec<u8>; 2],
+    partial_lines: [Vec<u8>; 2],
     /// Set while reading a line from a container's log, so that it is unwrapped only once.
-    is_unwrapped: bool,
+    in_container_log: bool,
 }
 
 impl Reader {
@@ -127,10 +127,10 @@ impl Reader {
     pub fn read(&mut self, name: &str, from: impl Read, each: Each<'_>) {
         const GZIP: &[u8] = &[0x1f, 0x8b];
         let mut place = Place { file: self.names.get(name), line: 0 };
-        let mut from = BufReader::with_capacity(BLOCK, from);
+        let mut from = BufReader::with_capacity(BUFFER_LEN, from);
         let read = match from.fill_buf() {
             Ok(head) if head.starts_with(GZIP) => {
-                let plain = BufReader::with_capacity(BLOCK, MultiGzDecoder::new(from));
+                let plain = BufReader::with_capacity(BUFFER_LEN, MultiGzDecoder::new(from));
                 self.read_lines(&mut place, plain, each)
             }
             Ok(_) => self.read_lines(&mut place, from, each),
@@ -144,7 +144,7 @@ impl Reader {
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
-        if let Some((line, last, count)) = self.foreign.take() {
+        if let Some((line, last, count)) = self.skipped_lines.take() {
             let more = (count > 1).then(|| format!(", and {} more up to line {last}", count - 1));
             each(Err(Flaw { line, ..place.flaw(FOREIGN.to_owned() + &more.unwrap_or_default()) }));
         }
@@ -190,7 +190,7 @@ impl Reader {
     }
 
     fn read_line(&mut self, place: &Place, line: &[u8], each: Each<'_>) {
-        if let Some((stream, is_last, part)) = parse_cri(line).filter(|_| !self.is_unwrapped) {
+        if let Some((stream, is_last, part)) = parse_cri(line).filter(|_| !self.in_container_log) {
             return self.append_log_part(place, stream, part, is_last, each);
         }
 
@@ -231,22 +231,22 @@ impl Reader {
         &mut self,
         place: &Place,
         mut json: Deserializer<impl serde_json::de::Read<'de>>,
-        bounds: &ReadLimits,
+        limits: &ReadLimits,
         each: Each<'_>,
     ) -> serde_json::Result<()> {
         loop {
             let mut take = |found: Found<'_>| {
-                bounds.since_span.set(0);
+                limits.since_span.set(0);
                 self.read_found(place, found, each);
             };
-            Spans { each: &mut take, within: Within::Nothing }.deserialize(&mut json)?;
+            Spans { each: &mut take, within: Within::TopLevel }.deserialize(&mut json)?;
 
             // Look for a further document on this line only.
-            let has_more_lines = bounds.has_more_lines.replace(false);
+            let has_more_lines = limits.has_more_lines.replace(false);
             if json.end().is_ok() {
                 return Ok(());
             }
-            bounds.has_more_lines.set(has_more_lines);
+            limits.has_more_lines.set(has_more_lines);
         }
     }
 
@@ -275,7 +275,7 @@ impl Reader {
             let line = line();
             let span = serde_json::from_str(&line).unwrap_or_default();
             self.read_found(place, Found::Span(&span), each);
-        } else if let Some(part) = logged().filter(|_| !self.is_unwrapped) {
+        } else if let Some(part) = logged().filter(|_| !self.in_container_log) {
             // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
             let is_whole = text("stream").is_none() || (part.ends_with('}') && part.len() < 16_000);
             let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
@@ -286,6 +286,7 @@ impl Reader {
         }
     }
 
+    /// Buffers part of a container's log line. `stream` is 0 for stdout and 1 for stderr.
     fn append_log_part(
         &mut self,
         place: &Place,
@@ -294,17 +295,17 @@ impl Reader {
         is_last: bool,
         each: Each<'_>,
     ) {
-        self.split[stream].extend(part);
-        if is_last || self.split[stream].len() > LINE_KEPT_MAX {
-            let line = std::mem::take(&mut self.split[stream]);
-            self.is_unwrapped = true;
+        self.partial_lines[stream].extend(part);
+        if is_last || self.partial_lines[stream].len() > LINE_KEPT_MAX {
+            let line = std::mem::take(&mut self.partial_lines[stream]);
+            self.in_container_log = true;
             self.read_line(place, &line, each);
-            self.is_unwrapped = false;
+            self.in_container_log = false;
         }
     }
 
     fn skip_foreign(&mut self, place: &Place) {
-        let (_, last, count) = self.foreign.get_or_insert((place.line, 0, 0));
+        let (_, last, count) = self.skipped_lines.get_or_insert((place.line, 0, 0));
         *count += u64::from(std::mem::replace(last, place.line) != place.line);
     }
 
@@ -316,11 +317,11 @@ impl Reader {
         has_more_lines: bool,
         each: Each<'_>,
     ) -> io::Result<()> {
-        let bounds = ReadLimits { has_more_lines: has_more_lines.into(), ..ReadLimits::default() };
-        let mut part = LineReader { from, bounds: &bounds, is_line_over: false, lines: 0 };
+        let limits = ReadLimits { has_more_lines: has_more_lines.into(), ..ReadLimits::default() };
+        let mut part = LineReader { from, limits: &limits, is_line_over: false, lines: 0 };
         let json = Deserializer::from_reader(BufReader::new(&mut part));
-        match self.read_documents(place, json, &bounds, each) {
-            Err(_) if bounds.since_span.get() > SPAN_MAX => {
+        match self.read_documents(place, json, &limits, each) {
+            Err(_) if limits.since_span.get() > SPAN_MAX => {
                 let reason = format!("has {SPAN_MAX} bytes without a complete span: skipped");
                 each(Err(place.flaw(reason)));
             }
@@ -335,12 +336,12 @@ impl Reader {
 
 /// Skips a byte order mark or a log prefix, and returns the line from where JSON begins.
 fn json_in(line: &[u8]) -> Option<&[u8]> {
-    let begins = |json: &&[u8]| {
+    let looks_like_json = |json: &&[u8]| {
         let next = json[1..].trim_ascii_start().first();
         matches!((json[0], next), (_, None) | (b'{', Some(b'"')) | (b'[', Some(b'{')))
     };
     let starts = (0..line.len()).filter(|at| matches!(line[*at], b'{' | b'['));
-    starts.map(|at| &line[at..]).find(begins)
+    starts.map(|at| &line[at..]).find(looks_like_json)
 }
 
 /// Returns the line's JSON if it appears to open a document of several lines.
@@ -380,14 +381,14 @@ struct ReadLimits {
 /// Reads one line at a time, so that no buffer consumes input beyond the document.
 struct LineReader<'b, R> {
     from: R,
-    bounds: &'b ReadLimits,
+    limits: &'b ReadLimits,
     is_line_over: bool,
     lines: u64,
 }
 
 impl<R: BufRead> Read for LineReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let ReadLimits { has_more_lines, since_span } = self.bounds;
+        let ReadLimits { has_more_lines, since_span } = self.limits;
         if self.is_line_over && !has_more_lines.get() {
             return Ok(0);
         }

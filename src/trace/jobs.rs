@@ -73,15 +73,15 @@ pub enum Caveat {
 /// Returns the history of each job that a record names.
 #[must_use]
 pub fn jobs(history: &History) -> BTreeMap<Name, JobHistory> {
-    let cut = cut_summaries(history);
+    let partial = partial_summaries(history);
     let mut tallies: BTreeMap<&Name, Tally<'_>> = BTreeMap::new();
     for event in &history.events {
-        let is_cut = || cut.contains(&&event.record.source);
+        let is_partial = || partial.contains(&&event.record.source);
         match &event.record.fact {
             Fact::JobAttempt(attempt) => {
                 tallies.entry(&attempt.job).or_default().add_attempt(event, attempt);
             }
-            Fact::JobLost { job, .. } if !is_cut() => {
+            Fact::JobLost { job, .. } if !is_partial() => {
                 tallies.entry(job).or_default().add_loss(event);
             }
             Fact::JobOrdered { job, action, due, .. } => {
@@ -90,7 +90,7 @@ pub fn jobs(history: &History) -> BTreeMap<Name, JobHistory> {
             Fact::Thinned { jobs, lasted, .. } => {
                 for omitted in jobs {
                     let tally = tallies.entry(&omitted.job).or_default();
-                    if !is_cut() {
+                    if !is_partial() {
                         tally.add_omitted(event, *lasted, omitted);
                     }
                 }
@@ -207,11 +207,11 @@ impl Caveat {
 
 /// Returns the summaries of the archived ranges that cross an edge of the history's time. Their
 /// sums do not say how many runs were on this side of it.
-fn cut_summaries(history: &History) -> Vec<&Source> {
+fn partial_summaries(history: &History) -> Vec<&Source> {
     let (first, last) = history.span();
-    let cut = history.events.iter().filter(|event| match event.record.fact {
+    let partial = history.events.iter().filter(|event| match event.record.fact {
         Fact::Thinned { lasted, .. } => event.at.before(lasted) <= first || event.at >= last,
         _ => false,
     });
-    cut.map(|event| &event.record.source).collect()
+    partial.map(|event| &event.record.source).collect()
 }

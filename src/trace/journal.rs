@@ -19,8 +19,7 @@ use crate::reports::{AT_TERM, IN_TERM, JOBS_TERM, TERM};
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];
-/// The most vote requests that journal/kind.rs remembers for a process until it reads their
-/// answers.
+/// The most unanswered vote requests that `kind.rs` remembers for a process.
 const PENDING_VOTES_MAX: usize = 64;
 const UNKNOWN: &str = "is a journal line with a missing field, or of a kind that this release does \
                        not know: use the original file, or a newer hustings";

@@ -1,4 +1,4 @@
-//! The file and line being read, for the sources of records and for flaws.
+//! The file and line being read, which each record and each read error (`Flaw`) refers to.
 
 use super::{Flaw, Name, Source, printable};
 
@@ -9,8 +9,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Returns the position of a record. `span` is its trace id and span id, if it came from a
-    /// span.
+    /// Returns the position of a record. `span` is the trace id and span id of its span, if any.
     pub(super) fn source(&self, span: Option<(u128, u64)>) -> Source {
         Source { file: self.file.clone(), line: self.line, span }
     }

@@ -35,7 +35,7 @@ pub(super) struct Processes {
     /// The number of records that all processes have buffered.
     waiting: usize,
     /// The warnings already given, so that each appears once.
-    reported: Vec<&'static str>,
+    warned: Vec<&'static str>,
 }
 
 /// The process identity and the deployment environment from an OpenTelemetry resource.
@@ -88,7 +88,7 @@ impl Processes {
         if bootstrap.is_none() && hash != 0 {
             let who = self.in_cluster(at, hash);
             bootstrap = Some(self.processes[at].bootstraps.len());
-            self.processes[at].bootstraps.push((hash, who, u64::MAX, 0));
+            self.processes[at].bootstraps.push((hash, who, u64::MAX, 0)); // An empty time range.
         }
         (self.current, self.raw_who) = ((at, bootstrap), None);
     }
@@ -160,7 +160,7 @@ impl Processes {
             if !process.waiting.is_empty()
                 && (record.source.span.is_none() || process.who.start.is_some())
             {
-                self.release(at, Some(&record.who), each);
+                self.flush(at, Some(&record.who), each);
             }
             return each(Ok(record));
         }
@@ -173,24 +173,24 @@ impl Processes {
         process.waiting.push(record);
         self.waiting += 1;
         if self.waiting >= KEPT_MAX {
-            (0..self.processes.len()).for_each(|process| self.release(process, None, each));
+            (0..self.processes.len()).for_each(|process| self.flush(process, None, each));
         }
     }
 
     /// Emits all buffered records, at the end of the input.
     pub(super) fn end(&mut self, each: Each<'_>) {
-        (0..self.processes.len()).for_each(|process| self.release(process, None, each));
-        self.reported.clear();
+        (0..self.processes.len()).for_each(|process| self.flush(process, None, each));
+        self.warned.clear();
     }
 
     /// Emits the buffered records of process `at`. Those without a cluster get the identity `who`
     /// or, if that is `None`, the one that fits best.
-    fn release(&mut self, at: usize, who: Option<&Arc<Who>>, each: Each<'_>) {
+    fn flush(&mut self, at: usize, who: Option<&Arc<Who>>, each: Each<'_>) {
         let mut guess_cluster = None;
         for mut record in std::mem::take(&mut self.processes[at].waiting) {
             self.waiting -= 1;
             if !self.processes[at].fill_wall_time(&mut record) {
-                self.report(&record.source, UNTIMED, each);
+                self.warn_once(&record.source, UNTIMED, each);
             }
             let process = &self.processes[at];
             let who = match who {
@@ -204,7 +204,7 @@ impl Processes {
             };
             match who.cloned() {
                 Some(who) => each(Ok(Record { who, ..record })),
-                None => self.report(&record.source, AMBIGUOUS, each),
+                None => self.warn_once(&record.source, AMBIGUOUS, each),
             }
         }
     }
@@ -222,9 +222,9 @@ impl Processes {
         self.in_cluster(at, bootstrap.map_or(0, |it| it.0))
     }
 
-    fn report(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {
-        if !self.reported.contains(&reason) {
-            self.reported.push(reason);
+    fn warn_once(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {
+        if !self.warned.contains(&reason) {
+            self.warned.push(reason);
             let (file, line) = (source.file.clone(), source.line);
             each(Err(Flaw { file, line, reason: reason.to_owned(), torn: false }));
         }

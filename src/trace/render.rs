@@ -172,7 +172,7 @@ impl Timeline {
             histories.push(History::empty());
         }
 
-        let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
+        let mut error = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
         let mut requests = tasks::clock_corrected_requests(acts, &histories);
         let is_only_group = histories.len() == 1;
         let mut groups = Vec::new();
@@ -181,7 +181,7 @@ impl Timeline {
             let name = (!history.cluster.is_empty()).then_some(&*name);
             match GroupChart::of(history, Tasks::take(&mut requests, name, is_only_group), part) {
                 Ok(group) => groups.push(group),
-                Err(reason) => nothing = reason,
+                Err(reason) => error = reason,
             }
         }
 
@@ -193,7 +193,7 @@ impl Timeline {
             ));
         }
         groups.order_by_key(|group| std::cmp::Reverse(group.elections.len()));
-        if groups.is_empty() { Err(nothing) } else { Ok(Chart { groups, remarks }) }
+        if groups.is_empty() { Err(error) } else { Ok(Chart { groups, remarks }) }
     }
 }
 
@@ -279,7 +279,7 @@ impl GroupChart {
     }
 
     /// Returns the first elections, at most one of each downtime, and the number left out.
-    fn first(&self) -> (Vec<&Election>, usize) {
+    fn first_elections(&self) -> (Vec<&Election>, usize) {
         const DRAWN_MAX: usize = 6;
         let all = self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
         let mut drawn: Vec<&Election> = all.collect();
@@ -295,7 +295,7 @@ impl GroupChart {
     }
 
     /// Returns the most important downtimes in time order, and the number left out.
-    fn worst(&self) -> (Vec<&Downtime>, usize) {
+    fn worst_downtimes(&self) -> (Vec<&Downtime>, usize) {
         const LISTED_MAX: usize = 12;
         let mut listed: Vec<&Downtime> = self.downtimes.iter().collect();
         listed.order_by_key(|downtime| downtime.rank());
@@ -304,17 +304,16 @@ impl GroupChart {
         (listed, self.downtimes.len().saturating_sub(LISTED_MAX) + self.downtimes_left_out)
     }
 
-    /// Returns the red figures, the longest first: the times without work or, if no work is
-    /// recorded, those without a leader.
-    fn figures(&self) -> Vec<(Band, String)> {
-        let mut figures: Vec<_> =
-            self.downtimes.iter().map(|one| (one.time, one.label())).collect();
+    /// Returns each outage's time and label, the longest first. An outage is a time without work
+    /// or, if no work is recorded, without a leader.
+    fn outage_labels(&self) -> Vec<(Band, String)> {
+        let mut labels: Vec<_> = self.downtimes.iter().map(|one| (one.time, one.label())).collect();
         if !self.has_work {
             let outages = self.elections.iter().filter_map(|election| election.outage.as_ref());
-            figures.extend(outages.map(|(time, text)| (*time, format!("no leader for {text}"))));
+            labels.extend(outages.map(|(time, text)| (*time, format!("no leader for {text}"))));
         }
-        figures.order_by_key(|(time, _)| std::cmp::Reverse(time.len()));
-        figures
+        labels.order_by_key(|(time, _)| std::cmp::Reverse(time.len()));
+        labels
     }
 
     fn remarks(&self) -> Vec<String> {
@@ -324,10 +323,10 @@ impl GroupChart {
         let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
         for event in &history.events {
             let wall = event.record.wall.unwrap_or(event.at.0);
-            let off =
+            let skew =
                 (wall.abs_diff(event.at.0), if wall > event.at.0 { "ahead" } else { "behind" });
-            if off.0 >= 1_000_000 {
-                clocks.entry(event.node()).and_modify(|most| *most = off.max(*most)).or_insert(off);
+            if skew.0 >= 1_000_000 {
+                clocks.entry(event.node()).and_modify(|max| *max = skew.max(*max)).or_insert(skew);
             }
         }
         let corrected = clocks.into_iter().map(|(node, (by, way))| {

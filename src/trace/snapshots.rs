@@ -19,7 +19,7 @@ pub(super) struct Snapshots {
 
 #[derive(Debug)]
 pub(super) struct Snapshot {
-    /// The arguments of [`Processes::select`].
+    /// The writer's identity, bootstrap hash and resource, for [`Processes::select`].
     pub(super) process: (Who, u64, Resource),
     pub(super) records: Vec<Record>,
 }

@@ -28,7 +28,7 @@ pub(super) struct Spans<'s> {
 /// The kind of JSON value being visited: the top level, one of `WRAPPERS`, or a list of spans.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Within {
-    Nothing,
+    TopLevel,
     Wrapper,
     Spans,
 }
@@ -76,11 +76,11 @@ impl<'de> Visitor<'de> for Spans<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        let (each, is_outermost) = (self.each, self.within == Within::Nothing);
-        let (mut other, mut wraps, mut resource) = (BTreeMap::new(), false, None);
+        let (each, is_outermost) = (self.each, self.within == Within::TopLevel);
+        let (mut other, mut has_spans, mut resource) = (BTreeMap::new(), false, None);
         while let Some(Text(name)) = entries.next_key()? {
             if name == "spans" || WRAPPERS.contains(&&*name) {
-                wraps = true;
+                has_spans = true;
                 let within = if name == "spans" { Within::Spans } else { Within::Wrapper };
                 entries.next_value_seed(Spans { each, within })?;
             } else if name == "resource" && !is_outermost {
@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for Spans<'_> {
         // A resource applies only within its object.
         resource.inspect(|_| each(Found::Resource(&Fields::default())));
         // A line of a JSON log may have `spans` or `data`, too.
-        if is_outermost && (!wraps || other.contains_key("level")) {
+        if is_outermost && (!has_spans || other.contains_key("level")) {
             each(Found::Other(other));
         }
         Ok(())
@@ -149,7 +149,7 @@ impl<'a> Span<'a> {
         }
 
         let kind = fields.get("kind");
-        let is = |number: u64, text: &str| {
+        let is_kind = |number: u64, text: &str| {
             kind.is_some_and(|kind| kind.number() == Some(number) || kind.text() == Some(text))
         };
         let event = |event: &'a Value<'_>| {
@@ -165,13 +165,13 @@ impl<'a> Span<'a> {
         Some(Span {
             name: fields.text("name")?,
             trace: id(fields.text("traceId").unwrap_or_default()),
-            id: short(id(fields.text("spanId").unwrap_or_default())),
-            parent: short(id(fields.text("parentSpanId").unwrap_or_default())),
+            id: span_id(id(fields.text("spanId").unwrap_or_default())),
+            parent: span_id(id(fields.text("parentSpanId").unwrap_or_default())),
             // Jaeger's newer API moves the start of a span whose clock differs, and not its end.
             start: fields.number("startTimeUnixNano")?.min(end),
             end,
-            is_server: is(2, "SPAN_KIND_SERVER"),
-            is_client: is(3, "SPAN_KIND_CLIENT"),
+            is_server: is_kind(2, "SPAN_KIND_SERVER"),
+            is_client: is_kind(3, "SPAN_KIND_CLIENT"),
             attributes: Attributes::of(fields.list("attributes")),
             events: fields.list("events").iter().filter_map(event).collect(),
         })
@@ -179,10 +179,10 @@ impl<'a> Span<'a> {
 
     /// Parses Jaeger's format, which uses microseconds, and undoes its clock skew adjustment.
     fn of_jaeger(name: &'a str, fields: &'a Fields<'_>) -> Option<Span<'a>> {
-        let moved_by = |text: &str| signed(text.split_once("timestamps were adjusted by ")?.1);
-        let moved = fields.list("warnings").iter().filter_map(Value::text).find_map(moved_by);
-        let own_clock = |micros: u64| {
-            let nanos = i128::from(micros) * 1000 - moved.unwrap_or_default();
+        let parse_skew = |text: &str| signed(text.split_once("timestamps were adjusted by ")?.1);
+        let skew = fields.list("warnings").iter().filter_map(Value::text).find_map(parse_skew);
+        let unadjusted = |micros: u64| {
+            let nanos = i128::from(micros) * 1000 - skew.unwrap_or_default();
             u64::try_from(nanos).ok()
         };
 
@@ -190,15 +190,15 @@ impl<'a> Span<'a> {
             let log = log.fields()?;
             let attributes = Attributes::of(log.list("fields"));
             let name = attributes.text("event")?;
-            Some(SpanEvent { name, at: own_clock(log.number("timestamp")?)?, attributes })
+            Some(SpanEvent { name, at: unadjusted(log.number("timestamp")?)?, attributes })
         };
 
         let attributes = Attributes::of(fields.list("tags"));
-        let start = own_clock(fields.number("startTime")?)?;
+        let start = unadjusted(fields.number("startTime")?)?;
         Some(Span {
             name,
             trace: id(fields.text("traceID").unwrap_or_default()),
-            id: short(id(fields.text("spanID").unwrap_or_default())),
+            id: span_id(id(fields.text("spanID").unwrap_or_default())),
             parent: fields.list("references").iter().find_map(parent_of).unwrap_or_default(),
             start,
             end: start.checked_add(fields.number("duration")?.checked_mul(1000)?)?,
@@ -225,7 +225,7 @@ pub(super) fn links<'a>(fields: &'a Fields<'_>) -> impl Iterator<Item = SpanLink
         let id_of = |names: [&str; 2]| names.iter().find_map(|name| link.text(name)).map(id);
         Some(SpanLink {
             trace: id_of(["traceId", "traceID"])?,
-            id: short(id_of(["spanId", "spanID"])?),
+            id: span_id(id_of(["spanId", "spanID"])?),
             attributes: Attributes::of(link.list("attributes")),
         })
     };
@@ -236,7 +236,7 @@ pub(super) fn links<'a>(fields: &'a Fields<'_>) -> impl Iterator<Item = SpanLink
 fn parent_of(reference: &Value<'_>) -> Option<u64> {
     let reference = reference.fields()?;
     let is_parent = reference.text("refType") == Some("CHILD_OF");
-    is_parent.then(|| short(id(reference.text("spanID").unwrap_or_default())))
+    is_parent.then(|| span_id(id(reference.text("spanID").unwrap_or_default())))
 }
 
 /// An id in hexadecimal, or in base64 as Tempo writes it; 0 if it is neither.
@@ -249,7 +249,7 @@ fn id(text: &str) -> u128 {
 }
 
 /// Narrows an id to the 64 bits of a span id; 0 if it does not fit.
-fn short(id: u128) -> u64 {
+fn span_id(id: u128) -> u64 {
     u64::try_from(id).unwrap_or_default()
 }
 

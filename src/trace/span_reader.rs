@@ -102,14 +102,13 @@ fn read_facts(
         emit(span.start, sequence, term, start_fact);
     }
 
-    // Its events. `raft.vote.cast` only supplies the sequence number and term for the span's
-    // end.
-    let mut answered = None;
+    // Its events. `raft.vote.cast` only supplies the sequence number and term for the span's end.
+    let mut vote_cast = None;
     for event in &span.events {
         let sequence = event.attributes.number(SEQUENCE);
         let term = event.attributes.number(TERM);
         if event.name == "raft.vote.cast" {
-            answered = Some((sequence, term));
+            vote_cast = Some((sequence, term));
             continue;
         }
         if let Some(fact) = FactReader::of(span, &event.attributes, names).event(event.name) {
@@ -124,13 +123,13 @@ fn read_facts(
     }
     let mut reader = FactReader::of(span, &span.attributes, names);
     for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
-        let (sequence, term) = answered.unwrap_or_default();
+        let (sequence, term) = vote_cast.unwrap_or_default();
         let is_in_term = matches!(
             end_fact,
             Fact::Established { .. } | Fact::RoundEnded { ballot: Ballot::Vote, .. }
         );
-        let own = span.attributes.number(TERM).filter(|_| is_in_term);
-        emit(span.end, sequence, term.or(own), end_fact);
+        let span_term = span.attributes.number(TERM).filter(|_| is_in_term);
+        emit(span.end, sequence, term.or(span_term), end_fact);
     }
 }
 

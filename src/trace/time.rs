@@ -12,7 +12,7 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
 /// The largest clock offset between nodes that is allowed for, in nanoseconds.
-const NEAR: u64 = 600 * SECOND;
+const SKEW_MAX: u64 = 600 * SECOND;
 
 /// A time range parsed from user input: `2026-11-20T08:18` is that whole minute. A time of day,
 /// such as `08:18:37`, means its last occurrence in the trace. A duration, such as `30m`, counts
@@ -59,18 +59,19 @@ impl FromStr for When {
             let at = Timestamp::now().as_nanosecond() + shift.ok_or(NoTime)?;
             return Ok(minute(at.try_into().map_err(|_| NoTime)?, Origin::Epoch));
         }
-        // `1h ago` is negative.
-        let before = signed(text).and_then(|before| before.abs().try_into().ok());
-        let before = before.map(|before| minute(before, Origin::End));
-        before.or_else(|| unix(text)).or_else(|| civil(&text.to_uppercase())).ok_or(NoTime)
+        // jiff parses `1h ago` as negative. It means the same as `1h` here.
+        let ago = signed(text).and_then(|ago| ago.abs().try_into().ok());
+        let ago = ago.map(|ago| minute(ago, Origin::End));
+        ago.or_else(|| parse_unix(text)).or_else(|| parse_civil(&text.to_uppercase())).ok_or(NoTime)
     }
 }
 
 impl When {
-    /// Whether `wall` is within [`NEAR`] of this time.
+    /// Whether `wall` is within [`SKEW_MAX`] of this time.
     pub(super) fn is_near(self, wall: u64) -> bool {
         let is_close = |from: u64, wall: u64| {
-            wall.saturating_add(NEAR) >= from && wall.saturating_sub(self.len + NEAR) <= from
+            wall.saturating_add(SKEW_MAX) >= from
+                && wall.saturating_sub(self.len + SKEW_MAX) <= from
         };
         if self.origin != Origin::Midnight {
             return self.origin == Origin::End || is_close(self.from, wall);
@@ -109,7 +110,7 @@ pub(super) fn duration(text: &str) -> Option<Duration> {
 
 /// A duration that may be negative, in nanoseconds.
 pub(super) fn signed(text: &str) -> Option<i128> {
-    // jiff takes no fraction of a day, and no `.5s`; and it would take `08:18:37`.
+    // jiff rejects `1.5d` and `.5s`, which we accept, and would read `08:18:37` as a duration.
     if let Some(days) = text.strip_suffix('d').filter(|days| days.trim().parse::<f64>().is_ok()) {
         return Some(signed(&format!("{days}h"))? * 24);
     }
@@ -119,7 +120,7 @@ pub(super) fn signed(text: &str) -> Option<i128> {
 }
 
 /// Unix time. The number of its digits shows the unit.
-fn unix(text: &str) -> Option<When> {
+fn parse_unix(text: &str) -> Option<When> {
     let (unit, len) = match text.split('.').next()?.parse::<u64>().ok()?.checked_ilog10()? + 1 {
         9 | 10 => ("s", SECOND),
         12 | 13 => ("ms", 1_000_000),
@@ -131,10 +132,11 @@ fn unix(text: &str) -> Option<When> {
 }
 
 /// A date, a time of day or both, and perhaps an offset.
-fn civil(text: &str) -> Option<When> {
+fn parse_civil(text: &str) -> Option<When> {
     let text = text.trim_end_matches("UTC").trim_end_matches("GMT").trim_end_matches(['Z', ' ']);
     let (date, time, origin) = match text.split_once(['T', ' ']).unwrap_or((text, "")) {
         (date, time) if !date.contains(':') => (date, time, Origin::Epoch),
+        // A placeholder date, on which no UTC offset makes the timestamp negative.
         _ => ("1970-01-02", text, Origin::Midnight),
     };
     let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
@@ -186,8 +188,8 @@ impl Band {
 
     /// Adds a margin for display on each side.
     pub(super) fn widened(self) -> Band {
-        let room = (self.len() / 16).max(100_000);
-        Band { from: self.from.saturating_sub(room), to: self.to.saturating_add(room) }
+        let margin = (self.len() / 16).max(100_000);
+        Band { from: self.from.saturating_sub(margin), to: self.to.saturating_add(margin) }
     }
 }
 
@@ -207,6 +209,7 @@ pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// Formats Unix nanoseconds as a time of day: `08:18:37.648`.
 pub(super) fn clock(at: u64) -> String {
     let ms = at % DAY / 1_000_000;
     let (hour, minute) = (ms / 3_600_000, ms / 60_000 % 60);
@@ -218,7 +221,7 @@ pub(super) fn date(at: u64) -> String {
     Offset::UTC.to_datetime(at).date().to_string()
 }
 
-/// `0.35 ms`, `2.4 ms`, `120 ms`, `6.10 s`, `2 min 5 s`, `3 h 12 min`
+/// Formats a duration: `0.35 ms`, `2.4 ms`, `120 ms`, `6.10 s`, `2 min 5 s`, `3 h 12 min`
 pub(super) fn length(nanos: u64) -> String {
     let tenth = nanos.saturating_add(50_000) / 100_000;
     match nanos {

@@ -12,7 +12,7 @@ use crate::trace::value::Fields;
 /// A trace id and a span id.
 type Key = (u128, u64);
 
-/// The leadership that a span names. `leader` and `job` are stored as marks, with their prefixes.
+/// The leadership that a span names. `leader` and `job` include their prefixes from `marks.rs`.
 #[derive(Debug, Clone, Default)]
 struct Authority {
     election: Option<Name>,
@@ -25,7 +25,7 @@ struct Entry {
     key: Key,
     parent: u64,
     /// Whether it receives a request or a message, so that its parent is in another process.
-    is_entry: bool,
+    is_receiver: bool,
     authority: Authority,
 }
 
@@ -72,8 +72,8 @@ impl Ancestry {
         if authority.job.is_some() && text("raft.link.authorized_by").is_some() {
             self.below_members.insert(key);
         }
-        let is_entry = span.is_server || text("messaging.system").is_some();
-        self.spans.push(Entry { key, parent: span.parent, is_entry, authority });
+        let is_receiver = span.is_server || text("messaging.system").is_some();
+        self.spans.push(Entry { key, parent: span.parent, is_receiver, authority });
     }
 
     /// Call this after the last span is added, and before any query.
@@ -103,7 +103,7 @@ impl Ancestry {
     /// the position of the nearest act above each.
     pub(super) fn attribute(&self, acts: &mut [Act], parents: &[Option<usize>]) {
         let has_jobs = self.spans.iter().any(|span| span.authority.job.is_some());
-        let mut broken = Vec::new();
+        let mut detached = Vec::new();
         for at in 0..acts.len() {
             // Skip waits and events of tasks. Also skip a nested act that has nothing to inherit:
             // it names its election and who performed it (`by`), and there are no jobs.
@@ -131,16 +131,16 @@ impl Ancestry {
                 act.mark(leader);
             }
             if let Some(top) = chain.last().filter(|top| is_topmost && top.parent != 0) {
-                broken.push((at, *top));
+                detached.push((at, *top));
             }
         }
-        self.mark_orphans(acts, &broken);
+        self.mark_orphans(acts, &detached);
     }
 
-    /// Marks the acts whose missing ancestor was lost, and not just exported elsewhere. `broken`
+    /// Marks the acts whose missing ancestor was lost, and not just exported elsewhere. `detached`
     /// has the acts whose topmost exported ancestor has a parent, each with that ancestor.
-    fn mark_orphans(&self, acts: &mut [Act], broken: &[(usize, &Entry)]) {
-        let traces: HashSet<u128> = broken.iter().map(|(_, top)| top.key.0).collect();
+    fn mark_orphans(&self, acts: &mut [Act], detached: &[(usize, &Entry)]) {
+        let traces: HashSet<u128> = detached.iter().map(|(_, top)| top.key.0).collect();
         let of_tasks = acts.iter().filter(|act| act.task.is_some() && traces.contains(&act.trace));
 
         // A missing span above a task is its announcement or its submitter, and hides no call.
@@ -150,7 +150,7 @@ impl Ancestry {
         }
 
         let orphan = Name::from(marks::ORPHAN);
-        for (at, top) in broken {
+        for (at, top) in detached {
             let is_lost = match above_tasks.get(&top.key.0) {
                 Some(harmless) => !harmless.contains(&top.parent),
                 // The missing parent is a member's span, and the input has none of those at all.
@@ -159,7 +159,7 @@ impl Ancestry {
                 // Outside a leader's work, an agent's caller may simply export elsewhere.
                 None => {
                     self.has_members
-                        && !top.is_entry
+                        && !top.is_receiver
                         && matches!(acts[*at].kind, Kind::Model | Kind::Tool)
                 }
             };
@@ -173,12 +173,12 @@ impl Ancestry {
     fn authority(&self, chain: &[&Entry]) -> Authority {
         let mut found = Authority::default();
         for span in chain {
-            found.complete(&span.authority);
+            found.inherit_from(&span.authority);
         }
         if found.election.is_none() {
             let targets = chain.iter().filter_map(|span| self.links.get(&span.key)).flatten();
             for span in targets.flat_map(|target| self.chain(*target)) {
-                found.complete(&span.authority);
+                found.inherit_from(&span.authority);
             }
         }
         found
@@ -198,7 +198,7 @@ impl Ancestry {
 
 impl Authority {
     /// Fills the gaps from `outer`, unless that belongs to another leadership.
-    fn complete(&mut self, outer: &Authority) {
+    fn inherit_from(&mut self, outer: &Authority) {
         if self.election.is_none() {
             self.election.clone_from(&outer.election);
         }

@@ -13,7 +13,7 @@ use crate::trace::explain::{Moment, spoken};
 use crate::trace::sorting::OrderBy;
 
 const NAMED_MAX: usize = 5;
-/// A time without calls to other agents is slow above this multiple of the usual, plus `NOISE`.
+/// An agent's own time is slow above this multiple of its usual one, plus `NOISE`.
 const SLOW_FACTOR: u32 = 3;
 const NOISE: Duration = Duration::from_millis(50);
 
@@ -53,8 +53,8 @@ impl Cascades {
     /// Finds where errors and slowdowns began among `acts`, the recorded operations of agents.
     #[must_use]
     pub fn of(acts: &[Act]) -> Cascades {
-        let above = Ancestors::of(acts);
-        Cascades { errors: error_origins(acts, &above), slowdowns: slowdowns(acts, &above) }
+        let ancestors = Ancestors::of(acts);
+        Cascades { errors: error_origins(acts, &ancestors), slowdowns: slowdowns(acts, &ancestors) }
     }
 
     /// Returns the agent that slowed down first, with its median time per call before and after,
@@ -103,19 +103,19 @@ fn agent_of(act: &Act) -> Option<Name> {
     }
 }
 
-fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
+fn error_origins(acts: &[Act], ancestors: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     let is_agent = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Asked);
     let mut failed: Vec<&Act> = acts.iter().filter(|act| act.has_own_error()).collect();
     failed.order_by_key(|act| act.end);
-    let callers = |act| above.chain(act).skip(1).take_while(|act| act.error.is_some());
+    let callers = |act| ancestors.chain(act).skip(1).take_while(|act| act.error.is_some());
 
-    // `passed_on` has the callers that failed along with an agent below them, `sources` the failed
+    // `propagated` has the callers that failed along with an agent below them, `sources` the failed
     // model or tool below each span, and `workers` the agents that recorded their own failure.
-    let (mut passed_on, mut sources, mut workers) =
+    let (mut propagated, mut sources, mut workers) =
         (HashSet::new(), HashMap::new(), HashSet::new());
     for act in &failed {
         if is_agent(act) {
-            passed_on.extend(callers(act).map(Act::key));
+            propagated.extend(callers(act).map(Act::key));
             // A worker's span is a sibling of its step's span.
             let is_worker = act.kind == Kind::Worked;
             workers.extend(is_worker.then_some((act.trace, act.parent, &act.about)));
@@ -126,7 +126,7 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
 
     // The other failed agents are origins. A failed call is skipped if its worker has the error.
     let mut origins: BTreeMap<(Name, bool), ErrorOrigin> = BTreeMap::new();
-    for act in failed.into_iter().filter(is_agent).filter(|act| !passed_on.contains(&act.key())) {
+    for act in failed.into_iter().filter(is_agent).filter(|act| !propagated.contains(&act.key())) {
         let is_confirmed = act.kind == Kind::Worked;
         let is_explained = !is_confirmed && workers.contains(&(act.trace, act.parent, &act.about));
         let Some(agent) = agent_of(act).filter(|_| !is_explained) else { continue };
@@ -148,23 +148,24 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     origins
 }
 
-fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
+fn slowdowns(acts: &[Act], ancestors: &Ancestors<'_>) -> Vec<Slowdown> {
     // The intervals that each agent's span spent waiting or calling other agents.
-    let mut away: HashMap<(u128, u64), Vec<(u64, u64)>> = HashMap::new();
+    let mut blocked: HashMap<(u128, u64), Vec<(u64, u64)>> = HashMap::new();
     for act in acts.iter().filter(|it| matches!(it.kind, Kind::Worked | Kind::Asked | Kind::Waited))
     {
-        if let Some(caller) = above.chain(act).skip(1).find(|act| act.kind == Kind::Worked) {
+        if let Some(caller) = ancestors.chain(act).skip(1).find(|act| act.kind == Kind::Worked) {
             let within = (act.start.max(caller.start), act.end.min(caller.end));
-            away.entry(caller.key()).or_default().push(within);
+            blocked.entry(caller.key()).or_default().push(within);
         }
     }
 
     // The start and own time of each span, by agent.
     let mut own: BTreeMap<Name, Vec<(u64, Duration)>> = BTreeMap::new();
     for act in acts.iter().filter(|act| act.kind == Kind::Worked) {
-        let away = Duration::from_nanos(away.get_mut(&act.key()).map_or(0, |away| covered(away)));
+        let blocked =
+            Duration::from_nanos(blocked.get_mut(&act.key()).map_or(0, |blocked| covered(blocked)));
         if let Some(agent) = agent_of(act) {
-            own.entry(agent).or_default().push((act.start, act.took().saturating_sub(away)));
+            own.entry(agent).or_default().push((act.start, act.took().saturating_sub(blocked)));
         }
     }
     let mut found: Vec<_> =
@@ -180,9 +181,9 @@ fn slowdown(agent: Name, mut own: Vec<(u64, Duration)>) -> Option<Slowdown> {
         times.sort_unstable();
         times
     };
-    let first = sorted(own.iter().take((own.len() / 5).max(3)).map(|(_, own)| *own).collect());
-    let (usual, rare) = (first[first.len() / 2], first[first.len() * 9 / 10]);
-    let limit = usual.saturating_mul(SLOW_FACTOR).max(rare).saturating_add(NOISE);
+    let baseline = sorted(own.iter().take((own.len() / 5).max(3)).map(|(_, own)| *own).collect());
+    let (usual, p90) = (baseline[baseline.len() / 2], baseline[baseline.len() * 9 / 10]);
+    let limit = usual.saturating_mul(SLOW_FACTOR).max(p90).saturating_add(NOISE);
     let is_slow = |(_, own): &&(u64, Duration)| *own > limit;
     // A longer recording has more chances of a run by accident, so it needs a longer run.
     let length = (2 * own.len().ilog2() as usize + 1).max(7);

@@ -1,4 +1,4 @@
-//! Collects acts, links them, and keeps one per real call.
+//! Collects agents' operations (`Act`s) from spans, builds their tree, and merges duplicate spans.
 //!
 //! `add` takes spans in any order, and `take` does the linking.
 
@@ -52,7 +52,7 @@ impl Collector {
         if span.name.starts_with("raft.") {
             self.losses.add(span, names);
             self.lost_attempts.extend(lost_steps::Report::of(span, names));
-            // Of the members' spans, work descends from or links to only these.
+            // These are the only member spans that an agent's span can descend from or link to.
             if !matches!(span.name, "raft.job" | "raft.election" | "raft.election.won") {
                 return None;
             }
@@ -116,18 +116,18 @@ impl Collector {
         } = take(self);
         self.notes = notes.is_some().then(Notes::default);
 
-        // Drop spans that were read twice. `places` maps a span to its index in `acts`.
-        let mut places = HashMap::with_capacity(acts.len());
+        // Drop spans that were read twice. `indexes` maps a span to its index in `acts`.
+        let mut indexes = HashMap::with_capacity(acts.len());
         acts.retain(|act| {
-            let next = places.len();
-            *places.entry((act.trace, act.id)).or_insert(next) == next
+            let next = indexes.len();
+            *indexes.entry((act.trace, act.id)).or_insert(next) == next
         });
         ancestry.sort();
-        add_unfinished(unfinished, &ancestry, &mut acts, &mut places);
+        add_unfinished(unfinished, &ancestry, &mut acts, &mut indexes);
 
         // Build the tree of acts, skipping the spans between them that are no acts.
         let nearest = |trace: u128, span: u64| {
-            let place = |id| places.get(&(trace, id)).copied();
+            let place = |id| indexes.get(&(trace, id)).copied();
             match span {
                 0 => None,
                 _ => place(span).or_else(|| ancestry.ids(trace, span).find_map(place)),
@@ -139,9 +139,9 @@ impl Collector {
 
         // Several instrumentations may record one call. Reduce their spans to one act.
         tree.nest_duplicates(&acts);
-        let repeats = tree.repeats(&acts);
-        tree.count_usage_once(&mut acts, &repeats);
-        let is_merged = tree.merge(&mut acts, &repeats);
+        let duplicates = tree.duplicates(&acts);
+        tree.count_usage_once(&mut acts, &duplicates);
+        let is_merged = tree.merge(&mut acts, &duplicates);
         tree.connect(&mut acts, &is_merged);
         name_leaders(&mut acts, &tree);
 
@@ -169,12 +169,12 @@ impl Collector {
 }
 
 /// Adds the outermost unfinished span around agents' work as an act. A cancelled span within an act
-/// marks that act instead. `places` has the position of each act.
+/// marks that act instead. `indexes` has the position of each act.
 fn add_unfinished(
     unfinished: Vec<Act>,
     ancestry: &Ancestry,
     acts: &mut Vec<Act>,
-    places: &mut HashMap<(u128, u64), usize>,
+    indexes: &mut HashMap<(u128, u64), usize>,
 ) {
     if unfinished.is_empty() {
         return;
@@ -198,12 +198,12 @@ fn add_unfinished(
     outermost_first.sort_by_cached_key(|work| ancestry.ids(work.trace, work.id).count());
     for work in outermost_first {
         let mut ids = ancestry.ids(work.trace, work.id);
-        if let Some(at) = ids.find_map(|id| places.get(&(work.trace, id))) {
+        if let Some(at) = ids.find_map(|id| indexes.get(&(work.trace, id))) {
             if work.is_cut_short() {
                 acts[*at].mark(marks::LOST.into());
             }
         } else if traces.contains(&work.trace) || is_failed_request(&work) {
-            places.insert(work.key(), acts.len());
+            indexes.insert(work.key(), acts.len());
             acts.push(work);
         }
     }
@@ -304,9 +304,9 @@ impl Tree {
 
     /// Returns for each act whether it records the same call as its parent. A model call does,
     /// unless both its model and its stated input tokens differ from the parent's.
-    fn repeats(&self, acts: &[Act]) -> Vec<bool> {
+    fn duplicates(&self, acts: &[Act]) -> Vec<bool> {
         // `sums` has the input tokens of the model calls directly below each act.
-        let (mut sums, mut repeats) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
+        let (mut sums, mut duplicates) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
         for (inner, outer) in self.pairs().filter(|(inner, _)| acts[*inner].kind == Kind::Model) {
             sums[outer] = sums[outer].saturating_add(acts[inner].tokens[0]);
         }
@@ -314,39 +314,38 @@ impl Tree {
         for (at, parent) in self.pairs().filter(|(at, up)| acts[*at].kind == acts[*up].kind) {
             let (inner, outer) = (&acts[at], &acts[parent]);
             let agrees = [0, inner.tokens[0], sums[parent]].contains(&outer.tokens[0]);
-            repeats[at] = match inner.kind {
+            duplicates[at] = match inner.kind {
                 _ if self.above(at).count() == DEPTH_MAX => false,
                 Kind::Model => inner.about == outer.about || agrees || inner.tokens[0] == 0,
                 Kind::Tool | Kind::Worked | Kind::Asked => inner.about == outer.about,
                 _ => false,
             };
         }
-        repeats
+        duplicates
     }
 
     /// Keeps usage only on the innermost span that has it, since outer spans repeat or sum it. A
     /// model's own usage and a tool's own price are kept, whatever is spent below them.
-    fn count_usage_once(&self, acts: &mut [Act], repeats: &[bool]) {
+    fn count_usage_once(&self, acts: &mut [Act], duplicates: &[bool]) {
         for at in 0..acts.len() {
             let (tokens, has_cost) = (acts[at].tokens, acts[at].cost.is_some());
 
             // Whether all spans from `at` up to the current ancestor record the same call.
-            let mut is_same = repeats[at];
-            for above in self.above(at).take_while(|_| tokens != [0, 0] || has_cost) {
-                let outer = &mut acts[above];
+            let mut is_same = duplicates[at];
+            for ancestor in self.above(at).take_while(|_| tokens != [0, 0] || has_cost) {
+                let outer = &mut acts[ancestor];
                 let is_sum = is_same || outer.kind != Kind::Model;
                 for (own, _) in outer.tokens.iter_mut().zip(tokens).filter(|(_, n)| *n > 0) {
                     *own = if is_sum { 0 } else { *own };
                 }
                 outer.cost.take_if(|_| has_cost && is_sum && (is_same || outer.kind != Kind::Tool));
-                is_same &= repeats[above];
+                is_same &= duplicates[ancestor];
             }
         }
     }
 
-    /// Merges each call's last attempt into its enclosing span. Returns whether each act was merged
-    /// away.
-    fn merge(&self, acts: &mut [Act], repeats: &[bool]) -> Vec<bool> {
+    /// Merges each call's last attempt into its enclosing span. Returns which acts were absorbed.
+    fn merge(&self, acts: &mut [Act], duplicates: &[bool]) -> Vec<bool> {
         for (inner, outer) in self.pairs() {
             // Version 1 of Google's ADK leaves a model's span open while the requested tools run.
             if acts[outer].kind == Kind::Model && acts[inner].kind != Kind::Model {
@@ -355,15 +354,15 @@ impl Tree {
         }
 
         // The deepest first, and of siblings the last to end. Each parent absorbs at most one.
-        let mut pairs: Vec<_> = self.pairs().filter(|(inner, _)| repeats[*inner]).collect();
+        let mut pairs: Vec<_> = self.pairs().filter(|(inner, _)| duplicates[*inner]).collect();
         let order = |at: usize| Reverse((self.above(at).count(), acts[at].end, acts[at].id));
         pairs.sort_by_cached_key(|(inner, _)| order(*inner));
         let (mut is_merged, mut is_done) = (vec![false; acts.len()], vec![false; acts.len()]);
         for (at, parent) in pairs {
             let (inner, outer) = (acts[at].clone(), &mut acts[parent]);
             // An attempt failed, and the one that succeeded has no span of its own.
-            let went_on = inner.error.is_some() && outer.error.is_none() && outer.tokens[0] > 0;
-            if replace(&mut is_done[parent], true) || went_on {
+            let retried = inner.error.is_some() && outer.error.is_none() && outer.tokens[0] > 0;
+            if replace(&mut is_done[parent], true) || retried {
                 continue;
             }
 
@@ -388,7 +387,7 @@ impl Tree {
 
     /// Gives each act the nearest remaining act as its parent, and each call its caller.
     fn connect(&self, acts: &mut [Act], is_merged: &[bool]) {
-        let mut moved = HashMap::new();
+        let mut redirects = HashMap::new();
         for at in 0..acts.len() {
             let Some(parent) = self.above(at).find(|at| !is_merged[*at]) else { continue };
             if acts[at].by.is_none()
@@ -401,16 +400,16 @@ impl Tree {
             }
             let (id, act) = (acts[parent].id, &mut acts[at]);
             // A link may lead to a merged span, or to a span around an agent's work.
-            let around = replace(&mut act.parent, id);
+            let old_parent = replace(&mut act.parent, id);
             if is_merged[at] {
-                moved.insert((act.trace, act.id), id);
-            } else if act.kind == Kind::Worked && around != id {
-                moved.insert((act.trace, around), act.id);
+                redirects.insert((act.trace, act.id), id);
+            } else if act.kind == Kind::Worked && old_parent != id {
+                redirects.insert((act.trace, old_parent), act.id);
             }
         }
 
         for link in acts.iter_mut().flat_map(|act| &mut act.links) {
-            link.id = moved.get(&(link.trace, link.id)).copied().unwrap_or(link.id);
+            link.id = redirects.get(&(link.trace, link.id)).copied().unwrap_or(link.id);
         }
     }
 }

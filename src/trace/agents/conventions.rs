@@ -19,8 +19,9 @@ const AGENT: &[&str] = &[
 ];
 const TOOL: &[&str] =
     &["gen_ai.tool.name", "tool.name", "traceloop.entity.name", "ai.toolCall.name"];
-const REQUESTED: &[&str] = &["gen_ai.request.model", "llm.request.model", "llm.request.model_name"];
-const ANSWERED: &[&str] =
+const REQUEST_MODEL: &[&str] =
+    &["gen_ai.request.model", "llm.request.model", "llm.request.model_name"];
+const RESPONSE_MODEL: &[&str] =
     &["gen_ai.response.model", "llm.model_name", "embedding.model_name", "ai.model.id"];
 const PROVIDER: &[&str] = &["gen_ai.provider.name", "gen_ai.system", "llm.system", "llm.vendor"];
 const TOKENS: [[&str; 2]; 5] = [
@@ -36,7 +37,7 @@ const VERCEL_TOKENS: [[&str; 2]; 3] = [
     ["ai.usage.promptTokens", "ai.usage.completionTokens"],
     ["ai.usage.tokens", "ai.usage.outputTokens"],
 ];
-const DOLLARS: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
+const COST_USD: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
 /// Each link type, and the span attribute that repeats the target's trace id. The attribute
 /// identifies a link that has no type of its own.
 const RELATIONS: [(&str, &str); 4] = [
@@ -70,8 +71,8 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         Kind::Worked | Kind::Asked => text(AGENT).or(Some(subject)),
         Kind::Tool => text(TOOL).or(Some(subject)),
         Kind::Model => {
-            let requested = text(REQUESTED).or_else(|| parameters.as_ref()?.text("model"));
-            requested.or_else(|| text(ANSWERED)).or_else(|| text(PROVIDER)).or(Some(subject))
+            let requested = text(REQUEST_MODEL).or_else(|| parameters.as_ref()?.text("model"));
+            requested.or_else(|| text(RESPONSE_MODEL)).or_else(|| text(PROVIDER)).or(Some(subject))
         }
     };
     let by = match kind {
@@ -86,9 +87,10 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
 
     // Only hustings writes task spans, so they need only its own keys for tokens and cost.
     let is_task = !matches!(kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool);
-    let (counts, prices) = if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], DOLLARS) };
+    let (token_keys, prices) =
+        if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], COST_USD) };
     let dollars = || prices.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
-    let own =
+    let own_cost =
         || Some((attributes.float("agent.cost.amount")?, attributes.text("agent.cost.currency")?));
     let vercel = || (kind == Kind::Model).then(|| tokens(attributes, &VERCEL_TOKENS)).flatten();
 
@@ -104,10 +106,10 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         parent: span.parent,
         start: span.start,
         end: span.end,
-        tokens: tokens(attributes, counts).or_else(vercel).unwrap_or_default(),
+        tokens: tokens(attributes, token_keys).or_else(vercel).unwrap_or_default(),
         error: name(text(&["error.type", "gen_ai.tool.error.type"]).or(failure(span, fields))),
         election: name(text(&["raft.election.id"])),
-        cost: own().or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
+        cost: own_cost().or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
         links: span::links(fields).filter_map(|to| link(&to, attributes, names)).collect(),
     })
 }
@@ -156,10 +158,10 @@ fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
     })
 }
 
-/// Classifies a span. `named` is the first word of its name.
-fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
+/// Classifies a span by its attributes and the first word of its name.
+fn kind(span: &Span<'_>, first_word: &str) -> Option<Kind> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
-    Some(match (named, first(&span.attributes, OPERATION).unwrap_or(named)) {
+    Some(match (first_word, first(&span.attributes, OPERATION).unwrap_or(first_word)) {
         ("task.announce", _) => Kind::Announced,
         ("task.award", _) => Kind::Awarded,
         ("task.wait" | "wait", _) if has(&["agent.wait.for"]) => Kind::Waited,
@@ -190,7 +192,7 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
         (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
         (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,
         (_, "chat" | "embeddings") if has(OPERATION) => Kind::Model,
-        _ if has(REQUESTED) || has(&["llm.request.type"]) => Kind::Model,
+        _ if has(REQUEST_MODEL) || has(&["llm.request.type"]) => Kind::Model,
         _ => tokens(&span.attributes, &TOKENS).map(|_| Kind::Model)?,
     })
 }
@@ -199,9 +201,9 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
 fn failure<'a>(span: &Span<'a>, fields: &'a Fields<'_>) -> Option<&'a str> {
     let (status, tags) = (fields.get("status").and_then(Value::fields), &span.attributes);
     let code = status.and_then(|status| status.get("code"));
-    let named = code.and_then(Value::text).or_else(|| tags.text("otel.status_code"));
+    let code_name = code.and_then(Value::text).or_else(|| tags.text("otel.status_code"));
     let has_failed = code.and_then(Value::number) == Some(2)
-        || matches!(named, Some("STATUS_CODE_ERROR" | "ERROR"))
+        || matches!(code_name, Some("STATUS_CODE_ERROR" | "ERROR"))
         || tags.flag("error") == Some(true);
     has_failed.then(|| {
         let thrown = span.events.iter().rev().find_map(|at| at.attributes.text("exception.type"));

@@ -19,7 +19,7 @@ pub struct Costs {
 pub struct Row {
     /// The calling agent.
     pub agent: Option<Name>,
-    /// The model or the tool; or an agent that states usage which no call below it does.
+    /// The model or the tool, or else an agent whose span reports usage that none of its calls do.
     pub of: Name,
     /// The election of the leader for whom the agent worked: `planner/main/7`.
     pub election: Option<Name>,
@@ -52,14 +52,14 @@ impl Costs {
     /// Sums the usage and cost of those agent operations in `acts` for which `matches` is true.
     #[must_use]
     pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
-        let above = Ancestors::of(acts);
+        let ancestors = Ancestors::of(acts);
         let mut rows: BTreeMap<(Option<Name>, Name, Option<Name>), Cost> = BTreeMap::new();
         for act in acts.iter().filter(|act| matches(act)) {
             let is_call = matches!(act.kind, Kind::Model | Kind::Tool);
-            let counts = is_call || act.tokens != [0, 0] || act.cost.is_some();
-            let Some(of) = act.about.clone().filter(|_| counts) else { continue };
-            let agent = above.find(act, |act| act.by.clone());
-            let election = above.find(act, |act| act.election.clone());
+            let has_usage = is_call || act.tokens != [0, 0] || act.cost.is_some();
+            let Some(of) = act.about.clone().filter(|_| has_usage) else { continue };
+            let agent = ancestors.find(act, |act| act.by.clone());
+            let election = ancestors.find(act, |act| act.election.clone());
             rows.entry((agent, of, election)).or_default().add(act);
         }
         let row = |((agent, of, election), cost)| Row { agent, of, election, cost };

@@ -85,12 +85,12 @@ impl<'a> RequestDetails<'a> {
 
         // Remark on repeated submissions of its task.
         let has_id = |at: &usize| request.task.is_some() && requests[*at].task == request.task;
-        let of_id: Vec<usize> = (0..requests.len()).filter(has_id).collect();
+        let same_id: Vec<usize> = (0..requests.len()).filter(has_id).collect();
         let is_repeat = |act: &&Act| {
             let is_announcement = act.kind == Kind::Announced && act.task == request.task;
             // Of several tasks with one id, it repeats the newest one before it.
             let repeated =
-                of_id.iter().rfind(|at| requests[**at].from.0 <= act.start).or(of_id.first());
+                same_id.iter().rfind(|at| requests[**at].from.0 <= act.start).or(same_id.first());
             is_announcement && !owners.by_span.contains_key(&act.key()) && repeated == Some(&at)
         };
         details.remark(acts.iter().filter(is_repeat).map(|act| {

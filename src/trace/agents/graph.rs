@@ -49,11 +49,11 @@ impl Graph {
     /// Builds the call graph from `acts`, the recorded operations of AI agents.
     #[must_use]
     pub fn of(acts: &[Act]) -> Graph {
-        let above = Ancestors::of(acts);
+        let ancestors = Ancestors::of(acts);
         // A worker's spans have just the election id, and not the leader's name.
         let mut leaders: BTreeMap<&Name, Name> = BTreeMap::new();
-        let led = acts.iter().filter_map(|act| Some((act, leader_of(act)?)));
-        for (act, leader) in led.clone() {
+        let leader_acts = acts.iter().filter_map(|act| Some((act, leader_of(act)?)));
+        for (act, leader) in leader_acts.clone() {
             if let Some(election) = &act.election {
                 leaders.entry(election).or_insert_with(|| leader.into());
             }
@@ -70,16 +70,16 @@ impl Graph {
         let each = requests.iter().enumerate();
         for (request, act) in each.flat_map(|(n, own)| own.iter().map(move |at| (n, &acts[*at]))) {
             let Some(to) = act.about.clone() else { continue };
-            let caller = |act| above.find(act, |act| act.by.clone());
+            let caller = |act| ancestors.find(act, |act| act.by.clone());
             let from = match act.kind {
                 Kind::Model | Kind::Tool
-                    if act.by.is_none() && above.chain(act).any(Act::is_orphan) =>
+                    if act.by.is_none() && ancestors.chain(act).any(Act::is_orphan) =>
                 {
                     without_caller.push((to.clone(), act));
                     None
                 }
                 Kind::Model | Kind::Tool => caller(act).or_else(|| Some(UNKNOWN.into())),
-                // A step is the leader's own work, or the worker's span draws the edge.
+                // A step needs no edge: the leader ran it itself, or the worker's span adds one.
                 _ if act.step().is_some() => continue,
                 Kind::Asked => caller(act),
                 // Its caller's span is lost, and may be that of another agent.
@@ -88,7 +88,7 @@ impl Graph {
                 {
                     None
                 }
-                Kind::Worked => caller_of_agent(act, &above, &leaders),
+                Kind::Worked => caller_of_agent(act, &ancestors, &leaders),
                 _ => continue,
             };
 
@@ -96,19 +96,19 @@ impl Graph {
             node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
             node.requests += usize::from(seen.insert((&act.about, request)));
 
-            // Draw one edge from each trigger and from the caller. A direct call outranks a
-            // trigger.
+            // Draw an edge from each trigger (marked 1) and from the caller (0, which overrides).
             let triggers = act.causes().filter_map(|link| causes.get(&(link.trace, link.id)));
             let triggers = triggers.map(|from| ((*from).clone(), 1));
-            let others: BTreeMap<Name, u64> = triggers.chain(from.map(|from| (from, 0))).collect();
-            for (from, triggered) in others.into_iter().filter(|(from, _)| *from != to) {
+            let sources: BTreeMap<Name, u64> = triggers.chain(from.map(|from| (from, 0))).collect();
+            for (from, triggered) in sources.into_iter().filter(|(from, _)| *from != to) {
                 graph.add_call(from, to.clone(), act).triggered += triggered;
             }
         }
 
         graph.add_orphans(without_caller);
         graph.edges.values_mut().for_each(|edge| edge.took.sort());
-        graph.leader = led.max_by_key(|(act, _)| act.start).map(|(_, leader)| leader.into());
+        graph.leader =
+            leader_acts.max_by_key(|(act, _)| act.start).map(|(_, leader)| leader.into());
         for leader in leaders.values() {
             graph.nodes.entry(leader.clone()).or_default().led += 1;
         }
@@ -124,7 +124,7 @@ impl Graph {
         edge
     }
 
-    /// Draws calls whose caller's span is lost, unless that could show a known caller twice.
+    /// Adds calls with a lost caller span as from `UNKNOWN`, unless the callee has a known caller.
     fn add_orphans(&mut self, calls: Vec<(Name, &Act)>) {
         let known = self.edges.keys().filter(|(from, _)| *from != UNKNOWN);
         let called: HashSet<Name> = known.map(|(_, to)| to.clone()).collect();
@@ -218,16 +218,16 @@ impl Graph {
 /// Returns the caller of an agent's work; `None` if no edge is to be drawn for it.
 fn caller_of_agent(
     act: &Act,
-    above: &Ancestors<'_>,
+    ancestors: &Ancestors<'_>,
     leaders: &BTreeMap<&Name, Name>,
 ) -> Option<Name> {
-    let caller = |parent| above.find(parent, |act| act.by.clone());
+    let caller = |parent| ancestors.find(parent, |act| act.by.clone());
     let is_authorized = || act.links.iter().any(|link| link.relation == "authorized_by");
-    let parent = above.parent(act);
+    let parent = ancestors.parent(act);
     match parent.filter(|parent| parent.step().is_none()) {
         // A call or a tool of the agent's own name has drawn the edge already.
         Some(parent) if parent.about == act.about => None,
-        // The leader's election travels with the calls of its workers too.
+        // Prefer the parent to the leader: a worker's calls also carry the leader's election id.
         Some(parent) if parent.is_work() => caller(parent),
         // Triggered work has the election of its cause, but the leader did not call it.
         None if parent.is_none() && act.causes().next().is_some() && !is_authorized() => None,
@@ -272,7 +272,7 @@ impl Edge {
     #[must_use]
     pub fn label(&self) -> String {
         let Cost { calls, failed, .. } = self.cost;
-        let at = |percent| spoken(self.took.percentile(percent).unwrap_or_default());
+        let percentile = |percent| spoken(self.took.percentile(percent).unwrap_or_default());
         let bound = if self.took.may_lack_calls { "at least " } else { "" };
         let what = match (calls, self.triggered < calls) {
             (1, true) => format!("{bound}1 call"),
@@ -280,8 +280,8 @@ impl Edge {
             (1, false) => format!("triggered {bound}once"),
             (_, false) => format!("triggered {bound}{calls} times"),
         };
-        let slowest = if calls > 1 { format!(", p99 {}", at(99)) } else { String::new() };
+        let p99 = if calls > 1 { format!(", p99 {}", percentile(99)) } else { String::new() };
         let failed = if failed > 0 { format!(", {failed} failed") } else { String::new() };
-        format!("{what}, {}{slowest}{failed}", at(50))
+        format!("{what}, {}{p99}{failed}", percentile(50))
     }
 }

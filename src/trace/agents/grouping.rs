@@ -1,7 +1,7 @@
-//! Groups acts into requests: one per task, and one for the rest of each trace.
-//!
-//! `split` divides each trace into parts, one per task, and `join` merges a task's parts from
-//! several traces. Both refer to acts by their positions in `acts`.
+//! Groups agents' operations (`Act`s) into requests: one per task, and one for the rest of each
+//! trace. `split` divides a trace by task, and `join` merges a task's parts from several traces.
+//! Both refer to acts by their positions in `acts`. An *orphan* is an act below a span that was
+//! never exported, and an *award* is a leader's assignment of a step to a worker.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;

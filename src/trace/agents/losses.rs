@@ -24,7 +24,7 @@ pub struct Loss {
 pub(super) struct Losses {
     found: BTreeSet<Loss>,
     /// Attempts without an outcome. Each has the election of the later leader that found it.
-    unknown: BTreeSet<Loss>,
+    without_outcome: BTreeSet<Loss>,
     /// By `cluster/group` and term.
     leaderships: BTreeMap<(Name, u64), Leadership>,
     scheduled_jobs: HashSet<Name>,
@@ -41,7 +41,7 @@ impl Losses {
     /// Reads a span of a member.
     pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
         let text = |key| span.attributes.text(key);
-        let Some((group, term)) = text("raft.election.id").and_then(split) else { return };
+        let Some((group, term)) = text("raft.election.id").and_then(parse_election) else { return };
         let job = text("raft.job.name").map(|job| names.get(job));
         if text("raft.job.due").is_some() {
             self.scheduled_jobs.extend(job.clone());
@@ -62,7 +62,7 @@ impl Losses {
             let election = Some(names.get(&format!("{group}/{term}")));
             let loss = Loss { at: Moment(span.end), election, job };
             if span.name == "raft.step.lost" || text("raft.job.outcome") == Some("unknown") {
-                self.unknown.insert(loss);
+                self.without_outcome.insert(loss);
             } else {
                 self.found.insert(loss);
             }
@@ -76,7 +76,7 @@ impl Losses {
 
     /// Returns the losses in the groups that have `acts`.
     pub(super) fn finish(mut self, acts: &[Act]) -> Vec<Loss> {
-        if self.found.is_empty() && self.unknown.is_empty() && self.leaderships.is_empty() {
+        if self.found.is_empty() && self.without_outcome.is_empty() && self.leaderships.is_empty() {
             return Vec::new();
         }
 
@@ -85,7 +85,7 @@ impl Losses {
         let mut groups = HashSet::new();
         let mut always_working = HashSet::new();
         for (election, job) in led.collect::<HashSet<_>>() {
-            let Some((group, term)) = split(election) else { continue };
+            let Some((group, term)) = parse_election(election) else { continue };
             self.leadership(group.into(), term);
             groups.insert(group);
             // A death between scheduled runs loses nothing, and one in a run is reported.
@@ -95,24 +95,24 @@ impl Losses {
         }
 
         // A killed leader exports no span of its leadership.
-        let mut successors: BTreeMap<&Name, Moment> = BTreeMap::new();
+        let mut next_elected: BTreeMap<&Name, Moment> = BTreeMap::new();
         for ((group, term), leadership) in self.leaderships.iter().rev() {
             let was_working = !leadership.has_ended && always_working.contains(&**group);
-            if let Some(at) = successors.get(group).filter(|_| was_working) {
+            if let Some(at) = next_elected.get(group).filter(|_| was_working) {
                 self.found.insert(Loss { at: *at, election: Some(join(group, *term)), job: None });
             }
-            successors.extend(leadership.elected.map(|at| (group, at)));
+            next_elected.extend(leadership.elected.map(|at| (group, at)));
         }
 
         // An attempt without an outcome is attributed to the leader before the one that found it.
-        for loss in &self.unknown {
-            let election = loss.election.as_ref().and_then(|finder| self.before(finder));
+        for loss in &self.without_outcome {
+            let election = loss.election.as_ref().and_then(|finder| self.previous_election(finder));
             self.found.insert(Loss { election, ..loss.clone() });
         }
 
         // If no span is linked, any group may have made the calls.
         let is_relevant = |loss: &Loss| {
-            let election = loss.election.as_deref().and_then(split);
+            let election = loss.election.as_deref().and_then(parse_election);
             groups.is_empty() || election.is_none_or(|(group, _)| groups.contains(group))
         };
         self.found.into_iter().filter(is_relevant).collect()
@@ -123,8 +123,8 @@ impl Losses {
     }
 
     /// Returns the election of the leader before that of `election`.
-    fn before(&self, election: &str) -> Option<Name> {
-        let (group, term) = split(election)?;
+    fn previous_election(&self, election: &str) -> Option<Name> {
+        let (group, term) = parse_election(election)?;
         let mut earlier = self.leaderships.range((group.into(), 0)..(group.into(), term));
         let previous = earlier.next_back().map(|((_, term), _)| *term);
         Some(join(group, previous.unwrap_or(term.saturating_sub(1))))
@@ -197,7 +197,7 @@ fn reports_loss(span: &Span<'_>) -> bool {
 }
 
 /// Splits an election id into `cluster/group` and the term.
-fn split(election: &str) -> Option<(&str, u64)> {
+fn parse_election(election: &str) -> Option<(&str, u64)> {
     let (group, term) = election.rsplit_once('/')?;
     Some((group, term.parse().ok()?))
 }

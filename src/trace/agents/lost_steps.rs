@@ -68,14 +68,14 @@ pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<N
     notes
 }
 
-/// Marks the award of each lost attempt, and gives its election to the calls that survived it.
+/// Marks the `Awarded` act of each lost attempt, and gives its election to its exported calls.
 pub(super) fn mark(acts: &mut [Act]) {
     // Only a worker that has exported some span can be expected to have one for each attempt.
     let agents = acts.iter().filter(|act| act.kind == Kind::Worked && act.step().is_none());
     let traced: HashSet<Name> = agents.filter_map(|act| act.about.clone()).collect();
     let lost = Name::from(marks::LOST);
 
-    let traces = irregular_traces(acts, &traced);
+    let traces = unbalanced_traces(acts, &traced);
     let positions = (0..acts.len()).filter(|at| traces.contains(&acts[*at].trace)).collect();
     for request in grouping::group_some(acts, positions) {
         let awards = lost_awards(acts, &request, &traced);
@@ -83,14 +83,14 @@ pub(super) fn mark(acts: &mut [Act]) {
             acts[*at].mark(lost.clone());
         }
         if request.iter().any(|at| acts[*at].is_orphan()) {
-            adopt(acts, &request, &awards);
+            attribute_orphans(acts, &request, &awards);
         }
     }
 }
 
 /// Returns the traces in which awards, steps and workers' spans do not pair up. Counting them is
 /// much cheaper than grouping every trace.
-fn irregular_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
+fn unbalanced_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
     #[derive(Default)]
     struct Counts {
         awards: usize,
@@ -145,14 +145,14 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
         let work = works.get_mut(&award.about).map(|spans| take_last(spans, award));
 
         // An application may run its steps without spans. Its next action then shows their end.
-        let went_on = next
+        let moved_on = next
             .replace(award)
             .is_some_and(|next| next.election == award.election && next.detail != award.detail);
-        let is_answered = step.map_or(went_on, |step| step.error.is_none());
+        let is_answered = step.map_or(moved_on, |step| step.error.is_none());
 
         // A step that the leader runs itself has no worker's span.
         if award.by == award.about {
-            return step.is_none() && !went_on;
+            return step.is_none() && !moved_on;
         }
         match work {
             // The worker has spans in this task, and `span` is the one left for this award.
@@ -172,7 +172,7 @@ fn take_last<'a>(spans: &mut Vec<&'a Act>, award: &Act) -> Option<&'a Act> {
 }
 
 /// Gives each orphan, and the acts below it, the election of the attempt that it began in.
-fn adopt(acts: &mut [Act], task: &[usize], lost: &[usize]) {
+fn attribute_orphans(acts: &mut [Act], task: &[usize], lost: &[usize]) {
     let mut children: HashMap<(u128, u64), Vec<usize>> = HashMap::new();
     for at in task {
         children.entry((acts[*at].trace, acts[*at].parent)).or_default().push(*at);

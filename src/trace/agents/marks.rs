@@ -1,4 +1,4 @@
-//! Facts about an act that the reader derives from other spans.
+//! Marks: facts about an agent's operation that the reader derives from other spans.
 //!
 //! [`Act`] cannot gain fields, and every report takes plain acts. So these facts are stored among
 //! the act's links, with the trace id 0, which no span has.

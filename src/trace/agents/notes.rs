@@ -53,7 +53,7 @@ impl Notes {
     }
 
     pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
-        let of = &span.attributes;
+        let span_attributes = &span.attributes;
         if span.name == "agent.state" {
             return self.workers.add(span, names);
         }
@@ -66,18 +66,18 @@ impl Notes {
                 span: span.id,
                 at,
                 kind,
-                by: of.text("gen_ai.agent.name").map(|name| names.get(name)),
+                by: span_attributes.text("gen_ai.agent.name").map(|name| names.get(name)),
                 about: about.map(|about| names.get(&about)),
                 error: attributes.text("error.type").map(|error| names.get(error)),
                 took: Moment(until).since(Moment(at)),
             });
         };
 
-        if of.text("gen_ai.operation.name") == Some("plan") {
-            add("plan", span.start, span.end, of, "");
+        if span_attributes.text("gen_ai.operation.name") == Some("plan") {
+            add("plan", span.start, span.end, span_attributes, "");
         }
-        if of.text("agent.task.compensates").is_some() {
-            add("compensation", span.start, span.start, of, "agent.task.compensates");
+        if span_attributes.text("agent.task.compensates").is_some() {
+            add("compensation", span.start, span.start, span_attributes, "agent.task.compensates");
         }
 
         for event in &span.events {

@@ -241,9 +241,9 @@ impl Request {
         let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
         let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
         let line = |act: &Act| {
-            let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
+            let indent = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
             let mark = marks.get(&act.key()).map(|mark| format!(", {}", mark.sentence()));
-            (act.start, format!("{inner}{}{}", act.sentence(), mark.unwrap_or_default()))
+            (act.start, format!("{indent}{}{}", act.sentence(), mark.unwrap_or_default()))
         };
         let events = events.into_iter().map(|note| (note.at, format!("  {}", note.sentence())));
         let mut lines: Vec<_> = self.acts.iter().map(line).chain(events).collect();
@@ -259,8 +259,8 @@ impl Request {
 
     /// Names the leader of work outside tasks. A task's own lines name its leaders.
     fn write_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let led = self.acts.iter().find_map(|act| Some((act, act.term()?)));
-        let (None, Some((act, term))) = (&self.task, led) else { return Ok(()) };
+        let with_term = self.acts.iter().find_map(|act| Some((act, act.term()?)));
+        let (None, Some((act, term))) = (&self.task, with_term) else { return Ok(()) };
 
         let leader = printable(act.leader().unwrap_or("(unknown)"));
         let job = act.job().map(|job| format!(", job {}", printable(job))).unwrap_or_default();

@@ -37,7 +37,7 @@ impl Request {
     #[must_use]
     pub fn shares(&self) -> Shares {
         let (from, until) = (self.from.0, self.from.after(self.lasted).0);
-        let of = |wanted: fn(&Act) -> bool| {
+        let intervals_of = |wanted: fn(&Act) -> bool| {
             self.acts.iter().filter(|act| wanted(act)).map(|act| (act.start, act.end)).collect()
         };
 
@@ -48,7 +48,7 @@ impl Request {
             let total = covered(&mut all);
             Duration::from_nanos(total - std::mem::replace(&mut counted, total))
         };
-        let no_leader = add(of(Act::is_leaderless));
+        let no_leader = add(intervals_of(Act::is_leaderless));
         let working = add(self.work());
         let queued = add(queueing(&self.acts));
         Shares {
@@ -56,7 +56,7 @@ impl Request {
             no_leader,
             working,
             other: self.lasted.saturating_sub(queued + no_leader + working),
-            other_waits: add(of(|act| act.kind == Kind::Waited)),
+            other_waits: add(intervals_of(|act| act.kind == Kind::Waited)),
             unknown_gaps: self.unknown_gaps(),
         }
     }
@@ -69,8 +69,8 @@ impl Request {
             && queueing(&self.acts).last().is_some_and(|(_, end)| *end == u64::MAX)
     }
 
-    /// Returns the intervals of work. Excludes waits, and a step's time after its leader was lost:
-    /// a paused leader ends it late.
+    /// Returns the intervals of work, without waits. A leader's own step counts only until the
+    /// leadership is lost, because a paused leader closes the step's span late.
     fn work(&self) -> Vec<Interval> {
         let is_work = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool);
         let works = self.acts.iter().filter(is_work);
@@ -88,15 +88,15 @@ impl Request {
         }
 
         // A wait is a hole in the work of every act above it.
-        let above = Ancestors::of(&self.acts);
+        let ancestors = Ancestors::of(&self.acts);
         let mut holes: HashMap<(u128, u64), Vec<&Act>> = HashMap::new();
         for wait in waits {
-            above.chain(wait).for_each(|act| holes.entry(act.key()).or_default().push(wait));
+            ancestors.chain(wait).for_each(|act| holes.entry(act.key()).or_default().push(wait));
         }
 
         let mut intervals = Vec::new();
         for act in works {
-            let step = above.find(act, |act| act.is_local_step().then_some(act.start));
+            let step = ancestors.find(act, |act| act.is_local_step().then_some(act.start));
             let change = step.and_then(|at| changes.get(changes.partition_point(|it| *it <= at)));
             let (mut start, end) = (act.start, change.map_or(act.end, |at| act.end.min(*at)));
             for hole in holes.get(&act.key()).into_iter().flatten() {

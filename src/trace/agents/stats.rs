@@ -50,15 +50,15 @@ impl TaskStats {
     }
 
     fn measure(requests: &[&Request], history: Option<&History>) -> TaskStats {
-        let are_named = requests.iter().any(|request| request.task.is_some());
+        let has_ids = requests.iter().any(|request| request.task.is_some());
         let tasks: Vec<&Request> =
-            requests.iter().copied().filter(|task| task.task.is_some() == are_named).collect();
+            requests.iter().copied().filter(|task| task.task.is_some() == has_ids).collect();
         let mut stats = TaskStats::default();
-        let is_over = |task: &&&Request| !are_named || task.outcome().is_some();
-        let over: Vec<&Request> = tasks.iter().filter(is_over).copied().collect();
-        for task in &over {
-            // The missing span above the calls had the outcome.
-            if !are_named && task.error().is_none() && task.acts.iter().any(Act::is_orphan) {
+        let has_ended = |task: &&&Request| !has_ids || task.outcome().is_some();
+        let ended: Vec<&Request> = tasks.iter().filter(has_ended).copied().collect();
+        for task in &ended {
+            // The outcome is unknown: the parent span, which would record it, is missing.
+            if !has_ids && task.error().is_none() && task.acts.iter().any(Act::is_orphan) {
                 stats.untold += 1;
                 continue;
             }
@@ -69,21 +69,21 @@ impl TaskStats {
         }
 
         // Without its announcement, a task's start is unknown.
-        let fully_recorded = || over.iter().filter(|task| !are_named || task.is_announced());
+        let fully_recorded = || ended.iter().filter(|task| !has_ids || task.is_announced());
         stats.duration = fully_recorded().map(|task| task.lasted).collect();
         stats.overhead = fully_recorded().map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
-        stats.add_costs(&over);
+        stats.add_costs(&ended);
 
         // A task that kills its leaders may never end, but has a cost.
         let is_costed = |task: &&&Request| {
-            is_over(task) || task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
+            has_ended(task) || task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
         };
         for task in tasks.iter().filter(is_costed) {
-            stats.add_bounds(task);
+            stats.add_task_usage(task);
         }
-        if are_named {
-            stats.count_open(&tasks, history);
+        if has_ids {
+            stats.count_unfinished(&tasks, history);
         }
         stats
     }
@@ -105,8 +105,8 @@ impl TaskStats {
         self.cost.values_mut().for_each(Spread::sort);
     }
 
-    /// Records a task's usage for objectives, with whether it may have been more.
-    fn add_bounds(&mut self, task: &Request) {
+    /// Records a task's tokens and cost for SLO checks, each with whether it is only a lower bound.
+    fn add_task_usage(&mut self, task: &Request) {
         let Cost { tokens: [input, output], money, .. } = Cost::of(&task.acts);
         let has_loss = task.acts.iter().any(Act::shows_loss);
         let lacks_usage = task.acts.iter().any(Act::lacks_usage);
@@ -149,13 +149,13 @@ impl TaskStats {
     }
 
     /// Counts each task without an outcome as `stuck` or `untold`.
-    fn count_open(&mut self, tasks: &[&Request], history: Option<&History>) {
+    fn count_unfinished(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
         // The latest activity under each leader, and under any (`None`).
-        let mut last: BTreeMap<Option<&Name>, u64> = BTreeMap::new();
+        let mut last_seen: BTreeMap<Option<&Name>, u64> = BTreeMap::new();
         for act in tasks.iter().flat_map(|task| &task.acts) {
             for key in [None, act.election.as_ref()] {
-                let known = last.entry(key).or_default();
+                let known = last_seen.entry(key).or_default();
                 *known = act.end.max(*known);
             }
         }
@@ -165,10 +165,11 @@ impl TaskStats {
             let term = leader.and_then(|id| id.rsplit('/').next()?.parse::<u64>().ok());
             let mut eras = history.into_iter().flat_map(History::eras);
             let era = eras.rfind(|era| term.is_none_or(|term| era.term == term));
-            let led = era.map(|era| era.led_until().before(EXPORT_DELAY)).unwrap_or_default();
-            let lived = Moment(last.get(&leader).copied().unwrap_or_default()).max(led);
-            let active = task.acts.iter().map(|act| act.end).max().unwrap_or_default();
-            match lived.since(Moment(active)) > longest {
+            let led_until = era.map(|era| era.led_until().before(EXPORT_DELAY)).unwrap_or_default();
+            let alive_until =
+                Moment(last_seen.get(&leader).copied().unwrap_or_default()).max(led_until);
+            let task_active_until = task.acts.iter().map(|act| act.end).max().unwrap_or_default();
+            match alive_until.since(Moment(task_active_until)) > longest {
                 true => self.stuck += 1,
                 false => self.untold += 1,
             }

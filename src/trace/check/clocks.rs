@@ -98,10 +98,10 @@ impl Clocks {
 
         // The two moments can be compared on every clock onto which both are projected.
         let pairs = || {
-            let beside = |first: Projection| {
+            let paired = |first: Projection| {
                 seconds.iter().filter(move |second| second.process == first.process)
             };
-            firsts.iter().flat_map(move |first| beside(*first).map(move |second| (first, second)))
+            firsts.iter().flat_map(move |first| paired(*first).map(move |second| (first, second)))
         };
 
         // Collect the clocks on which `first` is later, and pair those of different processes.
@@ -113,7 +113,7 @@ impl Clocks {
         let is_proven = match is_wall {
             true => {
                 clock_pairs.peek().is_some()
-                    && clock_pairs.all(|(one, other)| is_steady(one, other))
+                    && clock_pairs.all(|(one, other)| kept_offset(one, other))
             }
             false => !agree.is_empty(),
         };
@@ -132,8 +132,8 @@ impl Clocks {
             let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
                 *exchange;
 
-            // At `early` here, the peer's clock was >= `least`; at `late`, it was <= `most`.
-            let (there, early, least, late, most) = if asker == process {
+            // The peer's clock was >= `peer_min` at our `min_at`, and <= `peer_max` at `max_at`.
+            let (peer, min_at, peer_min, max_at, peer_max) = if asker == process {
                 (asked, returned, answered, sent, received)
             } else if asked == process {
                 (asker, received, sent, answered, returned)
@@ -141,16 +141,15 @@ impl Clocks {
                 continue;
             };
 
-            // The least (`sign` -1) or the most (+1) that the peer's clock advanced from `moment`
-            // to `at`.
+            // The peer clock's least (`sign` -1) or greatest (+1) advance from `moment` to `at`.
             let drifted = |moment: u64, sign: f64| {
                 let passed = (i128::from(at) - i128::from(moment)) as f64;
                 passed + sign * passed.abs() * DRIFT
             };
             projections.push(Projection {
-                process: there,
-                earliest: least as f64 + drifted(early, -1.0),
-                latest: most as f64 + drifted(late, 1.0),
+                process: peer,
+                earliest: peer_min as f64 + drifted(min_at, -1.0),
+                latest: peer_max as f64 + drifted(max_at, 1.0),
             });
         }
 
@@ -160,10 +159,10 @@ impl Clocks {
 
 /// Whether two clocks may have had the same offset at both moments, so that neither was stepped.
 /// Each argument holds the projections of the two moments onto one clock.
-fn is_steady(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
-    let apart = |one: &Projection, other: &Projection| {
+fn kept_offset(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
+    let offset_range = |one: &Projection, other: &Projection| {
         (one.earliest - other.latest - TOLERANCE_NS, one.latest - other.earliest + TOLERANCE_NS)
     };
-    let (then, later) = (apart(one.0, other.0), apart(one.1, other.1));
-    then.0 <= later.1 && later.0 <= then.1
+    let (at_first, at_second) = (offset_range(one.0, other.0), offset_range(one.1, other.1));
+    at_first.0 <= at_second.1 && at_second.0 <= at_first.1
 }

@@ -111,9 +111,9 @@ impl Term {
         for answer in self.candidacies_of(candidate, &group.processes).flat_map(Candidacy::grants) {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
-        for given in self.granted_votes(group).iter().filter(|given| given.candidate == candidate) {
-            let voter = group.who(given.voter).node.clone();
-            votes.insert(voter, (true, given.source.cloned()));
+        for grant in self.granted_votes(group).iter().filter(|grant| grant.candidate == candidate) {
+            let voter = group.who(grant.voter).node.clone();
+            votes.insert(voter, (true, grant.source.cloned()));
         }
         votes
     }
@@ -163,7 +163,7 @@ impl Group {
 
         let is_complete = candidacy.is_complete(&self.processes, elected.at);
         let granted = candidacy.grants().filter(|answer| answer.at.time <= elected.at.time);
-        let granted = granted.count() as u64 + 1;
+        let granted = granted.count() as u64 + 1; // The candidate's own vote.
         if (is_complete || elected.with_votes) && granted < quorum {
             let says =
                 format!("{who} led T{term} with {granted} of {quorum} votes, its own included");
@@ -202,18 +202,19 @@ impl Group {
 
     pub(super) fn ballots(&self, cluster: &Name, group: &Name, number: u64) -> Option<Ballots> {
         let term = self.terms.get(&number)?;
-        let before = self.terms.range(..=number).rev().flat_map(|(_, term)| &term.candidacies);
-        let voters = before.into_iter().find_map(|candidacy| candidacy.voters);
+        let newest_first =
+            self.terms.range(..=number).rev().flat_map(|(_, term)| &term.candidacies);
+        let voters = newest_first.into_iter().find_map(|candidacy| candidacy.voters);
         let claimed: Vec<Name> = term.leaders(&self.processes).into_keys().cloned().collect();
-        let candidates = term.granted_votes(self).into_iter().map(|given| given.candidate.clone());
+        let candidates = term.granted_votes(self).into_iter().map(|grant| grant.candidate.clone());
 
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
         for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
-            let given = term.votes_for(self, &candidate);
-            if voters.is_some_and(|voters| given.len() as u64 >= majority(voters)) {
+            let granted = term.votes_for(self, &candidate);
+            if voters.is_some_and(|voters| granted.len() as u64 >= majority(voters)) {
                 elected.push(candidate.clone());
             }
-            votes.extend(given.into_iter().map(|(voter, (confirmed, source))| BallotCast {
+            votes.extend(granted.into_iter().map(|(voter, (confirmed, source))| BallotCast {
                 voter,
                 candidate: candidate.clone(),
                 confirmed,

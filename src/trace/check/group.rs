@@ -15,7 +15,7 @@ use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
 const ALARMS_MAX: usize = 20;
 /// The entry that bootstraps a cluster. No leader wrote it, so L4 does not apply to it.
-const FIRST: LogId = LogId { term: 0, index: 0 };
+const BOOTSTRAP_ENTRY: LogId = LogId { term: 0, index: 0 };
 
 #[derive(Debug, Default)]
 pub(super) struct Group {
@@ -24,7 +24,7 @@ pub(super) struct Group {
     /// Indexes into `processes`, by identity and by whether the source is spans.
     known: BTreeMap<(Arc<Who>, bool), usize>,
     /// The process of the previous record, which the next one nearly always shares.
-    newest: usize,
+    last_process: usize,
     pub(super) terms: BTreeMap<u64, Term>,
     /// Each node's ranges of terms with missing events. Filled in by `judge`.
     gaps: BTreeMap<Name, Vec<(u64, u64)>>,
@@ -217,13 +217,14 @@ impl Group {
         let (who, is_span) = (&record.who, record.source.span.is_some());
         let is_same =
             |it: &Process| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
-        if !self.processes.get(self.newest).is_some_and(is_same) {
-            self.newest = *self.known.entry((Arc::clone(who), is_span)).or_insert_with(|| {
-                self.processes.push(Process::new(record));
-                self.processes.len() - 1
-            });
+        if !self.processes.get(self.last_process).is_some_and(is_same) {
+            self.last_process =
+                *self.known.entry((Arc::clone(who), is_span)).or_insert_with(|| {
+                    self.processes.push(Process::new(record));
+                    self.processes.len() - 1
+                });
         }
-        self.newest
+        self.last_process
     }
 
     fn add_cast(&mut self, record: &Record, voter: usize) {
@@ -304,11 +305,11 @@ impl Group {
                 let answer =
                     Answer { voter: voter.clone(), granted, remaining, request, at, source };
 
-                let worth = |answer: &Answer| (answer.granted, answer.remaining.is_some());
+                let detail = |answer: &Answer| (answer.granted, answer.remaining.is_some());
                 match answers.iter_mut().find(|known| known.voter == *voter) {
                     None => answers.push(answer),
                     // Spans record a response twice, once with all its fields.
-                    Some(known) if worth(&answer) > worth(known) => *known = answer,
+                    Some(known) if detail(&answer) > detail(known) => *known = answer,
                     Some(_) => {}
                 }
             }
@@ -355,8 +356,7 @@ impl Group {
             _ => {}
         }
 
-        // Becoming exclusive, starting work and revoking the guard show that the lease held until
-        // now.
+        // Becoming exclusive, starting work and revoking the guard prove that the lease still held.
         if candidacy.held.as_ref().is_none_or(|(held, _)| held.time < at.time) {
             candidacy.held = Some((at, source));
         }
@@ -376,7 +376,7 @@ impl Group {
     /// committed entry.
     fn add_commit(&mut self, record: &Record, entry: LogId) {
         let leads = record.state.as_ref().is_some_and(|state| state.role == Role::Leader);
-        if let Some(term) = record.term.filter(|_| leads && entry != FIRST) {
+        if let Some(term) = record.term.filter(|_| leads && entry != BOOTSTRAP_ENTRY) {
             if entry.term == term {
                 self.findings.prove("L4");
             } else {

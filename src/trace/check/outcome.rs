@@ -87,20 +87,21 @@ impl Outcome {
     /// exercises, or a truncated input line, also makes the verdict `Unprovable`.
     #[must_use]
     pub fn overall(&self, strict: bool) -> Overall {
-        let worst = |judgement: &Judgement| match judgement.verdict {
+        let of_rule = |judgement: &Judgement| match judgement.verdict {
             Verdict::Violated { .. } => Overall::Violated,
             Verdict::Unprovable { .. } => Overall::Unprovable,
             Verdict::Untold if strict => Overall::Unprovable,
             Verdict::Untold | Verdict::Holds => Overall::Holds,
         };
         // A torn last line is normal after a crash.
-        let unread = self.more_flaws > 0 || self.flaws.iter().any(|flaw| !flaw.torn || strict);
-        let proven =
+        let has_read_errors =
+            self.more_flaws > 0 || self.flaws.iter().any(|flaw| !flaw.torn || strict);
+        let has_proof =
             |report: &Report| report.judgements.iter().any(|judgement| judgement.proven > 0);
-        let is_read = !unread && self.reports.iter().any(proven);
-        let read = if is_read { Overall::Holds } else { Overall::Unprovable };
+        let is_usable = !has_read_errors && self.reports.iter().any(has_proof);
+        let of_input = if is_usable { Overall::Holds } else { Overall::Unprovable };
         let judgements = self.reports.iter().flat_map(|report| &report.judgements);
-        judgements.map(worst).fold(read, Overall::max)
+        judgements.map(of_rule).fold(of_input, Overall::max)
     }
 
     /// Writes the report in `format`. With `strict`, a rule that has no evidence does not pass.
@@ -124,7 +125,7 @@ impl Outcome {
                 "nodes": report.nodes.iter().map(|node| &**node).collect::<Vec<&str>>(),
                 "terms": [report.terms.0, report.terms.1],
                 "leaderships": report.leaderships,
-                "rules": report.judgements.iter().map(rule).collect::<Vec<_>>(),
+                "rules": report.judgements.iter().map(rule_json).collect::<Vec<_>>(),
                 "alarms": report.alarms.iter().map(|alarm| json!({
                     "by": alarm.by.to_string(),
                     "alarm": &*alarm.alarm,
@@ -199,9 +200,9 @@ impl Outcome {
                 match &judgement.verdict {
                     Verdict::Violated { proofs, .. } => {
                         for Proof { says, sources } in proofs {
-                            let place = sources.last().map(place).unwrap_or_default();
+                            let position = sources.last().map(github_location).unwrap_or_default();
                             let message = escaped(says, GITHUB);
-                            writeln!(out, "::error {place}title={title}::{message}")?;
+                            writeln!(out, "::error {position}title={title}::{message}")?;
                         }
                     }
                     Verdict::Holds => {}
@@ -331,7 +332,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-fn rule(judgement: &Judgement) -> Value {
+fn rule_json(judgement: &Judgement) -> Value {
     let Judgement { rule, says, verdict, proven, cases } = judgement;
     let mut object = json!({
         "rule": rule, "says": says, "verdict": verdict.code(), "proven": proven, "cases": cases,
@@ -361,7 +362,7 @@ fn describe_missing(Missing { what, terms }: &Missing) -> String {
     format!("missing: {what}, in {}{more}", named.join(" "))
 }
 
-fn place(source: &Source) -> String {
+fn github_location(source: &Source) -> String {
     format!("file={},line={},", escaped(&source.file, GITHUB), source.line)
 }
 

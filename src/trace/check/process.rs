@@ -47,7 +47,7 @@ struct TermState {
     /// Whether `first` is the event that began the term, or the process.
     from_start: bool,
     /// Whether it had no vote at `first`.
-    is_unvoted: bool,
+    had_no_vote: bool,
     /// The sequence number of the first write with this term's vote.
     vote_write: Option<u64>,
     vote: Option<(Name, Box<Source>)>,
@@ -60,11 +60,11 @@ struct TermState {
 struct Write {
     number: u64,
     trace: u128,
-    part: Part,
+    phase: Phase,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Part {
+enum Phase {
     /// The term whose vote it holds, if any.
     Started(Option<u64>),
     /// When the write became durable; `None` if it failed.
@@ -158,11 +158,15 @@ impl Process {
                 if is_new_vote && let Some(entry) = self.terms_seen.iter_mut().rfind(is_vote_term) {
                     entry.vote_write = entry.vote_write.into_iter().chain(record.sequence).min();
                 }
-                self.write(*write, When::of(record).trace, Part::Started(term));
+                self.pair_write(*write, When::of(record).trace, Phase::Started(term));
             }
             Fact::PersistEnded { write, error, .. } => {
                 let ended = When::of(record);
-                self.write(*write, ended.trace, Part::Ended(error.is_none().then_some(ended)));
+                self.pair_write(
+                    *write,
+                    ended.trace,
+                    Phase::Ended(error.is_none().then_some(ended)),
+                );
             }
             _ => {}
         }
@@ -172,7 +176,7 @@ impl Process {
     fn note_term(&mut self, record: &Record, term: u64, sequence: u64, findings: &mut Findings) {
         let begins = matches!(record.fact, Fact::Started { .. } | Fact::TermAdvanced { .. });
         let vote = record.state.as_ref().map(|state| state.voted_for.as_ref());
-        let is_unvoted = vote == Some(None);
+        let had_no_vote = vote == Some(None);
 
         // Find or insert the term's entry. Records may come in any order.
         let at = match self.terms_seen.last() {
@@ -186,11 +190,11 @@ impl Process {
         // S4 is broken by a later event in a lower term, or an earlier event in a higher term.
         let who = &self.who;
         let former = at.checked_sub(1).and_then(|at| self.terms_seen.get(at));
-        let fallen =
+        let in_lower =
             former.filter(|entry| entry.last > sequence).map(|entry| (entry.term, entry.last));
         let later = self.terms_seen.get(at + 1).filter(|later| later.first < sequence);
-        for (other, number) in
-            fallen.into_iter().chain(later.map(|entry| (entry.term, entry.first)))
+        for (other_term, number) in
+            in_lower.into_iter().chain(later.map(|entry| (entry.term, entry.first)))
         {
             // A replacement disk restarts the incarnation count. Without a disk id, these events
             // may therefore be of two processes.
@@ -200,7 +204,7 @@ impl Process {
                 continue;
             }
             let says = format!(
-                "{who} was in T{term} at its event {sequence}, and in T{other} at its event {number}"
+                "{who} was in T{term} at its event {sequence}, and in T{other_term} at its event {number}"
             );
             findings.violate("S4", says, [&record.source]);
         }
@@ -208,7 +212,7 @@ impl Process {
         // Extend the term's range of events, and compare its vote (S5).
         let entry = &mut self.terms_seen[at];
         if sequence <= entry.first {
-            (entry.first, entry.from_start, entry.is_unvoted) = (sequence, begins, is_unvoted);
+            (entry.first, entry.from_start, entry.had_no_vote) = (sequence, begins, had_no_vote);
         }
         entry.last = entry.last.max(sequence);
         match (&entry.vote, vote.flatten()) {
@@ -223,18 +227,18 @@ impl Process {
     }
 
     /// Pairs the start and the end of a write, which may come in either order.
-    fn write(&mut self, number: u64, trace: u128, part: Part) {
+    fn pair_write(&mut self, number: u64, trace: u128, phase: Phase) {
         let same = |write: &Write| (write.number, write.trace) == (number, trace);
         let known = self.writes.iter().position(same);
-        let (term, durable) = match (known.map(|at| self.writes[at].part), part) {
-            (Some(Part::Started(term)), Part::Ended(durable))
-            | (Some(Part::Ended(durable)), Part::Started(term)) => (term, durable),
+        let (term, durable) = match (known.map(|at| self.writes[at].phase), phase) {
+            (Some(Phase::Started(term)), Phase::Ended(durable))
+            | (Some(Phase::Ended(durable)), Phase::Started(term)) => (term, durable),
             (Some(_), _) => return,
-            (None, part) => {
+            (None, phase) => {
                 if self.writes.len() >= WRITES_MAX {
                     self.writes.pop_front();
                 }
-                return self.writes.push_back(Write { number, trace, part });
+                return self.writes.push_back(Write { number, trace, phase });
             }
         };
 
@@ -309,9 +313,10 @@ impl Process {
         if !self.is_journal {
             return Vec::new();
         }
-        let broken = self.terms_seen.iter().filter(|entry| !self.is_whole_journal_in(entry.term));
-        let broken = broken.map(|entry| (entry.term, entry.term));
-        broken.chain(self.terms_seen.windows(2).filter_map(between)).collect()
+        let with_gaps =
+            self.terms_seen.iter().filter(|entry| !self.is_whole_journal_in(entry.term));
+        let with_gaps = with_gaps.map(|entry| (entry.term, entry.term));
+        with_gaps.chain(self.terms_seen.windows(2).filter_map(between)).collect()
     }
 
     pub(super) fn has_all_between(&self, first: When, last: When) -> bool {
@@ -323,7 +328,7 @@ impl Process {
     }
 
     pub(super) fn starts_unvoted(&self) -> bool {
-        self.terms_seen.first().is_some_and(|entry| entry.is_unvoted)
+        self.terms_seen.first().is_some_and(|entry| entry.had_no_vote)
     }
 
     pub(super) fn has_recorded_vote(&self) -> bool {

@@ -25,8 +25,7 @@ impl Ranges {
     /// Sorts and merges the ranges. Call it before any query.
     pub(super) fn join(&mut self) {
         self.0.sort_unstable();
-        // `dedup_by` passes a range and then the one before it, and removes the later one on
-        // `true`.
+        // `dedup_by` passes a range and then its predecessor, and removes the range on `true`.
         self.0.dedup_by(|(first, last), (_, end)| {
             let meets = first.0 <= end.0.saturating_add(1);
             *end = if meets { (*last).max(*end) } else { *end };

@@ -24,7 +24,7 @@ pub(super) enum Quality {
     OneWay,
 }
 
-/// Bounds on the steady time of `peer` minus that of `own`.
+/// Bounds on the time of `peer` minus that of `own`, with clock jumps taken out (`Point::steady`).
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Comparison {
     pub(super) term: u64,
@@ -74,8 +74,7 @@ impl Comparison {
 
     /// Narrows the bounds by another comparison of the same processes; `None` if they conflict.
     pub(super) fn narrowed(&self, other: &Comparison) -> Option<Comparison> {
-        // The clocks may have drifted apart between the two comparisons, which widens the other's
-        // bounds.
+        // Widen the other's bounds by the possible drift between the two comparisons.
         let drift = super::drift(self.own.point.steady - other.own.point.steady);
         let least = self.least.max(other.least - drift);
         let most = self.most.min(other.most + drift);

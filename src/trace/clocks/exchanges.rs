@@ -14,9 +14,9 @@ use super::{AGREEMENT, MILLISECOND, Nanos, SECOND};
 use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role};
 
-/// A process's terms are thinned when they number twice those kept last time, plus this many.
-const THIN_EVERY: usize = 256;
-/// Thinning keeps [`TERMS_PER_PERIOD`] terms in each such period, in nanoseconds.
+/// A process's terms are pruned when they number twice those kept last time, plus this many.
+const PRUNE_EVERY: usize = 256;
+/// Pruning keeps [`TERMS_PER_PERIOD`] terms in each such period, in nanoseconds.
 const PERIOD: u64 = 600_000_000_000;
 const TERMS_PER_PERIOD: usize = 4;
 /// The number of exchanges on each side that confirm and narrow one.
@@ -58,7 +58,7 @@ struct Call {
     responses: Option<(Stamp, Stamp)>,
     /// The time of the leader's first sign of life that has a round trip to the peer. By then, the
     /// peer had answered a heartbeat.
-    timed: Option<Stamp>,
+    acked: Option<Stamp>,
     is_granted: bool,
 }
 
@@ -68,7 +68,7 @@ enum Direction {
     Incoming,
 }
 
-/// A call with the process and the term that it belongs to.
+/// One side of an exchange: a call, with the process that recorded it and its term.
 #[derive(Clone, Copy)]
 struct Half<'a> {
     process: usize,
@@ -119,7 +119,7 @@ impl Messages {
                 if sign.role == Role::Leader && record.source.span.is_some() =>
             {
                 for peer in sign.peers.iter().filter(|peer| peer.round_trip.is_some()) {
-                    keep_first(&mut self.term(term, at).call(Outgoing, &peer.node, None).timed, at);
+                    keep_first(&mut self.term(term, at).call(Outgoing, &peer.node, None).acked, at);
                 }
             }
             _ => {}
@@ -127,8 +127,8 @@ impl Messages {
     }
 
     fn term(&mut self, term: u64, at: Stamp) -> &mut Term {
-        if self.terms.len() >= 2 * self.kept + THIN_EVERY && !self.terms.contains_key(&term) {
-            self.thin();
+        if self.terms.len() >= 2 * self.kept + PRUNE_EVERY && !self.terms.contains_key(&term) {
+            self.prune();
         }
         let period = at.wall / PERIOD;
         self.terms.entry(term).or_insert_with(|| Term { period, ..Term::default() })
@@ -137,7 +137,7 @@ impl Messages {
     /// Keeps a few terms of each period, so that a burst of elections does not crowd out quiet
     /// times. It prefers the term numbers with the most trailing zero bits, so that both sides of
     /// an exchange keep the same terms.
-    fn thin(&mut self) {
+    fn prune(&mut self) {
         let rank = |(number, term): (&u64, &Term)| {
             (term.period, Reverse(number.trailing_zeros()), *number)
         };
@@ -154,9 +154,9 @@ impl Messages {
 
 impl Term {
     fn call(&mut self, direction: Direction, peer: &Name, ballot: Option<Ballot>) -> &mut Call {
-        let is_it =
+        let is_same =
             |it: &Call| it.direction == direction && it.ballot == ballot && it.peer == *peer;
-        let index = self.calls.iter().position(is_it).unwrap_or(self.calls.len());
+        let index = self.calls.iter().position(is_same).unwrap_or(self.calls.len());
         if index == self.calls.len() {
             let peer = peer.clone();
             self.calls.push(Call {
@@ -165,7 +165,7 @@ impl Term {
                 direction,
                 request: None,
                 responses: None,
-                timed: None,
+                acked: None,
                 is_granted: false,
             });
         }
@@ -283,7 +283,7 @@ fn one_way(term: u64, from: Half<'_>, to: Half<'_>, tracks: &[Track]) -> Option<
     let comparison = Comparison::one_way(term, own, peer, AGREEMENT);
 
     // The entry may have been delayed, but not beyond the first answered heartbeat.
-    let delay_max = from.call.timed?.since(sent);
+    let delay_max = from.call.acked?.since(sent);
     let may_be_delay = (AGREEMENT..=delay_max).contains(&comparison.ahead());
     (delay_max < 10 * SECOND && !may_be_delay).then_some(Exchange { comparison, is_certain: true })
 }

@@ -27,16 +27,16 @@ const RETURN_DELAY: Nanos = SECOND;
 pub(super) struct Hints {
     reports: Vec<Report>,
     /// The peers whose clocks it has reported as different.
-    pub(super) accused: BTreeSet<Name>,
-    /// The reported peers, each with the time since which it has been in contact and not reported.
-    suspects: BTreeMap<Name, Option<Stamp>>,
+    pub(super) reported_peers: BTreeSet<Name>,
+    /// The peers last reported as skewed, each with since when it is in contact without a report.
+    skewed: BTreeMap<Name, Option<Stamp>>,
     /// The lost peers: when each was lost, and how long it had been silent then.
     lost: BTreeMap<Name, (Stamp, Nanos)>,
     returns: Vec<Return>,
     /// When it first knew a leader, with the term and that leader.
     joined: Option<(Stamp, u64, Name)>,
     /// When the process resumed after each pause.
-    wakings: Vec<Stamp>,
+    resumed_at: Vec<Stamp>,
 }
 
 /// A leader's measurement of how far a peer's clock is ahead of its own.
@@ -72,12 +72,12 @@ impl Hints {
             Fact::ConditionDetails(details) if details.holds => {
                 for (peer, millis) in &details.clocks_ahead_ms {
                     let ahead = Nanos::from(*millis) * MILLISECOND;
-                    self.accused.insert(peer.clone());
-                    self.suspects.insert(peer.clone(), None);
+                    self.reported_peers.insert(peer.clone());
+                    self.skewed.insert(peer.clone(), None);
                     push(&mut self.reports, Report { at, term, peer: peer.clone(), ahead });
                 }
             }
-            Fact::Alive(sign) if !self.suspects.is_empty() => self.clear_suspects(sign, at, term),
+            Fact::Alive(sign) if !self.skewed.is_empty() => self.clear_skewed(sign, at, term),
             Fact::PeerLost { peer, silent_for: Some(silence), .. } => {
                 self.lost.insert(peer.clone(), (at, nanos(*silence).into()));
             }
@@ -90,20 +90,20 @@ impl Hints {
             {
                 self.joined = Some((at, term, leader.clone()));
             }
-            Fact::Paused { .. } => push(&mut self.wakings, at),
+            Fact::Paused { .. } => push(&mut self.resumed_at, at),
             _ => {}
         }
     }
 
     /// Notes the clocks that are right again. The end of the condition does not show that, since it
     /// also ends when the peer or the leadership is lost.
-    fn clear_suspects(&mut self, sign: &SignOfLife, at: Stamp, term: u64) {
-        let is_quiet =
+    fn clear_skewed(&mut self, sign: &SignOfLife, at: Stamp, term: u64) {
+        let reports_no_skew =
             sign.role == Role::Leader && sign.conditions.iter().all(|it| *it != "clocks_differ");
-        self.suspects.retain(|peer, since| {
-            let answers =
+        self.skewed.retain(|peer, since| {
+            let in_contact =
                 sign.peers.iter().any(|it| it.node == *peer && it.in_contact == Some(true));
-            *since = (is_quiet && answers).then(|| since.unwrap_or(at));
+            *since = (reports_no_skew && in_contact).then(|| since.unwrap_or(at));
             let is_cleared = since.is_some_and(|since| at.since(since) >= REPORT_DELAY);
             if is_cleared {
                 push(&mut self.reports, Report { at, term, peer: peer.clone(), ahead: 0 });
@@ -114,7 +114,7 @@ impl Hints {
 
     /// Whether the process resumed from a pause within two seconds of `at`.
     pub(super) fn woke_near(&self, at: Stamp) -> bool {
-        self.wakings.iter().any(|woke| at.since(*woke).abs() < 2 * SECOND)
+        self.resumed_at.iter().any(|woke| at.since(*woke).abs() < 2 * SECOND)
     }
 }
 

@@ -1,5 +1,5 @@
 //! Decides which clocks are right. Comparisons give only differences, which leaves one constant
-//! open for each island of connected processes.
+//! open for each *island*: a set of processes that comparisons connect.
 //!
 //! An island inherits its constant from a restarted node's earlier or later process if it can.
 //! Otherwise the largest set of agreeing clocks is taken to be right.
@@ -25,13 +25,13 @@ pub(super) struct Reference<'a> {
     /// For each process, whether the constant of its island is decided.
     is_settled: Vec<bool>,
     /// The pairs of a reporting leader and the peer that it named in `clocks_differ`.
-    accusations: BTreeSet<(&'a Name, &'a Name)>,
+    skew_reports: BTreeSet<(&'a Name, &'a Name)>,
     /// The wall time of each node's last record.
     ends: BTreeMap<&'a Name, Nanos>,
 }
 
-/// The claim of one segment that its wall clock is right.
-struct Vote<'a> {
+/// The offset of one process's wall clock between two of its jumps.
+struct Reading<'a> {
     ahead: Nanos,
     error: Nanos,
     node: &'a Name,
@@ -52,17 +52,17 @@ impl<'a> Reference<'a> {
             }
         }
 
-        let mut accusations = BTreeSet::new();
+        let mut skew_reports = BTreeSet::new();
         let mut ends = BTreeMap::new();
         for (index, process) in processes.all.iter().enumerate() {
             let node = &process.who.node;
-            accusations.extend(process.hints.accused.iter().map(|peer| (node, peer)));
+            skew_reports.extend(process.hints.reported_peers.iter().map(|peer| (node, peer)));
             if successors[index].is_none() {
                 ends.insert(node, tracks[index].steps.last().wall());
             }
         }
         let is_settled = vec![false; tracks.len()];
-        Reference { processes, predecessors, successors, is_settled, accusations, ends }
+        Reference { processes, predecessors, successors, is_settled, skew_reports, ends }
     }
 
     pub(super) fn nodes(&self, island: &[usize]) -> BTreeSet<&'a Name> {
@@ -96,64 +96,58 @@ impl<'a> Reference<'a> {
         // Prefer the neighbour with the smallest offset: a clock that needed no correction passes
         // on no measurement error.
         let best = inherited.into_iter().min_by_key(|(known, shift)| (*known, shift.abs()));
-        best.map_or_else(|| -self.elect(island, tracks), |(_, shift)| shift)
+        best.map_or_else(|| -self.majority_offset(island, tracks), |(_, shift)| shift)
     }
 
     /// Returns the present offset of the clocks that are most likely right.
-    fn elect(&self, island: &[usize], tracks: &[Track]) -> Nanos {
-        let votes = self.votes(island, tracks);
-        let median = votes[(votes.len() - 1) / 2].ahead;
+    fn majority_offset(&self, island: &[usize], tracks: &[Track]) -> Nanos {
+        let readings = self.readings(island, tracks);
+        let median = readings[(readings.len() - 1) / 2].ahead;
 
         // If nothing compares the island with the other members, their records should end together.
         let nodes = self.nodes(island);
         let outside = self.ends.iter().filter(|(node, _)| !nodes.contains(*node));
         let others_end = outside.map(|(_, end)| *end).max();
         let end = island.iter().map(|it| tracks[*it].correct(tracks[*it].steps.last())).max();
-        let fitting = others_end.zip(end).map(|(others, own)| others - own);
+        let end_gap = others_end.zip(end).map(|(others, own)| others - own);
 
-        // A party is a set of clocks that agree. The one with the most nodes wins.
-        let parties = votes
+        // Divide the clocks into sets that agree. The set with the most nodes wins.
+        let sets = readings
             .chunk_by(|one, next| next.ahead - one.ahead <= AGREEMENT + one.error + next.error);
-        // Ties go to the party least named in `clocks_differ`, then to the one whose records end
+        // Ties go to the set least named in `clocks_differ`, then to the one whose records end
         // with the other members', to a clock that was not set again later, and to the median.
-        let winner = parties.min_by_key(|party| {
-            let nodes: BTreeSet<&Name> = party.iter().map(|vote| vote.node).collect();
-            let suspicion = nodes.iter().map(|node| self.suspicion(node)).min();
-            let misfit = fitting.map(|fitting| (party[0].ahead - fitting).abs());
-            let was_abandoned = party.iter().all(|vote| !vote.is_last);
-            (
-                Reverse(nodes.len()),
-                suspicion,
-                misfit,
-                was_abandoned,
-                (party[0].ahead - median).abs(),
-            )
+        let winner = sets.min_by_key(|set| {
+            let nodes: BTreeSet<&Name> = set.iter().map(|clock| clock.node).collect();
+            let report_counts = nodes.iter().map(|node| self.report_counts(node)).min();
+            let misfit = end_gap.map(|end_gap| (set[0].ahead - end_gap).abs());
+            let was_reset = set.iter().all(|clock| !clock.is_last);
+            (Reverse(nodes.len()), report_counts, misfit, was_reset, (set[0].ahead - median).abs())
         });
-        winner.into_iter().flatten().map(|vote| vote.ahead).min_by_key(|it| it.abs()).unwrap_or(0)
+        winner.into_iter().flatten().map(|clock| clock.ahead).min_by_key(|it| it.abs()).unwrap_or(0)
     }
 
-    /// Returns a vote for each segment of the island, sorted by offset.
-    fn votes(&self, island: &[usize], tracks: &[Track]) -> Vec<Vote<'a>> {
-        let mut votes = Vec::new();
+    /// Returns a reading for each segment of the island, sorted by offset.
+    fn readings(&self, island: &[usize], tracks: &[Track]) -> Vec<Reading<'a>> {
+        let mut readings = Vec::new();
         for &process in island {
             let (track, node) = (&tracks[process], &self.processes.all[process].who.node);
-            votes.extend(track.steps.segments.iter().map(|segment| Vote {
+            readings.extend(track.steps.segments.iter().map(|segment| Reading {
                 ahead: track.ahead(segment.first),
                 error: track.nearest(segment.first).map_or(0, |fix| fix.error),
                 node,
                 is_last: segment.first.segment == track.steps.last().segment,
             }));
         }
-        votes.order_by_key(|vote| vote.ahead);
-        votes
+        readings.order_by_key(|clock| clock.ahead);
+        readings
     }
 
     /// Returns with how many clocks that of `node` was reported to differ, and how many leaders
     /// named it. This counts members whose records are missing.
-    fn suspicion(&self, node: &Name) -> (usize, usize) {
-        let accusers = self.accusations.iter().filter(|it| it.1 == node).map(|it| it.0);
-        let accused = self.accusations.iter().filter(|it| it.0 == node).map(|it| it.1);
-        (accusers.clone().chain(accused).collect::<BTreeSet<_>>().len(), accusers.count())
+    fn report_counts(&self, node: &Name) -> (usize, usize) {
+        let reporters = self.skew_reports.iter().filter(|it| it.1 == node).map(|it| it.0);
+        let reported = self.skew_reports.iter().filter(|it| it.0 == node).map(|it| it.1);
+        (reporters.clone().chain(reported).collect::<BTreeSet<_>>().len(), reporters.count())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Computes the offset of each process's wall clock, so that all events fit on one timeline.
 //!
 //! A comparison measures two clocks against each other, so one known offset gives the next, across
-//! each island of processes that meetings connect.
+//! each *island*: a set of processes that comparisons connect. A `Fix` is one known offset.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,13 +13,13 @@ use super::{AGREEMENT, Nanos, SECOND, drift, exchanges, hints};
 use crate::trace::sorting::OrderBy;
 
 /// One process's comparisons with its peers at one time.
-struct Meeting {
+struct Sample {
     quality: Quality,
     /// The comparing process comes first.
     clocks: Vec<Clock>,
 }
 
-/// A wall clock, relative to the first of its meeting.
+/// A wall clock, relative to the first of its sample.
 #[derive(Clone, Copy)]
 struct Clock {
     /// The process, and the moment at which its clock was read.
@@ -34,9 +34,9 @@ struct Clock {
 struct Solver {
     tracks: Vec<Track>,
     /// The most precise ones first, and then by term.
-    meetings: Vec<Meeting>,
-    /// The meetings of each process.
-    attended: Vec<Vec<usize>>,
+    samples: Vec<Sample>,
+    /// For each process, the indexes of the samples that include its clock.
+    samples_of: Vec<Vec<usize>>,
 }
 
 /// Returns the corrections of each process.
@@ -46,7 +46,7 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
     let mut comparisons = exchanges::compare(processes, &tracks);
     comparisons.extend(hints::compare(processes, &tracks, &predecessors));
     let mut reference = Reference::new(processes, &tracks, predecessors);
-    let mut solver = Solver::new(tracks, meetings(processes, comparisons));
+    let mut solver = Solver::new(tracks, samples(processes, comparisons));
 
     // The first pass over an island assumes that the clock of its first process is right.
     let mut order: Vec<usize> = (0..processes.all.len()).collect();
@@ -55,7 +55,7 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
     let mut island_of = vec![0; order.len()];
     for process in order {
         if solver.tracks[process].fixes.is_empty() {
-            let island = solver.spread(process, 0);
+            let island = solver.propagate(process, 0);
             island.iter().for_each(|member| island_of[*member] = islands.len());
             islands.push(island);
         }
@@ -75,7 +75,7 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
         if shift != 0 {
             let ahead = solver.tracks[first].ahead(solver.start(first).point) + shift;
             island.iter().for_each(|process| solver.tracks[*process].fixes.clear());
-            solver.spread(first, ahead);
+            solver.propagate(first, ahead);
         }
         let adjacent = island.iter().flat_map(|process| reference.neighbours(*process));
         neighbours.extend(adjacent.map(|process| island_of[process]));
@@ -83,8 +83,8 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
     solver.tracks
 }
 
-/// Groups comparisons into meetings, keeping the most precise one for each peer.
-fn meetings(processes: &Processes, mut comparisons: Vec<Comparison>) -> Vec<Meeting> {
+/// Groups comparisons into samples, keeping the most precise one for each peer.
+fn samples(processes: &Processes, mut comparisons: Vec<Comparison>) -> Vec<Sample> {
     // The index of a process depends on the order of the input, and the corrections must not.
     let who = |side: Side| &processes.all[side.process].who;
     let key = |it: &Comparison| {
@@ -95,7 +95,7 @@ fn meetings(processes: &Processes, mut comparisons: Vec<Comparison>) -> Vec<Meet
         key(one) == key(next) && next.own.point.steady - one.own.point.steady < SECOND
     };
 
-    let mut meetings = Vec::new();
+    let mut samples = Vec::new();
     for together in comparisons.chunk_by_mut(is_together) {
         together.order_by_key(|it| (it.error(), who(it.peer)));
         let mut clocks = vec![Clock { side: together[0].own, ahead: 0, error: 0, likely: 0 }];
@@ -109,61 +109,60 @@ fn meetings(processes: &Processes, mut comparisons: Vec<Comparison>) -> Vec<Meet
                 });
             }
         }
-        meetings.push(Meeting { quality: together[0].quality, clocks });
+        samples.push(Sample { quality: together[0].quality, clocks });
     }
-    meetings
+    samples
 }
 
 impl Solver {
-    fn new(mut tracks: Vec<Track>, meetings: Vec<Meeting>) -> Solver {
-        let mut attended = vec![Vec::new(); tracks.len()];
-        for (index, meeting) in meetings.iter().enumerate() {
-            for clock in &meeting.clocks {
-                attended[clock.side.process].push(index);
+    fn new(mut tracks: Vec<Track>, samples: Vec<Sample>) -> Solver {
+        let mut samples_of = vec![Vec::new(); tracks.len()];
+        for (index, sample) in samples.iter().enumerate() {
+            for clock in &sample.clocks {
+                samples_of[clock.side.process].push(index);
                 tracks[clock.side.process].is_known = true;
             }
         }
-        Solver { tracks, meetings, attended }
+        Solver { tracks, samples, samples_of }
     }
 
-    /// Returns the moment of a process's first meeting, or else of its first record.
+    /// Returns the moment of a process's first sample, or else of its first record.
     fn start(&self, process: usize) -> Side {
-        let clocks = self.attended[process].iter().flat_map(|it| &self.meetings[*it].clocks);
-        let met = clocks.map(|clock| clock.side).find(|side| side.process == process);
-        met.unwrap_or(Side { process, point: self.tracks[process].steps.first() })
+        let clocks = self.samples_of[process].iter().flat_map(|it| &self.samples[*it].clocks);
+        let sampled = clocks.map(|clock| clock.side).find(|side| side.process == process);
+        sampled.unwrap_or(Side { process, point: self.tracks[process].steps.first() })
     }
 
-    /// Fixes the island of the process `first`, given that one's offset, and returns the island.
-    fn spread(&mut self, first: usize, ahead: Nanos) -> Vec<usize> {
+    /// Derives the offsets in the island of `first` from its offset `ahead`. Returns the island.
+    fn propagate(&mut self, first: usize, ahead: Nanos) -> Vec<usize> {
         let point = self.start(first).point;
         self.tracks[first].insert(Fix { point, ahead, error: 0 });
 
         let mut island = vec![first];
-        let mut open: BTreeSet<usize> = self.attended[first].iter().copied().collect();
+        let mut open: BTreeSet<usize> = self.samples_of[first].iter().copied().collect();
         while let Some(index) = open.pop_first() {
-            let meeting = &self.meetings[index];
-            for process in meeting.clocks.iter().map(|clock| clock.side.process) {
+            let sample = &self.samples[index];
+            for process in sample.clocks.iter().map(|clock| clock.side.process) {
                 if self.tracks[process].fixes.is_empty() {
                     island.push(process);
-                    open.extend(self.attended[process].iter().filter(|other| **other != index));
+                    open.extend(self.samples_of[process].iter().filter(|other| **other != index));
                 }
             }
-            meeting.fix(&mut self.tracks);
+            sample.fix(&mut self.tracks);
         }
         island
     }
 }
 
-impl Meeting {
+impl Sample {
     /// Gives each clock the offset that follows from the best known one.
     fn fix(&self, tracks: &mut [Track]) {
         let Some((anchor, anchor_ahead)) = self.anchor(tracks) else { return };
         for clock in &self.clocks {
             let Side { process, point } = clock.side;
             let known = tracks[process].nearest(point).copied();
-            // `Exact` comes from a request and its response, and is always used. `Rough` only
-            // serves a segment without a fix, and `OneWay` (a single message) a process without
-            // any.
+            // `Exact` (a round trip) is always used. `Rough` only serves a segment without a fix,
+            // and `OneWay` (a single message) only a process without any.
             let has_better = known.is_some_and(|fix| match self.quality {
                 Quality::Exact => false,
                 Quality::Rough => fix.point.segment == point.segment,
@@ -202,13 +201,13 @@ impl Meeting {
         let known: Vec<(Clock, &Fix)> = known.collect();
 
         // A clock may have jumped unnoticed, so prefer one whose prediction others share.
-        // `base` is the offset of the meeting's first clock that a fix implies.
+        // `base` is the offset of the sample's first clock that a fix implies.
         let base = |clock: &Clock, fix: &Fix| fix.predict(clock.side.point) - clock.likely;
         let (best, fix) = known.iter().min_by_key(|(clock, fix)| {
             let others = known.iter().map(|(other, fix)| base(other, fix));
-            let dissent = others.filter(|it| (it - base(clock, fix)).abs() > SECOND).count();
+            let conflicts = others.filter(|it| (it - base(clock, fix)).abs() > SECOND).count();
             let has_stepped = fix.point.segment != clock.side.point.segment;
-            (dissent, has_stepped, fix.predict(clock.side.point).abs(), clock.error)
+            (conflicts, has_stepped, fix.predict(clock.side.point).abs(), clock.error)
         })?;
         let base = base(best, fix);
 

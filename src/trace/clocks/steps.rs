@@ -1,7 +1,6 @@
-//! Finds the steps by which one process's wall clock jumped.
-//!
-//! `Readings::add` takes each record, `Readings::steps` finds the jumps, and `Steps::locate`
-//! converts timestamps.
+//! Finds the jumps (*steps*) of one process's wall clock. They divide its life into *segments*, and
+//! its *steady time* is wall time with the steps taken out. `Readings::add` takes each record,
+//! `Readings::steps` finds the jumps, and `Steps::locate` converts timestamps.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use crate::trace::{Fact, Record};
 
 /// A smaller change is left alone: a journal follows a slewed clock in jumps of about 100 ms.
 pub(super) const STEP_MIN: Nanos = 250 * MILLISECOND;
-/// Origins this close count as equal, because the two clocks are not read at the same instant.
+/// The tolerance of `Run::origin`: the wall and monotonic clocks are not read at the same instant.
 const JITTER: Nanos = 20 * MILLISECOND;
 
 /// The clock readings of one record.
@@ -37,9 +36,9 @@ pub(super) struct Readings {
     /// Keyed by their first monotonic time.
     runs: BTreeMap<Nanos, Run>,
     /// The earliest and latest wall time.
-    walls: Option<(u64, u64)>,
+    wall_range: Option<(u64, u64)>,
     /// The least and the greatest origin, including those of spans that are in no run.
-    origins: Option<(Nanos, Nanos)>,
+    origin_range: Option<(Nanos, Nanos)>,
     /// The last start and sign of life from a journal, to detect `is_ambiguous`.
     started: Option<Stamp>,
     last_sign: Option<Stamp>,
@@ -108,8 +107,8 @@ impl Segment {
 
 impl Readings {
     pub(super) fn add(&mut self, record: &Record, stamp: Stamp) {
-        let (first, last) = self.walls.unwrap_or((stamp.wall, stamp.wall));
-        self.walls = Some((first.min(stamp.wall), last.max(stamp.wall)));
+        let (first, last) = self.wall_range.unwrap_or((stamp.wall, stamp.wall));
+        self.wall_range = Some((first.min(stamp.wall), last.max(stamp.wall)));
 
         let Some(local) = stamp.local else { return };
         let is_journal = record.source.span.is_none();
@@ -125,8 +124,8 @@ impl Readings {
         }
 
         let origin = Nanos::from(stamp.wall) - Nanos::from(local);
-        let (least, most) = self.origins.unwrap_or((origin, origin));
-        self.origins = Some((least.min(origin), most.max(origin)));
+        let (least, most) = self.origin_range.unwrap_or((origin, origin));
+        self.origin_range = Some((least.min(origin), most.max(origin)));
 
         // A trace's wall times use the origin that it began with, even after a step. So only
         // journal lines and the facts that begin a trace show the present origin.
@@ -168,13 +167,13 @@ impl Readings {
     /// Joins the runs into segments, with a step wherever the origin moves by `STEP_MIN` or more.
     pub(super) fn steps(&self) -> Steps {
         if self.runs.is_empty() || self.is_ambiguous {
-            let (first, last) = self.walls.unwrap_or_default();
+            let (first, last) = self.wall_range.unwrap_or_default();
             let point = |wall: u64| Point { steady: wall.into(), segment: 0, stepped: 0 };
             let whole = Segment { first: point(first), last: point(last), step: 0 };
             return Steps { runs: Vec::new(), segments: vec![whole], spread: 0 };
         }
 
-        let spread = self.origins.map(|(least, most)| most - least);
+        let spread = self.origin_range.map(|(least, most)| most - least);
         let spread = spread.filter(|spread| *spread >= STEP_MIN).unwrap_or(0);
         let mut steps = Steps { runs: Vec::new(), segments: Vec::new(), spread };
         let (mut segment, mut stepped) = (0, 0);

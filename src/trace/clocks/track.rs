@@ -1,5 +1,4 @@
-//! The corrections that put one process on the common clock of all members. `solve.rs` inserts
-//! them.
+//! The corrections, computed in `solve.rs`, that put one process on the members' common clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use super::{Nanos, Offset, distance, drift};
 #[derive(Debug)]
 pub(super) struct Track {
     pub(super) steps: Steps,
-    /// Keyed by steady time.
+    /// The known offsets, keyed by `Point::steady`: the wall time without its jumps.
     pub(super) fixes: BTreeMap<Nanos, Fix>,
     /// Whether the offset rests on evidence, and is not just assumed to be zero.
     pub(super) is_known: bool,

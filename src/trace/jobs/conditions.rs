@@ -13,13 +13,13 @@ const HANGS: [&str; 3] = ["work_silent", "work_stalled", "work_stuck"];
 
 /// One member's conditions that hold, each with its start.
 #[derive(Default)]
-struct Holding<'h> {
+struct ActiveConditions<'h> {
     conditions: Vec<(Moment, &'h ConditionDetails)>,
     last_record: Moment,
 }
 
 pub(super) fn add(history: &History, jobs: &mut BTreeMap<Name, JobHistory>) {
-    let mut members: BTreeMap<&Name, Holding<'_>> = BTreeMap::new();
+    let mut members: BTreeMap<&Name, ActiveConditions<'_>> = BTreeMap::new();
     for event in &history.events {
         members.entry(event.node()).or_default().apply(event, jobs);
     }
@@ -30,7 +30,7 @@ pub(super) fn add(history: &History, jobs: &mut BTreeMap<Name, JobHistory>) {
         for (since, details) in member.conditions {
             let holds = current.get(&details.condition).is_some_and(|nodes| nodes.contains(node));
             let until = if holds { history.span().1 } else { member.last_record };
-            mark(jobs, details, Band::new(since.0, until.0));
+            add_interval(jobs, details, Band::new(since.0, until.0));
 
             for job in details.jobs.iter().filter(|_| holds) {
                 jobs.entry(job.clone()).or_default().conditions.insert(details.condition.clone());
@@ -39,7 +39,7 @@ pub(super) fn add(history: &History, jobs: &mut BTreeMap<Name, JobHistory>) {
     }
 }
 
-impl<'h> Holding<'h> {
+impl<'h> ActiveConditions<'h> {
     fn apply(&mut self, event: &'h Event, jobs: &mut BTreeMap<Name, JobHistory>) {
         // A former process's conditions end with its last record.
         let fact = &event.record.fact;
@@ -55,20 +55,20 @@ impl<'h> Holding<'h> {
         let mut is_update = false;
         for (since, details) in ended {
             is_update = true;
-            mark(jobs, details, Band::new(since.0, self.last_record.0));
+            add_interval(jobs, details, Band::new(since.0, self.last_record.0));
         }
 
         if let Fact::ConditionDetails(details) = fact
             && details.holds
         {
-            // A silence begins before it is reported, but not for a job that an update adds.
+            // Backdate a new condition to its start. Not so an update, which may name further jobs.
             let lasted = details.lasted.filter(|_| !is_update).unwrap_or_default();
             self.conditions.push((event.at.before(lasted), details));
         }
     }
 }
 
-fn mark(jobs: &mut BTreeMap<Name, JobHistory>, details: &ConditionDetails, time: Band) {
+fn add_interval(jobs: &mut BTreeMap<Name, JobHistory>, details: &ConditionDetails, time: Band) {
     for job in &details.jobs {
         let times = &mut jobs.entry(job.clone()).or_default().times;
         if details.blocked_jobs.contains(job) || HANGS.contains(&&*details.condition) {

@@ -12,7 +12,8 @@ use crate::trace::time::Band;
 use crate::trace::{Fact, JobAttempt, Name, Who};
 
 /// The reasons of a loss whose run had started.
-const ENDINGS: [&str; 6] = ["failed", "timed_out", "crashed", "planned_stop", "cancelled", UNKNOWN];
+const STARTED_REASONS: [&str; 6] =
+    ["failed", "timed_out", "crashed", "planned_stop", "cancelled", UNKNOWN];
 const UNKNOWN: &str = "unknown";
 
 /// Due times are nanoseconds since 1970.
@@ -22,14 +23,15 @@ pub(super) struct Tally<'h> {
     /// The due time, order and number of each attempt.
     attempts: BTreeSet<(u64, Option<&'h str>, u64)>,
     succeeded: BTreeSet<u64>,
-    /// The latest run, by whether it was ordered. Only these can still lack a result.
+    /// The due time of the latest scheduled (`false`) and operator-ordered (`true`) run. Only these
+    /// can still lack a result.
     unfinished: BTreeMap<bool, u64>,
-    /// The due times whose repeat was ordered, and those of them that then succeeded.
-    repeated: BTreeSet<u64>,
+    /// The due times that an operator retried. `made_up` has those that then succeeded.
+    retried: BTreeSet<u64>,
     made_up: BTreeSet<u64>,
     losses: Vec<Loss<'h>>,
-    /// The losses that attempts mention. Release 0.1.2 has no other record of them.
-    mentioned: Vec<Loss<'h>>,
+    /// The losses that records of attempts imply. Release 0.1.2 has no other record of them.
+    implied_losses: Vec<Loss<'h>>,
 }
 
 struct Loss<'h> {
@@ -51,7 +53,7 @@ impl<'h> Tally<'h> {
         self.job.is_continuous = attempt.due.is_none();
         let Some(due) = due else { return };
         let has_succeeded = attempt.outcome == "succeeded";
-        if self.repeated.contains(&due) {
+        if self.retried.contains(&due) {
             self.made_up.extend(has_succeeded.then_some(due));
             return;
         }
@@ -59,24 +61,24 @@ impl<'h> Tally<'h> {
         self.succeeded.extend(has_succeeded.then_some(due));
         self.unfinished.insert(order.is_some(), due);
         let reason = attempt.reason.as_ref().unwrap_or(&attempt.outcome);
-        self.mention(event, Band::new(due, due), (attempt.gave_up.into(), reason), attempt.missed);
+        self.imply(event, Band::new(due, due), (attempt.gave_up.into(), reason), attempt.missed);
     }
 
     pub(super) fn add_loss(&mut self, event: &'h Event) {
         let Fact::JobLost { first, due, count, reason, .. } = &event.record.fact else { return };
         let Some((first, last)) = parse(first).zip(parse(due)) else { return };
 
-        // A failed repeat loses no further run.
-        if first != last || !self.repeated.contains(&first) {
+        // A failed retry is not a second loss of the same run.
+        if first != last || !self.retried.contains(&first) {
             let due = Band::new(first, last);
-            let has_started = ENDINGS.contains(&&**reason);
+            let has_started = STARTED_REASONS.contains(&&**reason);
             self.losses.push(Loss { event, due, count: *count, reason, has_started });
         }
     }
 
     pub(super) fn add_order(&mut self, action: &str, due: Option<&str>) {
         if action == "retry" {
-            self.repeated.extend(due.and_then(parse));
+            self.retried.extend(due.and_then(parse));
         }
     }
 
@@ -97,16 +99,16 @@ impl<'h> Tally<'h> {
             0 => job.times.worked.push(time),
             _ => job.times.failed.push(time),
         }
-        self.mention(event, time, (gave_up, UNKNOWN), missed);
+        self.imply(event, time, (gave_up, UNKNOWN), missed);
     }
 
     pub(super) fn finish(mut self) -> JobHistory {
         let recorders: BTreeSet<&Who> =
             self.losses.iter().map(|it| &*it.event.record.who).collect();
-        self.mentioned.retain(|loss| !recorders.contains(&*loss.event.record.who));
+        self.implied_losses.retain(|loss| !recorders.contains(&*loss.event.record.who));
 
         // A successor reports a loss again if its predecessor did not commit it.
-        let losses = self.mentioned.iter().chain(&self.losses);
+        let losses = self.implied_losses.iter().chain(&self.losses);
         let losses = BTreeMap::from_iter(losses.map(|it| ((it.due.from, it.has_started), it)));
         for loss in losses.into_values() {
             loss.add_to(&mut self.job);
@@ -155,10 +157,10 @@ impl<'h> Tally<'h> {
     }
 
     /// Notes a number of runs that gave up, with their reason, and a number of missed due times.
-    fn mention(&mut self, event: &'h Event, due: Band, gave_up: (u64, &'h str), missed: u64) {
+    fn imply(&mut self, event: &'h Event, due: Band, gave_up: (u64, &'h str), missed: u64) {
         for ((count, reason), has_started) in [(gave_up, true), ((missed, UNKNOWN), false)] {
             if count > 0 {
-                self.mentioned.push(Loss { event, due, count, reason, has_started });
+                self.implied_losses.push(Loss { event, due, count, reason, has_started });
             }
         }
     }

@@ -10,10 +10,10 @@ use super::Event;
 
 const DEPTH_MAX: u8 = 8;
 /// The initial capacity for the fields of an outermost object.
-const FIELDS: usize = 12;
+const FIELDS_CAPACITY: usize = 12;
 
 /// The bytes at which a text ends, or needs serde: a quote, a backslash, control characters.
-const ENDS: [bool; 256] = {
+const ENDS_STRING: [bool; 256] = {
     let mut ends = [false; 256];
     let mut byte = 0;
     while byte < b' ' as usize {
@@ -36,16 +36,16 @@ pub(super) fn event<'a>(
     let mut scanner = Scanner(line);
     let at = scanner.field("{\"v\":2,\"event\":{\"at\":")?;
     let sequence = scanner.field(",\"sequence\":")?;
-    scanner.take(",\"who\":")?;
+    scanner.consume(",\"who\":")?;
     let who = scanner.who(previous_who)?;
     let term = scanner.field(",\"term\":")?;
-    scanner.take(",\"role\":\"")?;
+    scanner.consume(",\"role\":\"")?;
     let role = scanner.text()?;
-    let leader = scanner.name(",\"leader\":")?;
-    let voted_for = scanner.name(",\"voted_for\":")?;
-    scanner.take(",\"kind\":")?;
+    let leader = scanner.nullable_text(",\"leader\":")?;
+    let voted_for = scanner.nullable_text(",\"voted_for\":")?;
+    scanner.consume(",\"kind\":")?;
     let Value::Object(kind) = scanner.value(DEPTH_MAX)? else { return None };
-    scanner.take("}")?;
+    scanner.consume("}")?;
     let wall = if scanner.0 == "}" { None } else { Some(scanner.field(",\"wall_unix_ns\":")?) };
     let event = Event { at, wall, sequence, term, role, leader, voted_for };
     (scanner.0 == "}").then_some((who, event, kind))
@@ -62,14 +62,14 @@ pub(super) fn fields(text: &str) -> serde_json::Result<Fields<'_>> {
 
 impl<'a> Scanner<'a> {
     #[inline]
-    fn take(&mut self, text: &str) -> Option<()> {
+    fn consume(&mut self, text: &str) -> Option<()> {
         self.0 = self.0.strip_prefix(text)?;
         Some(())
     }
 
-    /// Reads the literal `before`, and then a number.
-    fn field(&mut self, before: &str) -> Option<u64> {
-        self.take(before)?;
+    /// Reads the literal `prefix`, and then a number.
+    fn field(&mut self, prefix: &str) -> Option<u64> {
+        self.consume(prefix)?;
         self.number()
     }
 
@@ -83,14 +83,14 @@ impl<'a> Scanner<'a> {
         line.get(..line.len() - self.0.len())
     }
 
-    /// Reads the literal `before`, and then a string, or `null` as `Some(None)`.
+    /// Reads the literal `prefix`, and then a string, or `null` as `Some(None)`.
     #[expect(clippy::option_option, reason = "none could be read, or there is none")]
-    fn name(&mut self, before: &str) -> Option<Option<&'a str>> {
-        self.take(before)?;
-        if self.take("null").is_some() {
+    fn nullable_text(&mut self, prefix: &str) -> Option<Option<&'a str>> {
+        self.consume(prefix)?;
+        if self.consume("null").is_some() {
             return Some(None);
         }
-        self.take("\"")?;
+        self.consume("\"")?;
         self.text().map(Some)
     }
 
@@ -107,7 +107,7 @@ impl<'a> Scanner<'a> {
 
     /// Reads a string whose opening quote is already consumed.
     fn text(&mut self) -> Option<&'a str> {
-        let end = self.0.bytes().position(|byte| ENDS[usize::from(byte)])?;
+        let end = self.0.bytes().position(|byte| ENDS_STRING[usize::from(byte)])?;
         let (text, rest) = self.0.split_at_checked(end)?;
         self.0 = rest.strip_prefix('"')?;
         Some(text)
@@ -116,14 +116,14 @@ impl<'a> Scanner<'a> {
     fn value(&mut self, depth: u8) -> Option<Value<'a>> {
         Some(match self.0.as_bytes().first()? {
             b'"' => {
-                self.take("\"")?;
+                self.consume("\"")?;
                 Value::Text(Cow::Borrowed(self.text()?))
             }
             b'{' => return self.object(depth.checked_sub(1)?),
             b'[' => return self.list(depth.checked_sub(1)?),
-            b'n' => self.take("null").map(|()| Value::Null)?,
-            b't' => self.take("true").map(|()| Value::Flag(true))?,
-            b'f' => self.take("false").map(|()| Value::Flag(false))?,
+            b'n' => self.consume("null").map(|()| Value::Null)?,
+            b't' => self.consume("true").map(|()| Value::Flag(true))?,
+            b'f' => self.consume("false").map(|()| Value::Flag(false))?,
             _ => Value::Number(self.number()?),
         })
     }
@@ -138,44 +138,44 @@ impl<'a> Scanner<'a> {
             return Some(Value::Entry(LogId { term, index }));
         }
 
-        self.take("{")?;
-        if self.take("}").is_some() {
+        self.consume("{")?;
+        if self.consume("}").is_some() {
             return Some(Value::Object(Fields::default()));
         }
 
-        let mut fields = Vec::with_capacity(if depth + 1 == DEPTH_MAX { FIELDS } else { 4 });
+        let mut fields =
+            Vec::with_capacity(if depth + 1 == DEPTH_MAX { FIELDS_CAPACITY } else { 4 });
         loop {
-            self.take("\"")?;
+            self.consume("\"")?;
             let name = Cow::Borrowed(self.text()?);
-            self.take(":")?;
+            self.consume(":")?;
             fields.push((name, self.value(depth)?));
-            if self.take(",").is_none() {
-                self.take("}")?;
+            if self.consume(",").is_none() {
+                self.consume("}")?;
                 return Some(Value::Object(Fields(fields)));
             }
         }
     }
 
-    /// Reads an object of two numbers, each after its literal. Consumes nothing if it does not
-    /// match.
+    /// Reads an object of two numbers, each after its literal. Consumes nothing on a mismatch.
     fn pair(&mut self, first: &str, second: &str) -> Option<(u64, u64)> {
         let mut ahead = Scanner(self.0);
         let pair = (ahead.field(first)?, ahead.field(second)?);
-        ahead.take("}")?;
+        ahead.consume("}")?;
         self.0 = ahead.0;
         Some(pair)
     }
 
     fn list(&mut self, depth: u8) -> Option<Value<'a>> {
-        self.take("[")?;
+        self.consume("[")?;
         let mut items = Vec::new();
-        if self.take("]").is_some() {
+        if self.consume("]").is_some() {
             return Some(Value::List(items));
         }
         loop {
             items.push(self.value(depth)?);
-            if self.take(",").is_none() {
-                self.take("]")?;
+            if self.consume(",").is_none() {
+                self.consume("]")?;
                 return Some(Value::List(items));
             }
         }

@@ -145,8 +145,8 @@ pub(super) fn summary(election: &Election) -> String {
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
         let first = own[0];
         let last = own[own.len() - 1];
-        let unended = if last.elected.is_some() { "won" } else { "campaigned" };
-        let code = last.outcome.as_deref().unwrap_or(unended);
+        let fallback = if last.elected.is_some() { "won" } else { "campaigned" };
+        let code = last.outcome.as_deref().unwrap_or(fallback);
         let round = if matches!(code, "won" | "lost") { last.rounds.last() } else { None };
         let votes = round.and_then(|round| {
             let (yes, (_, all)) = round.granted.zip(round.quorum)?;
@@ -160,8 +160,8 @@ pub(super) fn summary(election: &Election) -> String {
 
         let name = &last.candidate;
         let votes = votes.unwrap_or_default();
-        let place = if code == "won" { 0 } else { results.len() };
-        results.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
+        let position = if code == "won" { 0 } else { results.len() };
+        results.insert(position, format!("{name} {}{votes}{tries}", outcome(code)));
     }
 
     let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
@@ -181,9 +181,9 @@ impl Fact {
 fn event(fact: &Fact, in_term: &str) -> String {
     match fact {
         Fact::Started { amnesiac, quarantine, .. } => {
-            let bound = clause(", withholds votes for ", positive(Some(*quarantine)));
+            let withholds = clause(", withholds votes for ", positive(Some(*quarantine)));
             let disk = if *amnesiac { ", cannot vote until its disk is admitted" } else { "" };
-            format!("starts{bound}{disk}")
+            format!("starts{withholds}{disk}")
         }
         Fact::Stopped { cause } => format!("stops{}", after_colon(cause.as_ref())),
         Fact::RoleChanged { to: Role::Stopped, .. } => "shuts down".to_owned(),

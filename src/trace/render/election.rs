@@ -11,8 +11,8 @@ use crate::trace::time::{Band, length};
 use crate::trace::{Ballot, Fact};
 
 /// Nanoseconds within which a campaign outside any incident joins an election of its term.
-const PAUSE: u64 = 1_000_000_000;
-/// A leader dates the absence of a member from their last contact, up to this long before its stop.
+const GAP_MAX: u64 = 1_000_000_000;
+/// A member's incident begins at its last contact, up to this long before its recorded stop.
 const LAST_CONTACT: Duration = Duration::from_secs(1);
 /// A time without a leader of more nanoseconds than this is no ordinary failover.
 const FAILOVER_MAX: u64 = 5_000_000_000;
@@ -44,15 +44,15 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
     let mut all: Vec<Election> = incidents.iter().map(|one| Election::of(history, one)).collect();
 
     // Date a winner by its election: it may have started while the former leader still led.
-    let decisive = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
-    campaigns.order_by_key(decisive);
+    let time_of = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
+    campaigns.order_by_key(time_of);
 
     // Indexes into `all`, which begins with the incidents: the first incident not yet begun, those
     // in progress, and the election of the previous campaign.
     let (mut next, mut open, mut last) = (0, Vec::new(), None::<usize>);
     for campaign in campaigns.into_iter().filter(|campaign| !campaign.rounds.is_empty()) {
         // First choice: an incident in progress, preferably a leader change.
-        let now = decisive(&campaign);
+        let now = time_of(&campaign);
         let begun = incidents.partition_point(|incident| incident.from <= now);
         open.extend(std::mem::replace(&mut next, begun)..begun);
         open.retain(|at| incidents[*at].until.is_none_or(|until| now <= until));
@@ -60,7 +60,7 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
 
         // Second choice: the previous election or the next incident, if close and of the same term.
         let time = Band::new(campaign.at.0, campaign.end().0);
-        let around = Band::new(time.from.saturating_sub(PAUSE), time.to.saturating_add(PAUSE));
+        let around = Band::new(time.from.saturating_sub(GAP_MAX), time.to.saturating_add(GAP_MAX));
         let mut near = last.into_iter().chain(Some(begun).filter(|at| *at < incidents.len()));
         let near =
             near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
@@ -94,7 +94,7 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
         last = Some(at);
     }
 
-    // An orderly shutdown of the whole group is its state, and no outage.
+    // After an orderly shutdown of the whole group, the lack of a leader is not an outage.
     if history.health().status == Status::Stopped {
         all.retain(|election| !election.is_open() || !election.campaigns.is_empty());
     }

@@ -102,18 +102,18 @@ pub(super) fn lane(history: &History, node: &Name) -> Lane {
 /// Returns the bands of the work's lane, in the order of [`WORK`]. In the sorted times `troubled`,
 /// some job hung or kept failing.
 pub(super) fn work(history: &History, troubled: &[Band]) -> [Vec<Band>; 6] {
-    let of = |kinds: &[Work]| {
+    let bands_of = |kinds: &[Work]| {
         let stretches = history.work.iter().filter(|stretch| kinds.contains(&stretch.work));
         stretches.map(|stretch| Band::new(stretch.from.0, stretch.until.0)).collect()
     };
 
-    let running: Vec<Band> = of(&[Work::Running]);
+    let running: Vec<Band> = bands_of(&[Work::Running]);
     let troubled = running.iter().flat_map(|run| within(troubled, *run)).collect();
     [
         running,
-        of(&[Work::Idle]),
-        of(&[Work::Unrecorded, Work::Unobserved]),
-        of(&[Work::Unproven]),
+        bands_of(&[Work::Idle]),
+        bands_of(&[Work::Unrecorded, Work::Unobserved]),
+        bands_of(&[Work::Unproven]),
         history.failures().map(|at| Band::new(at.0, at.0)).collect(),
         troubled,
     ]
@@ -164,28 +164,28 @@ impl LaneBuilder<'_> {
             // The member's periodic report, which restates its role, lease and work.
             Fact::Alive(sign) => {
                 role = Some(sign.role);
-                self.switch("lease", sign.is_exclusive, at);
-                self.switch("work", sign.is_working, at);
+                self.set_active("lease", sign.is_exclusive, at);
+                self.set_active("work", sign.is_working, at);
             }
             // Both say for how long a lease grant may still bind this node.
-            Fact::Started { quarantine: bound, .. }
-            | Fact::VoteCast { remaining: Some(bound), .. }
-                if !bound.is_zero() =>
+            Fact::Started { quarantine: grant, .. }
+            | Fact::VoteCast { remaining: Some(grant), .. }
+                if !grant.is_zero() =>
             {
-                self.add("promise", at, event.at.after(*bound).0);
+                self.add("promise", at, event.at.after(*grant).0);
             }
-            Fact::Exclusive { .. } => self.switch("lease", true, at),
+            Fact::Exclusive { .. } => self.set_active("lease", true, at),
             Fact::GuardRevoked { .. } | Fact::LeadershipEnded { .. } => {
-                self.switch("lease", false, at);
+                self.set_active("lease", false, at);
             }
-            Fact::WorkStarted => self.switch("work", true, at),
-            Fact::WorkEnded { .. } => self.switch("work", false, at),
+            Fact::WorkStarted => self.set_active("work", true, at),
+            Fact::WorkEnded { .. } => self.set_active("work", false, at),
             Fact::Paused { lag } => self.add("pause", at.saturating_sub(nanos(*lag)), at),
             Fact::PersistStalled { outstanding } => {
-                self.switch("write", true, event.at.before(*outstanding).0);
+                self.set_active("write", true, event.at.before(*outstanding).0);
             }
             Fact::PersistEnded { took, error, .. } => {
-                self.switch("write", false, at);
+                self.set_active("write", false, at);
                 let class = if error.is_some() { "failed" } else { "write" };
                 self.add(class, at.saturating_sub(nanos(*took)), at);
             }
@@ -203,7 +203,7 @@ impl LaneBuilder<'_> {
     }
 
     /// Starts or ends a band of `class`, unless it is already in that state.
-    fn switch(&mut self, class: &'static str, is_on: bool, at: u64) {
+    fn set_active(&mut self, class: &'static str, is_on: bool, at: u64) {
         match (self.open.iter().position(|(open, _)| *open == class), is_on) {
             (None, true) => self.open.push((class, at)),
             (Some(place), false) => {

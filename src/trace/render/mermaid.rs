@@ -27,12 +27,12 @@ struct Diagram<'d> {
 impl Diagram<'_> {
     /// Writes one group: its members, notes on its worst downtimes, and its first few elections.
     fn write(&mut self) {
-        let (elections, rest) = self.group.first();
+        let (elections, rest) = self.group.first_elections();
         for name in &self.group.nodes {
-            self.line(&format!("participant {} as {}", self.id(name), plain(name)));
+            self.line(&format!("participant {} as {}", self.id(name), escaped(name)));
         }
 
-        for downtime in self.group.worst().0 {
+        for downtime in self.group.worst_downtimes().0 {
             let what = describe::downtime(self.group, downtime);
             self.note(&format!("At {}, {}: {what}", clock(downtime.time.from), downtime.label()));
         }
@@ -56,7 +56,7 @@ impl Diagram<'_> {
 
     fn note(&mut self, text: &str) {
         let (group, last) = (self.number, self.group.nodes.len().saturating_sub(1));
-        self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", plain(text)));
+        self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", escaped(text)));
     }
 
     fn election(&mut self, election: &Election) {
@@ -72,10 +72,10 @@ impl Diagram<'_> {
             }
         }
 
-        let (Some(led), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
-        let after = length(led.since.0.saturating_sub(election.time.from));
-        let text = format!("leader of T{}, {after} after the first campaign", led.term);
-        self.line(&format!("Note over {}: {text}", self.id(&led.leader)));
+        let (Some(winner), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
+        let after = length(winner.since.0.saturating_sub(election.time.from));
+        let text = format!("leader of T{}, {after} after the first campaign", winner.term);
+        self.line(&format!("Note over {}: {text}", self.id(&winner.leader)));
     }
 
     /// Draws a round's requests, then its replies. `handled` is when the voter received and
@@ -90,7 +90,7 @@ impl Diagram<'_> {
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
         votes.order_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
-            let (voter, text) = (self.id(&vote.voter), plain(&describe::answer(&vote.answer).1));
+            let (voter, text) = (self.id(&vote.voter), escaped(&describe::answer(&vote.answer).1));
             let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();
             self.line(&match vote.handled {
                 Some(_) => format!("{voter}-->>{candidate}: {text}{took}"),
@@ -101,7 +101,7 @@ impl Diagram<'_> {
 }
 
 /// Escapes everything that is special in Mermaid or HTML as a numeric entity.
-fn plain(text: &str) -> String {
+fn escaped(text: &str) -> String {
     // `end` is a Mermaid keyword, so all of its letters are escaped.
     let is_keyword = text.trim().eq_ignore_ascii_case("end");
     let escape = |c: char| match !is_keyword && (c.is_alphanumeric() || " .,-_/()".contains(c)) {

@@ -23,11 +23,11 @@ pub(super) struct Message {
 
 /// Returns the election's arrows in the order of sending. Nodes without a lane are skipped.
 pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> {
-    let mut found = Vec::new();
+    let mut arrows = Vec::new();
     let mut add = |from, to, sent: Moment, arrived: Option<Moment>, class, note: &str| {
         let (Some(from), Some(to)) = (group.node(from), group.node(to)) else { return };
         let (arrived, note) = (arrived.map(|at| at.max(sent).0), note.to_owned());
-        found.push(Message { from, to, sent: sent.0, arrived, class, note });
+        arrows.push(Message { from, to, sent: sent.0, arrived, class, note });
     };
 
     // Vote requests and their responses. `asked` and `returned` are the candidate's times, and
@@ -48,29 +48,29 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
         }
     }
 
-    // A hand-over, the first call of the new leader, and its acknowledgements.
+    // A transfer, the new leader's first message, and its acknowledgements.
     // Remember when each was sent, and draw it at the event that shows its arrival.
-    let (mut called, mut acknowledged, mut handed) = (HashMap::new(), HashMap::new(), None);
+    let (mut elected_at, mut acked_at, mut handed) = (HashMap::new(), HashMap::new(), None);
     for event in group.events(election.whole().widened()) {
-        let (me, at) = (event.node(), event.at);
+        let (node, at) = (event.node(), event.at);
         let mut sent = None;
         match &event.record.fact {
-            Fact::TransferStarted { .. } => handed = Some((me, at)),
+            Fact::TransferStarted { .. } => handed = Some((node, at)),
             Fact::ElectionStarted { trigger, .. } if *trigger == "transfer" => sent = handed.take(),
-            Fact::Elected { .. } => _ = called.insert(me, at),
-            Fact::LeaderKnown { leader } if leader != me => {
-                sent = called.get(leader).map(|at| (leader, *at));
+            Fact::Elected { .. } => _ = elected_at.insert(node, at),
+            Fact::LeaderKnown { leader } if leader != node => {
+                sent = elected_at.get(leader).map(|at| (leader, *at));
             }
-            Fact::Acknowledged { leader, .. } => _ = acknowledged.insert((me, leader), at),
+            Fact::Acknowledged { leader, .. } => _ = acked_at.insert((node, leader), at),
             Fact::AcknowledgementReceived { follower, .. } => {
-                sent = acknowledged.remove(&(follower, me)).map(|at| (follower, at));
+                sent = acked_at.remove(&(follower, node)).map(|at| (follower, at));
             }
             _ => {}
         }
         if let Some((from, sent)) = sent {
-            add(from, me, sent, Some(at), "say", "");
+            add(from, node, sent, Some(at), "say", "");
         }
     }
-    found.order_by_key(|message| message.sent);
-    found
+    arrows.order_by_key(|message| message.sent);
+    arrows
 }

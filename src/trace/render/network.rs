@@ -31,11 +31,11 @@ fn network(graph: &Graph) -> String {
     order.order_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
-    let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
+    let indexes: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
 
     let (mut arrows, mut edges) = (Vec::new(), Vec::new());
     for (ends, edge) in &graph.edges {
-        let Some((from, to)) = numbers.get(&ends.0).zip(numbers.get(&ends.1)) else { continue };
+        let Some((from, to)) = indexes.get(&ends.0).zip(indexes.get(&ends.1)) else { continue };
         arrows.push(Arrow::new(*from, *to, width(&edge.label()) + 14.0));
         edges.push((edge, ends));
     }
@@ -54,17 +54,17 @@ fn network(graph: &Graph) -> String {
         picture.arrow(arrow, edge, ends);
     }
     for (place, name) in layout.places.iter().zip(&order) {
-        picture.place(place, name);
+        picture.node_box(place, name);
     }
 
     // List the findings below the graph, and grow the image to fit them.
-    let (mut wide, mut y) = (layout.width, layout.height + 14.0);
+    let (mut image_width, mut y) = (layout.width, layout.height + 14.0);
     let more = (left_out > 0).then(|| format!("{left_out} more with fewer requests are not shown"));
     for line in graph.findings().into_iter().chain(more) {
         picture.svg.text("ink", 20.0, y, f64::MAX, &line);
-        (wide, y) = (wide.max(width(&line) + 40.0), y + 18.0);
+        (image_width, y) = (image_width.max(width(&line) + 40.0), y + 18.0);
     }
-    picture.svg.svg(&format!("Call graph of {} requests", graph.requests), wide, y, STYLE)
+    picture.svg.svg(&format!("Call graph of {} requests", graph.requests), image_width, y, STYLE)
 }
 
 fn subtitle(graph: &Graph, name: &Name) -> String {
@@ -96,11 +96,11 @@ impl Picture<'_> {
             () => "way",
         };
         let share = edge.cost.took.as_secs_f64() / self.longest.max(f64::MIN_POSITIVE);
-        let wide = 1.0 + 4.0 * share.sqrt();
+        let stroke_width = 1.0 + 4.0 * share.sqrt();
         let (x, y) = arrow.end;
         let _ = writeln!(
             self.svg.0,
-            "<path class=\"{class}\" stroke-width=\"{wide:.1}\" d=\"{}\"/>\
+            "<path class=\"{class}\" stroke-width=\"{stroke_width:.1}\" d=\"{}\"/>\
              <path class=\"{class} tip\" d=\"M{x:.1} {y:.1}l-9 -5v10z\"/>",
             arrow.path
         );
@@ -108,8 +108,7 @@ impl Picture<'_> {
         self.svg.text(class, arrow.label.0, arrow.label.1, f64::MAX, &edge.label());
     }
 
-    /// Draws a node's box.
-    fn place(&mut self, place: &Place, name: &Name) {
+    fn node_box(&mut self, place: &Place, name: &Name) {
         let Some(node) = self.graph.nodes.get(name) else { return };
         let class = match () {
             () if self.graph.leader.as_ref() == Some(name) => "box leads",
@@ -117,14 +116,14 @@ impl Picture<'_> {
             () => "box",
         };
         let single = if self.single.contains(name) { " single" } else { "" };
-        let round = if node.is_asked { 18 } else { 4 };
+        let corner_radius = if node.is_asked { 18 } else { 4 };
         let Place { x, y, width, height, .. } = place;
         let _ = writeln!(
             self.svg.0,
-            r#"<rect class="{class}{single}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{round}"/>"#
+            r#"<rect class="{class}{single}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{corner_radius}"/>"#
         );
-        let (middle, half) = (x + width / 2.0, y + height / 2.0);
-        self.svg.text("ink name middle", middle, half - 3.0, *width, &printable(name));
-        self.svg.text("soft middle", middle, half + 12.0, *width, &subtitle(self.graph, name));
+        let (mid_x, mid_y) = (x + width / 2.0, y + height / 2.0);
+        self.svg.text("ink name middle", mid_x, mid_y - 3.0, *width, &printable(name));
+        self.svg.text("soft middle", mid_x, mid_y + 12.0, *width, &subtitle(self.graph, name));
     }
 }

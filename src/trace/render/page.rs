@@ -56,8 +56,8 @@ pub(super) fn page(chart: &Chart) -> String {
 
     // Fill the placeholders in one pass, so that inserted text is never taken for a placeholder.
     let (mut page, mut rest) = (String::new(), TEMPLATE);
-    for (place, text) in parts {
-        let (before, after) = rest.split_once(place).unwrap_or((rest, ""));
+    for (placeholder, text) in parts {
+        let (before, after) = rest.split_once(placeholder).unwrap_or((rest, ""));
         page += before;
         page += &text;
         rest = after;
@@ -245,7 +245,7 @@ fn job_lanes(group: &GroupChart, view: Viewport) -> Vec<JobData> {
 }
 
 fn figures(group: &GroupChart, view: Viewport) -> Vec<(u64, u64, String)> {
-    let figures = group.figures().into_iter();
+    let figures = group.outage_labels().into_iter();
     figures.map(|(time, text)| (view.at(time.from), view.at(time.to), text)).collect()
 }
 
@@ -300,24 +300,24 @@ fn is_noise(event: &Event) -> bool {
 /// with the longest outages.
 fn selection(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
-    let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
+    let (mut selected, mut event_count) = (vec![(false, false); order.len()], 0);
     order.order_by_key(|(at, election)| {
         // A downtime has its own row in the list unless a single election accounts for it. The
         // elections within one, as in a run of failures, must not crowd out the other rows.
         let is_nested =
             downtime_index(group, election).is_some_and(|at| group.downtimes[at].has_own_row);
         let leaderless = election.outage.as_ref().map(|(time, _)| time.len());
-        Reverse((at + 1 == detailed.len(), !is_nested, leaderless))
+        Reverse((at + 1 == selected.len(), !is_nested, leaderless))
     });
 
     // Spend the budget of events in that order.
     for (rank, (at, election)) in order.into_iter().enumerate() {
         let events = group.events(election.time.widened()).len();
-        let fits = listed + events <= EVENTS_MAX;
-        listed += if fits { events } else { 0 };
-        detailed[at] = (fits, rank < REVIEWS_MAX);
+        let fits = event_count + events <= EVENTS_MAX;
+        event_count += if fits { events } else { 0 };
+        selected[at] = (fits, rank < REVIEWS_MAX);
     }
-    detailed
+    selected
 }
 
 /// Returns an election's entry in the page's list, without rounds or review.

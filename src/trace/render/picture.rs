@@ -15,8 +15,7 @@ const RIGHT: f64 = 16.0;
 const LANE: f64 = 56.0;
 const WORK_LANE: f64 = 18.0;
 const ROWS_MAX: usize = 12;
-/// The most outages that are labelled on one axis.
-const NAMED_MAX: usize = 30;
+const OUTAGE_LABELS_MAX: usize = 30;
 /// The fraction of its arrow that is drawn for a lost message.
 const STUB: f64 = 0.35;
 const ARROWS_MAX: usize = 600;
@@ -40,7 +39,7 @@ struct Picture {
 impl Picture {
     fn group(&mut self, group: &GroupChart) {
         // The first few elections get a card. `rest` counts the others.
-        let (elections, rest) = group.first();
+        let (elections, rest) = group.first_elections();
 
         // An overview adds nothing if one election's card covers the same time.
         if !matches!(&elections[..], [one] if one.time.widened() == group.shown) {
@@ -69,7 +68,7 @@ impl Picture {
         self.y += 18.0;
     }
 
-    /// Draws the whole time: a bar for each leadership (*era*), above low lanes.
+    /// Draws the whole time: a bar for each leadership (*era*), above a compact lane per member.
     fn overview(&mut self, group: &GroupChart) {
         let axis = Axis { time: group.shown, left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
@@ -115,20 +114,20 @@ impl Picture {
                 self.svg.rect(class, strip, top, bottom - top);
             }
         }
-        self.name_outages(group, axis, top - 5.0);
+        self.label_outages(group, axis, top - 5.0);
         self.work(group, axis, first - WORK_LANE / 2.0);
 
-        let is_low = height < LANE;
+        let is_compact = height < LANE;
         for (node, (lane, name)) in group.lanes.iter().zip(labels(&group.nodes)).enumerate() {
             let middle = first + height * (node as f64 + 0.5);
             self.svg.text("ink end", LEFT - 8.0, middle + 4.0, LEFT - 12.0, &name);
-            let details = DETAILS.iter().filter(|mark| !is_low || mark.0 == "pause");
-            for (at, Mark(class, _, y, tall)) in ROLES.iter().chain(details).enumerate() {
+            let details = DETAILS.iter().filter(|mark| !is_compact || mark.0 == "pause");
+            for (at, Mark(class, _, y, thickness)) in ROLES.iter().chain(details).enumerate() {
                 let (Some(bands), is_role) = (lane.get(class), at < ROLES.len()) else { continue };
-                let scale = if is_low { 13.0 / tall.max(18.0) } else { 1.0 };
+                let scale = if is_compact { 13.0 / thickness.max(18.0) } else { 1.0 };
                 let bands = if is_role { &axis.downsample(bands) } else { bands };
                 for strip in axis.strips(bands) {
-                    self.svg.rect(class, strip, middle + y * scale, tall * scale);
+                    self.svg.rect(class, strip, middle + y * scale, thickness * scale);
                 }
             }
         }
@@ -148,15 +147,15 @@ impl Picture {
 
     /// Lists the worst times without work, each with its start, length and description.
     fn downtimes(&mut self, group: &GroupChart) {
-        const FIGURE: f64 = 104.0;
-        const TEXT: f64 = 360.0;
-        let (downtimes, rest) = group.worst();
+        const LENGTH_X: f64 = 104.0;
+        const TEXT_X: f64 = 360.0;
+        let (downtimes, rest) = group.worst_downtimes();
         for downtime in downtimes {
             let y = self.y + 11.0;
             let what = describe::downtime(group, downtime);
-            self.svg.text("soft", RIGHT, y, FIGURE - RIGHT, &clock(downtime.time.from));
-            self.svg.text("alarm", FIGURE, y, TEXT - FIGURE, &downtime.label());
-            self.svg.text("ink", TEXT, y, WIDTH - RIGHT - TEXT, &what);
+            self.svg.text("soft", RIGHT, y, LENGTH_X - RIGHT, &clock(downtime.time.from));
+            self.svg.text("alarm", LENGTH_X, y, TEXT_X - LENGTH_X, &downtime.label());
+            self.svg.text("ink", TEXT_X, y, WIDTH - RIGHT - TEXT_X, &what);
             self.y += 18.0;
         }
 
@@ -167,11 +166,11 @@ impl Picture {
     }
 
     /// Labels outages with their lengths, the longest first, where there is room.
-    fn name_outages(&mut self, group: &GroupChart, axis: &Axis, y: f64) {
-        let figures = group.figures();
-        let visible = figures.iter().filter(|(time, _)| time.meets(axis.time));
+    fn label_outages(&mut self, group: &GroupChart, axis: &Axis, y: f64) {
+        let outages = group.outage_labels();
+        let visible = outages.iter().filter(|(time, _)| time.meets(axis.time));
         let mut taken = LabelSpace::default();
-        for (time, text) in visible.take(NAMED_MAX) {
+        for (time, text) in visible.take(OUTAGE_LABELS_MAX) {
             let x = (axis.x(time.from) + axis.x(time.to) - width(text)) / 2.0;
             let x = x.min(WIDTH - RIGHT - width(text)).max(RIGHT);
             if taken.claim(x, y, text) {
@@ -231,10 +230,10 @@ impl Picture {
 
     /// Draws a table of votes, with a row per round and a column per node.
     fn votes(&mut self, group: &GroupChart, election: &Election) {
-        const ROUND: f64 = 170.0;
+        const TITLE_WIDTH: f64 = 170.0;
         let rows = election.rows();
-        let column = (WIDTH - 2.0 * RIGHT - ROUND) / group.nodes.len().max(1) as f64;
-        let x = |node| group.node(node).map(|node| RIGHT + ROUND + column * node as f64);
+        let column = (WIDTH - 2.0 * RIGHT - TITLE_WIDTH) / group.nodes.len().max(1) as f64;
+        let x = |node| group.node(node).map(|node| RIGHT + TITLE_WIDTH + column * node as f64);
         for name in group.nodes.iter().filter(|_| !rows.is_empty()) {
             self.svg.text("soft", x(name).unwrap_or(0.0), self.y + 10.0, column - 6.0, name);
         }
@@ -243,7 +242,7 @@ impl Picture {
         for (round, times) in rows.iter().take(ROWS_MAX) {
             let y = self.y + 13.0;
             self.svg.line("line", (RIGHT, self.y), (WIDTH - RIGHT, self.y));
-            self.svg.text("ink", RIGHT, y, ROUND - 4.0, &describe::round(round, *times));
+            self.svg.text("ink", RIGHT, y, TITLE_WIDTH - 4.0, &describe::round(round, *times));
             if let Some(x) = x(&round.candidate) {
                 self.svg.text("soft", x, y, column - 6.0, "asks");
             }

@@ -1,4 +1,4 @@
-//! SVG drawing primitives and the time axis, which maps bands to strips of pixels.
+//! SVG drawing primitives, and the axis that maps time ranges (`Band`s) to pixel ranges (strips).
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use crate::trace::{Name, printable};
 /// The style sheet of every drawing. A `class` argument names CSS classes, such as those in it.
 pub(super) const MARKS: &str = include_str!("marks.css");
 /// The average character width, as a fraction of the font size.
-const CHARACTER: f64 = 0.56;
+const CHAR_WIDTH: f64 = 0.56;
 
 /// Maps `time`, in Unix nanoseconds, to the `width` pixels from `left` on.
 #[derive(Debug, Clone, Copy)]
@@ -37,52 +37,52 @@ impl Axis {
         strips
     }
 
-    /// If there are very many bands, divides the axis into `PLACES` buckets and returns those that
+    /// If there are very many bands, divides the axis into `BUCKETS` buckets and returns those that
     /// are more than half covered. `strips` gives each band at least a pixel, so many brief states
     /// would otherwise fill a lane.
     pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
-        const PLACES: u64 = 800;
-        let bucket_width = self.time.len() / PLACES;
-        if bands.len() < PLACES as usize || bucket_width == 0 {
+        const BUCKETS: u64 = 800;
+        let bucket_width = self.time.len() / BUCKETS;
+        if bands.len() < BUCKETS as usize || bucket_width == 0 {
             return bands.to_vec();
         }
         let bucket = |at: u64| {
             let from = self.time.from + at * bucket_width;
             Band { from, to: from + bucket_width }
         };
-        let mut covered = vec![0; PLACES as usize];
+        let mut covered = vec![0; BUCKETS as usize];
         for band in bands.iter().filter(|band| band.meets(self.time)) {
             let first = band.from.saturating_sub(self.time.from) / bucket_width;
-            for at in (first..PLACES).take_while(|at| bucket(*at).from < band.to) {
+            for at in (first..BUCKETS).take_while(|at| bucket(*at).from < band.to) {
                 let (from, to) = (band.from.max(bucket(at).from), band.to.min(bucket(at).to));
                 covered[at as usize] += to.saturating_sub(from);
             }
         }
-        (0..PLACES).filter(|at| covered[*at as usize] > bucket_width / 2).map(bucket).collect()
+        (0..BUCKETS).filter(|at| covered[*at as usize] > bucket_width / 2).map(bucket).collect()
     }
 
     /// Returns up to seven ticks, labelled relative to `origin` or with the time of day.
     pub(super) fn ticks(&self, origin: Option<u64>) -> Vec<(f64, String)> {
         // Choose a round step: 1, 2 or 5 times a power of ten, or a clock unit from 5 minutes on.
         let steps = (0..19).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)));
-        let minutes = [60, 300, 900, 3600, 10_800, 21_600, 43_200, 86_400, 604_800]
+        let clock_steps = [60, 300, 900, 3600, 10_800, 21_600, 43_200, 86_400, 604_800]
             .map(|seconds| seconds * 1_000_000_000);
         let is_short = self.time.len() < 300_000_000_000;
         let fits = |step: &u64| self.time.len() / step < 7;
         let step = match is_short || origin.is_some() {
             true => steps.clone().find(fits),
-            false => minutes.into_iter().find(fits).or(steps.clone().find(fits)),
+            false => clock_steps.into_iter().find(fits).or(steps.clone().find(fits)),
         };
         let Some(step) = step else { return Vec::new() };
 
         // Align the ticks so that one falls on the origin.
-        let zero = origin.unwrap_or_default() % step;
-        let first = self.time.from.saturating_sub(zero).div_ceil(step).saturating_mul(step);
+        let phase = origin.unwrap_or_default() % step;
+        let first = self.time.from.saturating_sub(phase).div_ceil(step).saturating_mul(step);
         let all =
-            std::iter::successors(Some(first.saturating_add(zero)), |at| at.checked_add(step));
+            std::iter::successors(Some(first.saturating_add(phase)), |at| at.checked_add(step));
         let all = all.take_while(|at| *at <= self.time.to);
 
-        let name = |at: u64| match origin {
+        let label = |at: u64| match origin {
             Some(origin) if at == origin => "0".to_owned(),
             Some(origin) if at < origin => format!("-{}", length(origin - at)),
             Some(origin) => length(at - origin),
@@ -92,7 +92,7 @@ impl Axis {
             }
             None => clock(at).chars().take(8).collect(),
         };
-        all.map(|at| (self.x(at), name(at))).collect()
+        all.map(|at| (self.x(at), label(at))).collect()
     }
 }
 
@@ -158,7 +158,7 @@ impl Svg {
     /// Draws text, truncated to `width`. A `class` ending in `end` or `middle` sets the anchor.
     pub(super) fn text(&mut self, class: &str, x: f64, y: f64, width: f64, text: &str) {
         let size = if class.contains("title") { 15.0 } else { 11.0 };
-        let text = escape(&cut(&printable(text), width / (size * CHARACTER)));
+        let text = escape(&ellipsize(&printable(text), width / (size * CHAR_WIDTH)));
         let _ = writeln!(self.0, r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{text}</text>"#);
     }
 
@@ -176,31 +176,31 @@ impl Svg {
 
 /// Returns lane labels. Long names lose their common prefix, so that they differ when cut.
 pub(super) fn labels(names: &[Name]) -> Vec<String> {
-    const MOST: usize = 11;
-    let is_short = |name: &Name| name.chars().count() <= MOST;
+    const LEN_MAX: usize = 11;
+    let is_short = |name: &Name| name.chars().count() <= LEN_MAX;
     let (Some(first), false) = (names.first(), names.len() < 2 || names.iter().all(is_short))
     else {
         return names.iter().map(ToString::to_string).collect();
     };
-    let same = |name: &Name| first.chars().zip(name.chars()).take_while(|(a, b)| a == b).count();
-    let same = names[1..].iter().map(same).min().unwrap_or_default();
-    let rest = |name: &Name| name.chars().skip(same).collect::<String>();
-    let mark = if same > 0 { "…" } else { "" };
-    names.iter().map(|name| format!("{mark}{}", rest(name))).collect()
+    let shared = |name: &Name| first.chars().zip(name.chars()).take_while(|(a, b)| a == b).count();
+    let shared = names[1..].iter().map(shared).min().unwrap_or_default();
+    let rest = |name: &Name| name.chars().skip(shared).collect::<String>();
+    let ellipsis = if shared > 0 { "…" } else { "" };
+    names.iter().map(|name| format!("{ellipsis}{}", rest(name))).collect()
 }
 
 /// Estimates the width of normal text in pixels.
 pub(super) fn width(text: &str) -> f64 {
-    text.chars().count() as f64 * 11.0 * CHARACTER
+    text.chars().count() as f64 * 11.0 * CHAR_WIDTH
 }
 
-fn cut(text: &str, characters: f64) -> String {
+fn ellipsize(text: &str, characters: f64) -> String {
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
-    let most = characters.max(1.0) as usize;
-    if text.chars().count() <= most {
+    let len_max = characters.max(1.0) as usize;
+    if text.chars().count() <= len_max {
         return text.to_owned();
     }
-    text.chars().take(most.saturating_sub(1)).chain(['…']).collect()
+    text.chars().take(len_max.saturating_sub(1)).chain(['…']).collect()
 }
 
 /// Escapes for HTML and XML, including attributes. Replaces characters that XML forbids.

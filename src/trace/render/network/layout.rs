@@ -7,13 +7,11 @@ use crate::trace::sorting::OrderBy;
 
 const MARGIN: f64 = 20.0;
 const GAP: f64 = 22.0;
-/// The width reserved for an arrow's curve.
-const BEND: f64 = 90.0;
+const CURVE_WIDTH: f64 = 90.0;
 /// The height of an incoming arrow with its label.
-const PORT: f64 = 21.0;
-const BOX: f64 = 42.0;
-/// The height of an arrow that passes through a column.
-const PASSAGE: f64 = 12.0;
+const PORT_HEIGHT: f64 = 21.0;
+const BOX_HEIGHT: f64 = 42.0;
+const PASSAGE_HEIGHT: f64 = 12.0;
 
 pub(super) struct Layout {
     pub(super) places: Vec<Place>,
@@ -22,7 +20,7 @@ pub(super) struct Layout {
     pub(super) height: f64,
 }
 
-/// A box, or a passage for an arrow that goes further.
+/// A node's box, or a *passage*: the space for an arrow that crosses a column (a dummy vertex).
 #[derive(Debug, Default, Clone)]
 pub(super) struct Place {
     pub(super) x: f64,
@@ -31,54 +29,53 @@ pub(super) struct Place {
     pub(super) height: f64,
     column: usize,
     /// The indexes of the places from which forward arrows lead here.
-    before: Vec<usize>,
+    sources: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Arrow {
     from: usize,
     to: usize,
-    /// The width in pixels that is reserved for the label.
-    room: f64,
+    label_width: f64,
     /// Whether the arrow closes a cycle. It is then routed below the graph.
     is_back: bool,
     /// The passages that the arrow runs through, as indexes into `Layout::places`.
-    over: Vec<usize>,
+    passages: Vec<usize>,
     pub(super) path: String,
     pub(super) end: (f64, f64),
     pub(super) label: (f64, f64),
 }
 
 impl Arrow {
-    pub(super) fn new(from: usize, to: usize, room: f64) -> Arrow {
-        Arrow { from, to, room, ..Arrow::default() }
+    pub(super) fn new(from: usize, to: usize, label_width: f64) -> Arrow {
+        Arrow { from, to, label_width, ..Arrow::default() }
     }
 }
 
 impl Layout {
     /// Lays out boxes of the given widths. Arrows refer to them by index.
     pub(super) fn of(boxes: &[f64], mut arrows: Vec<Arrow>) -> Layout {
-        let place = |width: &f64| Place { width: *width, height: BOX, ..Place::default() };
+        let place = |width: &f64| Place { width: *width, height: BOX_HEIGHT, ..Place::default() };
         let mut places: Vec<Place> = boxes.iter().map(place).collect();
-        mark_back(places.len(), &mut arrows);
+        mark_back_edges(places.len(), &mut arrows);
         set_columns(&mut places, &arrows);
 
         // Reserve a passage in each column that an arrow crosses.
         for arrow in arrows.iter_mut().filter(|arrow| !arrow.is_back) {
             let mut last = arrow.from;
             for column in places[arrow.from].column + 1..places[arrow.to].column {
-                let before = vec![last];
+                let sources = vec![last];
                 last = places.len();
-                places.push(Place { column, before, height: PASSAGE, ..Place::default() });
-                arrow.over.push(last);
+                places.push(Place { column, sources, height: PASSAGE_HEIGHT, ..Place::default() });
+                arrow.passages.push(last);
             }
-            places[arrow.to].before.push(last);
+            places[arrow.to].sources.push(last);
         }
 
         // Make each box tall enough for its incoming arrows.
         for (at, place) in places.iter_mut().enumerate().take(boxes.len()) {
             let ports = arrows.iter().filter(|arrow| arrow.to == at).count();
-            place.height = BOX.max(PORT * ports as f64 + 8.0);
+            place.height = BOX_HEIGHT.max(PORT_HEIGHT * ports as f64 + 8.0);
         }
 
         let mut layout = Layout { places, arrows, width: 0.0, height: 0.0 };
@@ -94,37 +91,39 @@ impl Layout {
         let mut x = MARGIN;
         let mut columns: Vec<Vec<usize>> = Vec::new();
         for column in 0..=last {
-            let mut here: Vec<usize> =
+            let mut in_column: Vec<usize> =
                 (0..self.places.len()).filter(|at| self.places[*at].column == column).collect();
             let middle = |at: &usize| self.places[*at].y + self.places[*at].height / 2.0;
-            let pull = |at: &usize| {
-                let before = &self.places[*at].before;
-                before.iter().map(middle).sum::<f64>() / before.len().max(1) as f64
+            let mean_source_y = |at: &usize| {
+                let sources = &self.places[*at].sources;
+                sources.iter().map(middle).sum::<f64>() / sources.len().max(1) as f64
             };
-            here.order_by(|one, other| pull(one).total_cmp(&pull(other)));
+            in_column.order_by(|one, other| mean_source_y(one).total_cmp(&mean_source_y(other)));
 
             // Leave room on the left for the curves and labels of incoming arrows.
-            let labels = self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
-            let labels = labels.map(|arrow| arrow.room).fold(0.0, f64::max);
-            x += if labels > 0.0 { labels + BEND } else { 0.0 };
-            let wide = here.iter().map(|at| self.places[*at].width).fold(0.0, f64::max);
+            let incoming =
+                self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
+            let label_width = incoming.map(|arrow| arrow.label_width).fold(0.0, f64::max);
+            x += if label_width > 0.0 { label_width + CURVE_WIDTH } else { 0.0 };
+            let column_width =
+                in_column.iter().map(|at| self.places[*at].width).fold(0.0, f64::max);
             let mut y = MARGIN;
-            for at in &here {
+            for at in &in_column {
                 let place = &mut self.places[*at];
-                (place.x, place.y, place.width) = (x, y, wide);
+                (place.x, place.y, place.width) = (x, y, column_width);
                 y += place.height + GAP;
             }
-            x += wide;
+            x += column_width;
             self.height = self.height.max(y);
-            columns.push(here);
+            columns.push(in_column);
         }
         self.width = x + MARGIN;
 
         // Centre each column vertically.
         for column in columns {
             let end = column.last().map_or(0.0, |at| self.places[*at].y + self.places[*at].height);
-            let down = (self.height - GAP - end) / 2.0;
-            column.iter().for_each(|at| self.places[*at].y += down);
+            let shift = (self.height - GAP - end) / 2.0;
+            column.iter().for_each(|at| self.places[*at].y += shift);
         }
     }
 
@@ -133,56 +132,57 @@ impl Layout {
     fn route(&mut self) {
         let middle = |place: &Place| place.y + place.height / 2.0;
         for to in 0..self.places.len() {
-            let mut here: Vec<usize> =
+            let mut incoming: Vec<usize> =
                 (0..self.arrows.len()).filter(|at| self.arrows[*at].to == to).collect();
-            let source = |at: &usize| {
+            let source_y = |at: &usize| {
                 let arrow = &self.arrows[*at];
-                middle(&self.places[arrow.over.last().copied().unwrap_or(arrow.from)])
+                middle(&self.places[arrow.passages.last().copied().unwrap_or(arrow.from)])
             };
-            here.order_by(|one, other| source(one).total_cmp(&source(other)));
+            incoming.order_by(|one, other| source_y(one).total_cmp(&source_y(other)));
             let place = self.places[to].clone();
-            let top = middle(&place) - PORT * here.len() as f64 / 2.0;
-            for (port, at) in here.into_iter().enumerate() {
-                let y = top + PORT * (port as f64 + 1.0) - 5.0;
+            let top = middle(&place) - PORT_HEIGHT * incoming.len() as f64 / 2.0;
+            for (port, at) in incoming.into_iter().enumerate() {
+                let y = top + PORT_HEIGHT * (port as f64 + 1.0) - 5.0;
                 let path = self.path(&self.arrows[at], (place.x, y));
                 let arrow = &mut self.arrows[at];
                 (arrow.path, arrow.end) = (path, (place.x, y));
-                arrow.label = (place.x - arrow.room + 2.0, y - 5.0);
+                arrow.label = (place.x - arrow.label_width + 2.0, y - 5.0);
             }
         }
-        self.height += if self.arrows.iter().any(|arrow| arrow.is_back) { PORT } else { 0.0 };
+        self.height +=
+            if self.arrows.iter().any(|arrow| arrow.is_back) { PORT_HEIGHT } else { 0.0 };
     }
 
     /// Returns the SVG path of an arrow whose tip is at `(x, y)`.
     fn path(&self, arrow: &Arrow, (x, y): (f64, f64)) -> String {
-        let (from, start) = (&self.places[arrow.from], x - arrow.room);
+        let (from, start) = (&self.places[arrow.from], x - arrow.label_width);
         if arrow.is_back {
-            let (out, below) = (from.x + from.width - 12.0, self.height);
+            let (exit_x, below) = (from.x + from.width - 12.0, self.height);
             let bottom = from.y + from.height;
             let (left, end) = (start - 8.0, x - 8.0);
-            return format!("M{out:.1} {bottom:.1}V{below:.1}H{left:.1}V{y:.1}H{end:.1}");
+            return format!("M{exit_x:.1} {bottom:.1}V{below:.1}H{left:.1}V{y:.1}H{end:.1}");
         }
 
         let mut at = (from.x + from.width, from.y + from.height / 2.0);
         let mut path = format!("M{:.1} {:.1}", at.0, at.1);
-        // Curves to `(x, y)`, and continues horizontally to `on`.
-        let mut bend = |(x, y): (f64, f64), on: f64| {
+        // Curves to `(x, y)`, and continues horizontally to `end_x`.
+        let mut curve_to = |(x, y): (f64, f64), end_x: f64| {
             let (half, from) = ((x - at.0) / 2.0, at.1);
             let (left, right) = (at.0 + half, x - half);
-            let _ = write!(path, "C{left:.1} {from:.1} {right:.1} {y:.1} {x:.1} {y:.1}H{on:.1}");
-            at = (on, y);
+            let _ = write!(path, "C{left:.1} {from:.1} {right:.1} {y:.1} {x:.1} {y:.1}H{end_x:.1}");
+            at = (end_x, y);
         };
-        for passage in &arrow.over {
+        for passage in &arrow.passages {
             let Place { x, y, width, height, .. } = &self.places[*passage];
-            bend((*x, y + height / 2.0), x + width);
+            curve_to((*x, y + height / 2.0), x + width);
         }
-        bend((start, y), x - 8.0);
+        curve_to((start, y), x - 8.0);
         path
     }
 }
 
 /// Marks the back edges of a depth-first search.
-fn mark_back(count: usize, arrows: &mut [Arrow]) {
+fn mark_back_edges(count: usize, arrows: &mut [Arrow]) {
     // A box's state is `None` before its visit, `Some(true)` during it, and then `Some(false)`.
     fn visit(at: usize, arrows: &mut [Arrow], state: &mut [Option<bool>]) {
         state[at] = Some(true);

@@ -15,11 +15,11 @@ use crate::trace::agents::{Act, Ancestors, Kind, Request};
 use crate::trace::time::Band;
 
 const ACTS_MAX: usize = 200;
-/// Above this many bands, a lane shows the average concurrency in `PLACES` buckets.
+/// Above this many bands, a lane shows the average concurrency in `BUCKETS` buckets.
 const BANDS_MAX: usize = 20_000;
-const PLACES: usize = 4000;
+const BUCKETS: usize = 4000;
 
-/// Lanes are numbers: the members, then that of the tasks, then the agents.
+/// The data for `tasks.js`. A lane is a row's index: the members, one for all tasks, the agents.
 #[derive(Serialize)]
 pub(super) struct TasksData {
     agents: Vec<String>,
@@ -34,7 +34,7 @@ pub(super) struct TasksData {
     all: usize,
 }
 
-/// From, to, and how many at once.
+/// Concurrency over time: each interval's start, end and number of simultaneous activities.
 type Load = Vec<(u64, u64, f64)>;
 
 #[derive(Serialize)]
@@ -57,7 +57,7 @@ struct TaskData {
     links: Vec<LinkData>,
 }
 
-/// From, to, kind, lane, text, what is written beside it, whether it failed.
+/// An act's start, end, kind, lane, description, short label, and whether it failed.
 type ActData = (u64, u64, &'static str, usize, usize, String, bool);
 
 /// An arrow from a cause to an act: source lane and time, target lane and time, the relation, and,
@@ -67,14 +67,14 @@ type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 /// Places acts and links on lanes.
 struct Lanes<'s> {
     group: &'s GroupChart,
-    since: Viewport,
+    view: Viewport,
     /// Maps a span (trace id, span id) to the index of its task in the list. The parent spans of
     /// acts are included, since a span link may point at one.
-    places: HashMap<(u128, u64), usize>,
+    task_of_span: HashMap<(u128, u64), usize>,
 }
 
 impl TasksData {
-    pub(super) fn of(group: &GroupChart, since: Viewport, texts: &mut Texts) -> TasksData {
+    pub(super) fn of(group: &GroupChart, view: Viewport, texts: &mut Texts) -> TasksData {
         let tasks = &group.tasks;
         let spans = |id: fn(&Act) -> u64| {
             let listed = tasks.listed.iter().enumerate();
@@ -82,13 +82,13 @@ impl TasksData {
                 task.acts.iter().map(move |it| ((it.trace, id(it)), at))
             })
         };
-        let places = spans(|act| act.parent).chain(spans(|act| act.id)).collect();
-        let lanes = Lanes { group, since, places };
+        let task_of_span = spans(|act| act.parent).chain(spans(|act| act.id)).collect();
+        let lanes = Lanes { group, view, task_of_span };
         TasksData {
             agents: tasks.agents.iter().map(|(name, _)| name.to_string()).collect(),
-            works: tasks.agents.iter().map(|(_, worked)| load(worked, since)).collect(),
-            open: load(&tasks.in_progress, since),
-            waits: load(&tasks.stalls, since),
+            works: tasks.agents.iter().map(|(_, worked)| load(worked, view)).collect(),
+            open: load(&tasks.in_progress, view),
+            waits: load(&tasks.stalls, view),
             list: tasks.listed.iter().map(|task| lanes.task(task, texts)).collect(),
             all: tasks.count(),
         }
@@ -101,18 +101,18 @@ impl Lanes<'_> {
         let time = time_range(task);
         let first = task.acts.first().and_then(|act| act.about.clone());
 
-        let from = self.since.at(time.from);
+        let from = self.view.at(time.from);
         let links = self.links(task, &ancestors);
-        let causes = links.iter().filter(|link| link.5.is_some()).map(|link| link.1);
-        let named = task.task.as_ref().or(first.as_ref()).map(Name::to_string);
+        let cause_times = links.iter().filter(|link| link.5.is_some()).map(|link| link.1);
+        let name = task.task.as_ref().or(first.as_ref()).map(Name::to_string);
 
         TaskData {
-            name: named.unwrap_or_else(|| "a request".to_owned()),
+            name: name.unwrap_or_else(|| "a request".to_owned()),
             trace: format!("{:032x}", task.trace),
             task: task.task.is_some(),
-            since: causes.fold(from, u64::min),
+            since: cause_times.fold(from, u64::min),
             from,
-            to: self.since.at(time.to),
+            to: self.view.at(time.to),
             summary: texts.number(task.summary()),
             resumed: task.resumed,
             failures: task.failures(),
@@ -139,7 +139,7 @@ impl Lanes<'_> {
             Kind::Model | Kind::Tool => ("asks", act.about.as_ref()),
         };
         let note = note.map(Name::to_string).unwrap_or_default();
-        let (from, to) = (self.since.at(act.start), self.since.at(act.end));
+        let (from, to) = (self.view.at(act.start), self.view.at(act.end));
         let text = texts.number(act.sentence());
         (from, to, kind, self.lane(act, ancestors), text, note, act.error.is_some())
     }
@@ -150,11 +150,10 @@ impl Lanes<'_> {
             Kind::Worked => act.about.clone(),
             _ => ancestors.find(act, |act| act.by.clone()),
         };
-        by.and_then(|by| self.named(&by)).unwrap_or(self.group.nodes.len())
+        by.and_then(|by| self.lane_by_name(&by)).unwrap_or(self.group.nodes.len())
     }
 
-    /// Returns the lane of the member or agent with this name.
-    fn named(&self, name: &Name) -> Option<usize> {
+    fn lane_by_name(&self, name: &Name) -> Option<usize> {
         let agents = &self.group.tasks.agents;
         let agent = || agents.iter().position(|(agent, _)| agent == name);
         let members = self.group.nodes.len();
@@ -167,14 +166,14 @@ impl Lanes<'_> {
         let mut links: Vec<LinkData> = Vec::new();
         let mut works: Vec<&Act> = acts().filter(|act| act.kind == Kind::Worked).collect();
         for act in acts() {
-            let (lane, at) = (self.lane(act, ancestors), self.since.at(act.start));
+            let (lane, at) = (self.lane(act, ancestors), self.view.at(act.start));
             match act.kind {
                 Kind::Awarded => {
                     // The worker's first work that may result from this assignment.
                     let is_next = |work: &&Act| work.about == act.about && work.end >= act.start;
                     let Some(next) = works.iter().position(is_next) else { continue };
                     let work = works.remove(next);
-                    let (to, begun) = (self.lane(work, ancestors), self.since.at(work.start));
+                    let (to, begun) = (self.lane(work, ancestors), self.view.at(work.start));
                     links.push((lane, at, to, begun, "delegated by", None));
                 }
                 Kind::Resumed => links.extend(self.resumption(task, act, ancestors)),
@@ -191,11 +190,11 @@ impl Lanes<'_> {
         // A resumption's `detail` begins with the name of the former leader.
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
-        let did = before().filter(|other| other.by.as_ref() == Some(&former)).last();
-        let waited = || before().filter(|other| other.kind == Kind::Waited).last();
-        let ended = did.map(|did| did.end).or_else(|| waited().map(|wait| wait.start))?;
-        let (from, to) = (self.named(&former)?, self.lane(act, ancestors));
-        Some((from, self.since.at(ended), to, self.since.at(act.start), "resumed from", None))
+        let last_act = before().filter(|other| other.by.as_ref() == Some(&former)).last();
+        let last_wait = || before().filter(|other| other.kind == Kind::Waited).last();
+        let ended = last_act.map(|last| last.end).or_else(|| last_wait().map(|wait| wait.start))?;
+        let (from, to) = (self.lane_by_name(&former)?, self.lane(act, ancestors));
+        Some((from, self.view.at(ended), to, self.view.at(act.start), "resumed from", None))
     }
 
     /// Links a leader's election to its first act for the task.
@@ -209,7 +208,7 @@ impl Lanes<'_> {
         let term = act.term()?.parse::<u64>().ok()?;
         let (mut eras, leader) = (self.group.history.eras().iter(), self.group.nodes.get(lane)?);
         let from =
-            self.since.at(eras.find(|era| era.term == term && era.leader == *leader)?.since.0);
+            self.view.at(eras.find(|era| era.term == term && era.leader == *leader)?.since.0);
         let is_known =
             known.iter().any(|link| (link.0, link.1, link.4) == (lane, from, "authorized by"));
         (!is_known).then_some((lane, from, lane, at, "authorized by", None))
@@ -218,8 +217,8 @@ impl Lanes<'_> {
     /// Converts an act's span links to arrows, if they point into a listed task.
     fn span_links(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
         let link = |link: &crate::trace::agents::Link| {
-            let place = *self.places.get(&(link.trace, link.id))?;
-            let other = self.group.tasks.listed.get(place)?;
+            let task_index = *self.task_of_span.get(&(link.trace, link.id))?;
+            let other = self.group.tasks.listed.get(task_index)?;
             let ancestors = Ancestors::of(&other.acts);
             let cause = other.acts.iter().find(|act| act.id == link.id);
             let cause = cause.or_else(|| other.acts.iter().find(|act| act.parent == link.id))?;
@@ -229,38 +228,38 @@ impl Lanes<'_> {
                 "delegated_by" => "delegated by",
                 _ => return None,
             };
-            let (from, ended) = (self.lane(cause, &ancestors), self.since.at(cause.end));
-            Some((from, ended, lane, at, relation, Some(place)))
+            let (from, ended) = (self.lane(cause, &ancestors), self.view.at(cause.end));
+            Some((from, ended, lane, at, relation, Some(task_index)))
         };
         act.links.iter().filter_map(link).collect()
     }
 }
 
 /// Returns the visible bands one by one or, if there are too many, as averages per bucket.
-fn load(bands: &[Band], since: Viewport) -> Load {
-    let shown = since.0;
+fn load(bands: &[Band], view: Viewport) -> Load {
+    let shown = view.0;
     let bands = || bands.iter().filter(|band| band.meets(shown));
     if bands().count() <= BANDS_MAX {
-        return bands().map(|band| (since.at(band.from), since.at(band.to), 1.0)).collect();
+        return bands().map(|band| (view.at(band.from), view.at(band.to), 1.0)).collect();
     }
 
     // The change of the average per bucket. An edge counts fractionally in its own bucket.
-    let bucket_width = shown.len().div_ceil(PLACES as u64).max(1);
-    let mut changes = vec![0.0; PLACES + 2];
+    let bucket_width = shown.len().div_ceil(BUCKETS as u64).max(1);
+    let mut changes = vec![0.0; BUCKETS + 2];
     for (edge, step) in bands().flat_map(|band| [(band.from, 1.0), (band.to, -1.0)]) {
         let edge = edge.clamp(shown.from, shown.to) - shown.from;
-        let place = usize::try_from(edge / bucket_width).unwrap_or(PLACES).min(PLACES);
+        let bucket = usize::try_from(edge / bucket_width).unwrap_or(BUCKETS).min(BUCKETS);
         let before = (edge % bucket_width) as f64 / bucket_width as f64;
-        changes[place] += step * (1.0 - before);
-        changes[place + 1] += step * before;
+        changes[bucket] += step * (1.0 - before);
+        changes[bucket + 1] += step * before;
     }
 
     // The running sum of the changes is each bucket's average.
     let mut count = 0.0;
-    let place = |(change, at): (f64, u64)| {
+    let bucket = |(change, at): (f64, u64)| {
         count += change;
         let from = shown.from + at * bucket_width;
-        (since.at(from), since.at(from + bucket_width), (count * 100.0).round() / 100.0)
+        (view.at(from), view.at(from + bucket_width), (count * 100.0).round() / 100.0)
     };
-    changes.into_iter().zip(0..).map(place).filter(|(_, _, count)| *count > 0.0).collect()
+    changes.into_iter().zip(0..).map(bucket).filter(|(_, _, count)| *count > 0.0).collect()
 }
