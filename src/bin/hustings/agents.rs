@@ -99,8 +99,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
-/// Prints the steps of the request that the first argument names, or of the one that `select`
-/// prefers.
+/// Prints the steps of the request that the first argument names, or that `select` prefers.
 fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
@@ -196,8 +195,7 @@ impl CallTotals {
 
         // Index 0 has the input tokens, and index 1 the output tokens.
         let tokens = |at: usize| match (cost.tokens, without_usage) {
-            // The row uses no tokens, as for a tool. After a loss, only a successful call shows
-            // that.
+            // No tokens, as for a tool. If calls are missing, only a successful call proves that.
             ([0, 0], 0) if cost.calls > cost.failed || !lacks_calls => "-".to_owned(),
             (tokens, _) if lacks_calls => format!("{bound}{}", tokens[at]),
             (tokens, 0) => tokens[at].to_string(),

@@ -304,8 +304,7 @@ impl Input {
         self.times.window.borrow_mut().get_or_insert_with(|| self.resolve_window()).clone()
     }
 
-    /// Parses `--since` and `--until`. If members were queried, "now" is their time, not this
-    /// host's.
+    /// Parses `--since` and `--until`. If members were queried, "now" is by their clocks.
     fn resolve_window(&self) -> Result<Window, String> {
         let parse = |flag: &str, text: &str, base: Moment| {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))

@@ -13,7 +13,8 @@ pub(crate) struct Escaped<W> {
     pending: Vec<u8>,
 }
 
-/// The standard output stream. If its reader is gone, a command that goes on keeps its exit status.
+/// Standard output. Unless `stops_without_reader`, it ignores a closed pipe, so that the command
+/// finishes and returns its own exit status.
 pub(crate) struct Stdout {
     pub(crate) stops_without_reader: bool,
 }

@@ -146,8 +146,7 @@ impl<'a> Surveyor<'a> {
         Surveyor { addresses, security, timeout, is_given_only, found: Vec::new() }
     }
 
-    /// Queries all members once, and works out which of the missing replies mean that a member is
-    /// down.
+    /// Queries all members once, and decides which missing replies mean that a member is down.
     pub(crate) async fn survey(&mut self) -> Survey {
         let (mut survey, answered) = self.query_all().await;
         survey.groups.retain(|_, group| !group.statuses.is_empty());
@@ -186,20 +185,19 @@ impl<'a> Surveyor<'a> {
         let (mut survey, mut answered) = (Survey::default(), BTreeSet::new());
         let mut queried: BTreeSet<Query> = BTreeSet::new();
         let mut calls = JoinSet::new();
-        let mut turns = BTreeMap::new();
+        let mut permits = BTreeMap::new();
         let given = self.addresses.iter().map(|address| ((address.clone(), None), None));
         let mut next: Vec<(Query, ExpectedMember)> = given.chain(self.found.clone()).collect();
         loop {
-            // Start the new queries. Each address has a semaphore, which limits its concurrent
-            // ones.
+            // Start the new queries. A semaphore per address limits their concurrency.
             for (query, expected) in next.drain(..) {
                 if queried.insert(query.clone()) {
                     let (security, timeout) = (self.security.clone(), self.timeout);
-                    let turns = turns.entry(query.0.clone());
-                    let turns =
-                        turns.or_insert_with(|| Arc::new(Semaphore::new(QUERIES_MAX))).clone();
+                    let permits = permits.entry(query.0.clone());
+                    let permits =
+                        permits.or_insert_with(|| Arc::new(Semaphore::new(QUERIES_MAX))).clone();
                     calls.spawn(async move {
-                        let answer = ask_in_turn(&turns, &query, &security, timeout).await;
+                        let answer = ask_with_permit(&permits, &query, &security, timeout).await;
                         (query, expected, answer)
                     });
                 }
@@ -251,20 +249,20 @@ impl<'a> Surveyor<'a> {
     }
 }
 
-/// Queries an address once its semaphore `turns` has a permit. The timeout starts only then, so
+/// Queries an address once its semaphore has a free permit. The timeout starts only then, so
 /// that it need not cover the queries about the member's other groups.
-async fn ask_in_turn(
-    turns: &Semaphore,
+async fn ask_with_permit(
+    permits: &Semaphore,
     (address, group): &Query,
     security: &Security,
     timeout: Duration,
 ) -> Result<Status, CallError> {
-    let _turn = turns.acquire().await.or(Err(CallError::Timeout))?;
+    let _permit = permits.acquire().await.or(Err(CallError::Timeout))?;
     let answer = status::ask(address, group.as_ref(), security, timeout).await;
 
     // A silent member costs one timeout, however many groups it has.
     if matches!(answer, Err(CallError::Timeout)) {
-        turns.close();
+        permits.close();
     }
     answer
 }

@@ -201,19 +201,19 @@ impl Trial<'_> {
             }
             Err(Stop::Failed(cause)) => {
                 say(&format!("{node} failed the {test}: {cause}"));
-                let mut way_back = self.command("trial --ready-only");
+                let mut next_steps = self.command("trial --ready-only");
                 if !self.arguments.ready_only {
                     let drained = tokio::select! {
                         drained = self.drain() => drained,
                         Ok(()) = ctrl_c() => Ok(format!("interrupted: {node} may be drained")),
                     };
                     if drained.is_ok() {
-                        way_back += &format!(" and {}", self.command("undrain"));
+                        next_steps += &format!(" and {}", self.command("undrain"));
                     }
                     say(&drained.unwrap_or_else(|cause| format!("could not drain {node}: {cause}")));
                 }
                 say(&format!(
-                    "To go back, restart {node} with the last good release. Then run {way_back}."
+                    "To go back, restart {node} with the last good release. Then run {next_steps}."
                 ));
                 Verdict::Failed
             }
@@ -229,7 +229,7 @@ impl Trial<'_> {
         };
         timeout(RESTART_WAIT, restart).await.map_err(|_| "it is down, or knows no leader")?;
 
-        // The member itself accepts a drain whenever another one leads, even an idle one.
+        // Check this here: the member accepts a drain whenever another one leads, even an idle one.
         let all = survey(&[address.to_owned()], security, self.client.timeout).await;
         if all.groups.values().any(|group| self.lacks_spare(group)) {
             return Err("no other member can run the work".to_owned());

@@ -4,7 +4,7 @@ use std::fmt;
 
 use hustings::status::{JobStatus, Status};
 
-/// One attempt of a scheduled or ordered run.
+/// One attempt of a run that the schedule or an operator's order started.
 pub(crate) struct Run {
     job: String,
     due: String,

@@ -105,8 +105,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
     Ok(Verdict::Success)
 }
 
-/// Whether no agent is shown and all events come from journals, which do not have every agent
-/// state.
+/// Whether no agent is shown and all events come from journals, which lack some agent states.
 fn may_lack_agents(history: &History, first: &Snapshot) -> bool {
     first.agent_rows().is_empty() && history.events.iter().all(|it| it.record.source.span.is_none())
 }

@@ -107,8 +107,7 @@ impl LiveJournals {
             answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
         };
 
-        // If no running group is selected, ask all members: their journals may still hold that
-        // group.
+        // If no running group is selected, ask all members: their journals may still cover it.
         let takes_all = !survey.groups.values().any(is_selected);
 
         // Both maps are keyed by cluster and node, so a member of several groups is listed once.

@@ -55,9 +55,8 @@ impl<'r> Scan<'r> {
         })
     }
 
-    /// Reads the running members, the files and the backends, in that order, and passes the
-    /// selected records and the flaws to `each`. With `trace`, backends are searched only near that
-    /// trace.
+    /// Reads the running members, the files and then the backends, and passes the selected records
+    /// and the flaws to `each`. With `trace`, backends are searched only near that trace.
     pub(super) fn records(&mut self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
         let Scan { input, reader, selection, subjects, visited, selected, open_failed, foreign } =
             self;

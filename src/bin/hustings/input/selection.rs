@@ -53,9 +53,8 @@ impl<'s> Selection<'s> {
             return false;
         }
 
-        // `Thinned` replaces the lines that a journal's archive has omitted, and ends at `wall`.
-        // Keep it if any of that time is in the window, or `check` would miss that events are
-        // omitted.
+        // `Thinned` stands for omitted journal lines, and ends at `wall`. Keep it if any of its
+        // time is in the window, or `check` would miss that events are omitted.
         let lasted = match record.fact {
             Fact::Thinned { lasted, .. } => lasted,
             _ => Duration::ZERO,

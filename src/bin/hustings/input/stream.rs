@@ -103,21 +103,21 @@ pub(super) struct Zstd<R> {
     from: R,
     frame: FrameDecoder,
     /// The first byte that was unpacked, which is `{` if the content is JSON.
-    first: Option<u8>,
+    first_byte: Option<u8>,
     /// Whether the current frame had the collector's length prefix. `None` between frames.
-    is_export: Option<bool>,
+    has_prefix: Option<bool>,
 }
 
 impl<R: BufRead> Zstd<R> {
     pub(super) fn new(from: R) -> Zstd<R> {
-        Zstd { from, frame: FrameDecoder::new(), first: None, is_export: None }
+        Zstd { from, frame: FrameDecoder::new(), first_byte: None, has_prefix: None }
     }
 
     /// Reads a frame's header. A skippable frame holds no content, and is discarded whole.
     fn begin_frame(&mut self) -> io::Result<()> {
-        let is_export = skip_length(&mut self.from)?;
+        let has_prefix = skip_length(&mut self.from)?;
         match self.frame.reset(&mut self.from) {
-            Ok(()) => self.is_export = Some(is_export),
+            Ok(()) => self.has_prefix = Some(has_prefix),
             Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
                 length,
                 ..
@@ -131,14 +131,14 @@ impl<R: BufRead> Zstd<R> {
 impl<R: BufRead> Read for Zstd<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while !into.is_empty() {
-            if self.is_export.is_none() {
+            if self.has_prefix.is_none() {
                 if self.from.fill_buf()?.is_empty() {
                     break;
                 }
                 self.begin_frame()?;
             } else if self.frame.can_collect() > 0 {
                 let len = self.frame.read(into)?;
-                self.first.get_or_insert(into[0]);
+                self.first_byte.get_or_insert(into[0]);
                 return Ok(len);
             } else if !self.frame.is_finished() {
                 let one = BlockDecodingStrategy::UptoBlocks(1);
@@ -150,7 +150,7 @@ impl<R: BufRead> Read for Zstd<R> {
                 }
                 // The Collector writes one JSON export per frame, without a line feed. Add one, so
                 // that each export is a line.
-                if self.is_export.take() == Some(true) && self.first == Some(b'{') {
+                if self.has_prefix.take() == Some(true) && self.first_byte == Some(b'{') {
                     into[0] = b'\n';
                     return Ok(1);
                 }

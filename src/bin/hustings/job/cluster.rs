@@ -19,8 +19,8 @@ use crate::survey::{Group, Surveyor};
 
 const RESEND_INTERVAL: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A delay of this length is explained to the operator.
-const SILENT_WAIT: Duration = Duration::from_secs(2);
+/// The time after which the operator is warned that no leader has confirmed the order.
+const WARN_AFTER: Duration = Duration::from_secs(2);
 /// The wait for a leader's reply, on top of one lease grant. The leader gives up after ten seconds.
 const REPLY_MAX: Duration = Duration::from_secs(12);
 /// How long an order is sent again, on top of two lease grants.
@@ -102,9 +102,9 @@ impl<'a> Cluster<'a> {
         let mut has_warned = false;
 
         let cause = loop {
-            // An address that does not answer explains less than the reply of a member does.
+            // For the final error, prefer a member's reply to a failure to reach an address.
             let cause = match self.refresh().await {
-                Err(silence) => cause.get_or_insert(silence),
+                Err(unreachable) => cause.get_or_insert(unreachable),
                 Ok(()) => match self.send(&order).await {
                     Ok(record) => return Ok(record),
                     Err(SendError::Refused(reason)) => return Err(Failure::NotDone(reason)),
@@ -120,7 +120,7 @@ impl<'a> Cluster<'a> {
             if self.target.alone || began.elapsed() >= limit {
                 break cause.clone();
             }
-            if !has_warned && began.elapsed() >= SILENT_WAIT {
+            if !has_warned && began.elapsed() >= WARN_AFTER {
                 has_warned = true;
                 warn(&format!("no leader has confirmed order {id} yet: trying for {limit:.0?}"));
             }
@@ -207,7 +207,7 @@ impl<'a> Cluster<'a> {
             };
         }
 
-        // The port has refused it: the member is older, rejects this operator, or is leaving.
+        // Not the scheduler's refusal: the member is older, rejects this operator, or is leaving.
         match self.ask(address).await {
             Ok(status) if !knows_orders(&status) => SendError::NotAccepted(format!(
                 "{} runs an older release, which takes no orders about jobs. Nothing was changed: \

@@ -135,7 +135,7 @@ pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
     text
 }
 
-/// Describes the job's last attempt, unless its run has succeeded, if only in a repeat.
+/// Describes the job's last attempt. `None` if its run succeeded, even by an operator's retry.
 fn last_attempt(job: &JobStatus) -> Option<String> {
     let mut text = job.reason.clone().or_else(|| job.outcome.clone())?;
     let repeated = job.last_success.as_ref().is_some_and(|it| Some(&it.due) == job.due.as_ref());

@@ -101,7 +101,7 @@ impl Guard {
         while !self.is_orphan {
             let received = tokio::select! {
                 biased;
-                // A signal from before its start does not concern a command.
+                // Discard signals while no command runs, so that the next run does not see them.
                 _ = self.signals.next() => continue,
                 received = self.channel.next() => received,
             };
@@ -167,10 +167,10 @@ impl Guard {
 
     /// Whether a signal to all processes has ended the command, which may have got it first.
     async fn was_signalled(&mut self, child: &mut Child) -> bool {
-        // Exit 0 answers a signal only through a handler. The shortest wait still lets the runtime
-        // deliver a signal that has arrived.
-        let is_suspect = !child.has_succeeded() || child.dispositions.catches(Signal::TERM);
-        let wait = if is_suspect { SIGNAL_SKEW } else { Duration::from_millis(1) };
+        // A signal can lead to exit status 0 only if the command has a handler. Otherwise wait just
+        // long enough for the runtime to deliver a signal that has already arrived.
+        let may_be_signalled = !child.has_succeeded() || child.dispositions.catches(Signal::TERM);
+        let wait = if may_be_signalled { SIGNAL_SKEW } else { Duration::from_millis(1) };
 
         let signalled = async {
             while !child.was_signalled {

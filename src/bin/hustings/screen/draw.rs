@@ -158,7 +158,7 @@ fn table(scene: &Scene, width: usize, count: usize, lines: &mut Vec<Line<'static
         }
         cells
     };
-    let mut rows = vec![cells(usize::MAX, &scene.header)];
+    let mut rows = vec![cells(usize::MAX, &scene.header)]; // An index that is never selected.
     rows.extend(scene.rows.iter().enumerate().map(|(at, (_, row))| cells(at, row)));
     let rows: Vec<&[String]> = rows.iter().map(Vec::as_slice).collect();
     let mut shown = aligned(&rows, width).into_iter();
@@ -173,8 +173,8 @@ fn table(scene: &Scene, width: usize, count: usize, lines: &mut Vec<Line<'static
 
 /// Appends the panels that fit in `room` lines, two abreast on a wide screen.
 fn panels(panels: &[Panel], width: usize, mut room: usize, lines: &mut Vec<Line<'static>>) {
-    let beside = if width >= SIDE_BY_SIDE_WIDTH_MIN { 2 } else { 1 };
-    for (at, row) in panels.chunks(beside).enumerate() {
+    let per_row = if width >= SIDE_BY_SIDE_WIDTH_MIN { 2 } else { 1 };
+    for (at, row) in panels.chunks(per_row).enumerate() {
         let gap = usize::from(at > 0);
         if room < PANEL_MIN + gap {
             return;

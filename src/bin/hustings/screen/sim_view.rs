@@ -178,8 +178,7 @@ impl SimView {
         }
     }
 
-    /// Handles a key for the prompt that the caller has taken, and puts it back unless it is
-    /// finished.
+    /// Handles a key for `prompt`, and stores it in `self.prompt` again if it needs more input.
     fn answer_prompt(&mut self, prompt: Prompt, key: KeyCode) {
         let member_index = member_index(key).filter(|at| *at < self.cluster.names.len());
         match (prompt, key, member_index) {
@@ -233,12 +232,12 @@ impl SimView {
 
     /// Returns the panel of the newest events up to `snapshot`, without routine ones.
     fn log(&self, snapshot: &Snapshot, width: usize) -> Panel {
-        let names = self.cluster.names.iter().map(|name| name.chars().count());
-        let names = names.max().unwrap_or(0);
+        let widths = self.cluster.names.iter().map(|name| name.chars().count());
+        let name_width = widths.max().unwrap_or(0);
         let past = self.cluster.events.iter().rev().filter(|event| event.at <= snapshot.at);
         let shown = past.filter(|event| !event.kind.is_routine()).take(LOG_MAX);
         let line = |event| {
-            let line = notation::Line { event, origin: Time(0), width: names }.to_string();
+            let line = notation::Line { event, origin: Time(0), width: name_width }.to_string();
             Line::from(ellipsize(&line, width))
         };
         let mut lines: Vec<Line<'static>> = shown.map(line).collect();

@@ -66,13 +66,13 @@ impl Member {
         };
         let index_of = |name: &NodeId| (0..cluster.len()).find(|at| cluster.name(*at) == name);
         let (now, role) = (cluster.now(), node.role());
-        let waits = role == Role::Follower && node.deadline() != Time::NEVER;
+        let has_timer = role == Role::Follower && node.deadline() != Time::NEVER;
         Member {
             role: Some(role),
             term: node.term().0,
             vote: node.hard_state().voted_for.as_ref().and_then(index_of),
             leader: node.leader().and_then(index_of),
-            timer: waits.then(|| node.deadline().since(now)),
+            timer: has_timer.then(|| node.deadline().since(now)),
             lease: LeaseState::of(node, now, index_of),
         }
     }
@@ -103,10 +103,10 @@ impl LeaseState {
             return LeaseState::Quarantine(quarantine);
         }
         let promise = promises.current().filter(|promise| promise.until > now);
-        let bound = promise.and_then(|promise| {
+        let granted = promise.and_then(|promise| {
             Some(LeaseState::Granted(index_of(&promise.to.node)?, promise.until.since(now)))
         });
-        bound.unwrap_or(LeaseState::None)
+        granted.unwrap_or(LeaseState::None)
     }
 }
 
@@ -233,8 +233,7 @@ impl Snapshot {
         let side = |at: usize| all.clone().filter(|to| !is_cut(at, *to)).collect::<Vec<_>>();
         let sides: BTreeSet<Vec<usize>> = all.clone().map(side).collect();
 
-        // Each member is in its own side, so the sizes add up to the cluster's only if none
-        // overlap.
+        // Each member is in its own side, so the sizes sum to the cluster's only without overlap.
         let members: usize = sides.iter().map(Vec::len).sum();
         let side_text = |side: &Vec<usize>| {
             let names = side.iter().filter_map(|at| names.get(*at));

@@ -25,7 +25,7 @@ pub(super) enum Work {
     Running,
     /// The member that could be running it does not answer.
     Unknown,
-    /// The work runs in a degraded group, or a job is retried or has a ticket.
+    /// The work runs in a degraded group, or a job is being retried or has a minor condition.
     Degraded,
     Absent,
     Failing,
@@ -132,7 +132,7 @@ impl JobLane {
 fn severity(group: &Group, job: &JobStatus) -> Option<Severity> {
     let leader = group.reporter()?;
     let severities = leader.conditions.iter().filter_map(|condition| {
-        // An older release does not name the jobs, so each of them is in doubt.
+        // An older release does not name the affected jobs, so all are shown as degraded.
         if condition.jobs.is_empty() && condition.kind.starts_with("job_") {
             return Some(Severity::Ticket);
         }

@@ -128,11 +128,10 @@ struct Totals {
     /// The number of terms whose leader became exclusive.
     exclusive: u64,
     commits: u64,
-    /// The number of lost disks.
-    wipes: u64,
+    lost_disks: u64,
     counts: Counts,
     /// Per run, the election timeouts from the end of the faults to an exclusive leader.
-    settled: Vec<f64>,
+    times_to_leader: Vec<f64>,
     /// In the order of the seeds.
     failures: Vec<(u64, Violation)>,
 }
@@ -146,34 +145,34 @@ impl Totals {
         self.elections += report.elections as u64;
         self.exclusive += report.exclusive as u64;
         self.commits += report.commits as u64;
-        self.wipes += report.wipes as u64;
-        self.settled.extend(report.figures.settled);
+        self.lost_disks += report.wipes as u64;
+        self.times_to_leader.extend(report.figures.settled);
         if let Some(violation) = report.violation {
             let at = self.failures.partition_point(|(seed, _)| *seed < report.seed);
             self.failures.insert(at, (report.seed, violation));
         }
     }
 
-    /// Returns p50, p99 and max of `settled`, in election timeouts.
+    /// Returns p50, p99 and max of `times_to_leader`, in election timeouts.
     fn time_to_leader(&mut self) -> Option<[f64; 3]> {
-        self.settled.sort_unstable_by(f64::total_cmp);
-        let at = |share: f64| {
-            let index = (self.settled.len() as f64 * share).ceil() as usize;
-            self.settled.get(index.saturating_sub(1)).copied()
+        self.times_to_leader.sort_unstable_by(f64::total_cmp);
+        let percentile = |share: f64| {
+            let index = (self.times_to_leader.len() as f64 * share).ceil() as usize;
+            self.times_to_leader.get(index.saturating_sub(1)).copied()
         };
-        Some([at(0.5)?, at(0.99)?, at(1.0)?])
+        Some([percentile(0.5)?, percentile(0.99)?, percentile(1.0)?])
     }
 
     /// Returns the report for `--json`. Also shrinks the first failures, and saves their scripts.
-    fn json(&mut self, net: Profile) -> Value {
+    fn json(&mut self, profile: Profile) -> Value {
         let spread = |[p50, p99, max]: [f64; 3]| json!({ "p50": p50, "p99": p99, "max": max });
         let time_to_leader = self.time_to_leader().map(spread);
         // Runs of the whole stack count neither records nor disks.
-        let counted =
-            |count: u64| (!matches!(net, Profile::Stack | Profile::Operator)).then_some(count);
+        let if_counted =
+            |count: u64| (!matches!(profile, Profile::Stack | Profile::Operator)).then_some(count);
         let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
         let failure = |(at, (seed, violation)): (usize, &(u64, Violation))| {
-            let script = (at < SCRIPTS_MAX).then(|| reproduction_script(net, *seed, violation));
+            let script = (at < SCRIPTS_MAX).then(|| reproduction_script(profile, *seed, violation));
             let saved = script.as_ref().map(|script| save(*seed, violation, script));
             json!({
                 "seed": seed,
@@ -190,8 +189,8 @@ impl Totals {
             "steps": self.steps,
             "elections": self.elections,
             "exclusive_terms": self.exclusive,
-            "committed_records": counted(self.commits),
-            "lost_disks": counted(self.wipes),
+            "committed_records": if_counted(self.commits),
+            "lost_disks": if_counted(self.lost_disks),
             "counts": counts.filter(|(_, count)| *count > 0).collect::<Value>(),
             "time_to_leader": time_to_leader,
             "failures": self.failures.iter().enumerate().map(failure).collect::<Value>(),
@@ -200,18 +199,18 @@ impl Totals {
 
     fn summary(&mut self) -> String {
         let mut text = String::new();
-        let Totals { seeds, steps, elections, exclusive, commits, wipes, .. } = *self;
+        let Totals { seeds, steps, elections, exclusive, commits, lost_disks, .. } = *self;
         let lines = [
             (seeds, "seeds"),
             (steps, "steps"),
             (elections, "elections"),
             (exclusive, "exclusive terms"),
             (commits, "committed membership records"),
-            (wipes, "lost disks"),
+            (lost_disks, "lost disks"),
         ];
         // Runs of the whole stack count neither records nor disks.
-        let counted = if commits == 0 && wipes == 0 { 4 } else { lines.len() };
-        for (count, what) in lines.into_iter().take(counted) {
+        let line_count = if commits == 0 && lost_disks == 0 { 4 } else { lines.len() };
+        for (count, what) in lines.into_iter().take(line_count) {
             let _ = writeln!(text, "{:>15}  {what}", format_count(count));
         }
         let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
@@ -228,7 +227,7 @@ impl Totals {
 }
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    let net = arguments.net;
+    let profile = arguments.net;
     let jobs = arguments.jobs.unwrap_or_else(jobs_default);
     let progress = Progress::begin();
     let mut totals = Totals::default();
@@ -236,18 +235,18 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         arguments.seeds.clone(),
         jobs,
         arguments.keep_going,
-        &|seed| net.run(seed, Detail::Hash),
+        &|seed| profile.run(seed, Detail::Hash),
         &mut totals,
         &progress,
     );
     progress.end();
 
     let elapsed = progress.elapsed();
-    let wanted = arguments.seeds.end - arguments.seeds.start;
-    let is_interrupted = progress.is_interrupted() && totals.seeds < wanted;
+    let planned = arguments.seeds.end - arguments.seeds.start;
+    let is_interrupted = progress.is_interrupted() && totals.seeds < planned;
     let verdict = if totals.failures.is_empty() { Verdict::Success } else { Verdict::Failed };
     if arguments.json {
-        let mut report = totals.json(net);
+        let mut report = totals.json(profile);
         report["interrupted"] = json!(is_interrupted);
         report["took_seconds"] = json!(elapsed.as_secs_f64());
         return writeln!(out, "{report}").map(|()| verdict);
@@ -256,7 +255,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     for (at, (seed, violation)) in totals.failures.iter().enumerate() {
         writeln!(out, "seed {seed}: {violation}")?;
         if at < SCRIPTS_MAX {
-            let script = reproduction_script(net, *seed, violation);
+            let script = reproduction_script(profile, *seed, violation);
             if at == 0 {
                 writeln!(out, "{script}")?;
             }
@@ -279,7 +278,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             out,
             "interrupted: {} of {} seeds were run",
             format_count(totals.seeds),
-            format_count(wanted)
+            format_count(planned)
         )?;
     }
     match totals.failures.len() {
@@ -307,14 +306,14 @@ fn hunt(
     totals: &mut Totals,
     progress: &Progress,
 ) {
-    let wanted = seeds.end - seeds.start;
+    let planned = seeds.end - seeds.start;
     run_parallel(seeds, jobs, run, &mut |_, (report, counts)| {
         totals.add(report, &counts);
         progress.show(|elapsed| {
             format!(
                 "{} of {} seeds, {} seeds/s, {} steps/s, {} elections, {} failures",
                 format_count(totals.seeds),
-                format_count(wanted),
+                format_count(planned),
                 rate(totals.seeds, elapsed),
                 rate(totals.steps, elapsed),
                 format_count(totals.elections),
@@ -326,11 +325,11 @@ fn hunt(
 }
 
 /// Returns a shrunk scenario that fails like `seed`, or else the run's event log.
-fn reproduction_script(net: Profile, seed: u64, violation: &Violation) -> String {
-    if let Some(shrunk) = net.bias().and_then(|bias| shrink(seed, bias, SHRINKING_RUNS)) {
+fn reproduction_script(profile: Profile, seed: u64, violation: &Violation) -> String {
+    if let Some(shrunk) = profile.bias().and_then(|bias| shrink(seed, bias, SHRINKING_RUNS)) {
         return shrunk.story;
     }
-    let shrunk = match net {
+    let shrunk = match profile {
         Profile::Stack => stack::shrink(seed, SHRINKING_RUNS / 4),
         Profile::Operator => stack::shrink_operated(seed, SHRINKING_RUNS / 20),
         _ => None,
@@ -339,7 +338,7 @@ fn reproduction_script(net: Profile, seed: u64, violation: &Violation) -> String
         return script;
     }
 
-    let (report, _) = net.run(seed, Detail::All);
+    let (report, _) = profile.run(seed, Detail::All);
     let mut text = format!("# seed {seed}: {violation}\n");
     for line in report.log {
         text.push_str(&line);

@@ -151,8 +151,7 @@ impl Backend<'_> {
 
         let env = |name: &str| std::env::var(name).ok();
         let Some(Proxy { variable, proxy }) = proxy(url, env)? else {
-            // As with curl, only the lower-case variable counts. Say so if that may explain a
-            // failure.
+            // As with curl, only the lower-case variable counts, which may explain a failure.
             let is_ignored = url.scheme() == "http" && env("http_proxy").is_none();
             let is_ignored = is_ignored && env("HTTP_PROXY").is_some_and(|it| !it.is_empty());
             let hint = if is_ignored { " (HTTP_PROXY is not used: set http_proxy)" } else { "" };

@@ -1,4 +1,4 @@
-//! Reads the tried member's status for what has failed, and for what has yet to be shown.
+//! Finds failures in the status of the member on trial, and the successes that are still awaited.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::status::jobs::active;
 
 /// The longest run, period or gap between reports of progress that a trial waits out.
 const BRIEF_MS: u64 = 10_000;
-/// By then, a member reports the silence of work whose progress was frequent.
+/// The time within which a member reports that work with frequent progress has gone silent.
 const SILENCE_MS: u64 = 25_000;
 
 /// Describes a failure of a job, the work or the command on this member.
@@ -50,7 +50,7 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
         "job_overdue" if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) => {
             false
         }
-        // It blocks no rollout, because a deploy may be its remedy. Here it is of the new release.
+        // Not rated as blocking, since a deploy may fix it. Here the new release is at fault.
         "work_silent" => status.rate(condition).0 == Severity::Page,
         _ => status.rate(condition).1,
     })
@@ -66,8 +66,8 @@ pub(super) fn describe(condition: &ConditionStatus) -> String {
 }
 
 /// Names a job that is expected to run or to end soon, and has not. Only waiting tells whether it
-/// hangs. The trial began at `began`, and its `--watch` ended at `watched`.
-pub(super) fn awaited_job(status: &Status, began: Instant, watched: Instant) -> Option<String> {
+/// hangs. The trial began at `began`, and its `--watch` ended at `watch_end`.
+pub(super) fn awaited_job(status: &Status, began: Instant, watch_end: Instant) -> Option<String> {
     active(status).find_map(|job| {
         let succeeded = own(status, &job.name)?.succeeded_ago_ms;
         if job.next_due.is_none() && job.failures > 0 {
@@ -78,24 +78,25 @@ pub(super) fn awaited_job(status: &Status, began: Instant, watched: Instant) -> 
 
         let is_frequent = period_ms(job).is_some_and(|period| period <= BRIEF_MS);
         let is_brief = usual_ms(job).map_or(is_frequent, |usual| usual <= BRIEF_MS);
-        let is_open = if is_running(job) {
-            !is_since(succeeded, watched)
+        let is_awaited = if is_running(job) {
+            !is_since(succeeded, watch_end)
         } else {
             is_frequent && !is_since(succeeded, began)
         };
-        (is_brief && is_open).then(|| format!("job {} has not finished a run", job.name))
+        (is_brief && is_awaited).then(|| format!("job {} has not finished a run", job.name))
     })
 }
 
-/// Names continuous work that may have gone silent. That in `expected` must report progress.
+/// Names continuous work that used to report progress, here or on the former leader (`expected`),
+/// but has not since `watch_end`.
 pub(super) fn awaited_progress(
     status: &Status,
     expected: &BTreeSet<String>,
-    watched: Instant,
+    watch_end: Instant,
 ) -> Option<String> {
     progress(status).into_iter().find_map(|(name, ago_ms)| {
         let is_expected = expected.contains(&name) || ago_ms.is_some_and(|ago| ago < SILENCE_MS);
-        (is_expected && !is_since(ago_ms, watched))
+        (is_expected && !is_since(ago_ms, watch_end))
             .then(|| format!("{name} reported progress before, and reports none now"))
     })
 }

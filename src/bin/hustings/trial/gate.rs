@@ -11,7 +11,7 @@ use super::evidence::{blocking, describe, exit_since};
 use super::{Arguments, Step, Stop, older};
 use crate::admin::handover::leads;
 
-/// A member that starts may refuse a query for a moment. After this long, the query is at fault.
+/// How long TLS errors and rejected queries are tolerated. A starting member may cause a few.
 const REJECTED_MAX: Duration = Duration::from_secs(5);
 /// Within this time, a member notices that its clients have stopped crashing.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);
@@ -22,10 +22,10 @@ pub(super) struct Gate<'a> {
     ready_since: Option<Instant>,
     rejected_since: Option<Instant>,
     /// The application was seen outside of a crash loop, so a later one is this release's.
-    was_sound: bool,
+    was_healthy: bool,
     is_up: bool,
     /// How often the member's process has ended. The first may be that of the former release.
-    ends: u32,
+    exits: u32,
 }
 
 impl<'a> Gate<'a> {
@@ -35,9 +35,9 @@ impl<'a> Gate<'a> {
             began: Instant::now(),
             ready_since: None,
             rejected_since: None,
-            was_sound: false,
+            was_healthy: false,
             is_up: false,
-            ends: 0,
+            exits: 0,
         }
     }
 
@@ -66,7 +66,7 @@ impl<'a> Gate<'a> {
 
     fn record_silence(&mut self, error: &CallError) -> Result<Step, Stop> {
         match error {
-            CallError::Refused => self.ends += u32::from(std::mem::take(&mut self.is_up)),
+            CallError::Refused => self.exits += u32::from(std::mem::take(&mut self.is_up)),
             CallError::Tls(_) | CallError::Malformed(_) => {
                 let since = self.rejected_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= REJECTED_MAX {
@@ -76,7 +76,7 @@ impl<'a> Gate<'a> {
             _ => {}
         }
 
-        if self.ends > 1 {
+        if self.exits > 1 {
             return Err(Stop::Failed("its process keeps exiting: read its log".to_owned()));
         }
         Ok(Step::Waiting(format!("it does not answer: {error}")))
@@ -99,14 +99,14 @@ impl<'a> Gate<'a> {
     /// A sidecar still reports the former release's crash loop for a while after the fix.
     fn check_crash_loop(&mut self, status: &Status) -> Result<(), Stop> {
         if application(status) != "failing" {
-            self.was_sound = true;
+            self.was_healthy = true;
             return Ok(());
         }
 
         if let Some(exit) = exit_since(status, self.began) {
             return Err(Stop::Failed(exit));
         }
-        if self.was_sound || self.began.elapsed() >= RECOVERY_MAX {
+        if self.was_healthy || self.began.elapsed() >= RECOVERY_MAX {
             return Err(Stop::Failed("its application keeps exiting: read its log".to_owned()));
         }
         Ok(())

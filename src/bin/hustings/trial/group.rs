@@ -1,4 +1,4 @@
-//! The trial of one group: moves its work to the tried member, and watches it there.
+//! The trial of one group: moves its work to the member on trial, and watches it there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -121,9 +121,9 @@ impl GroupTrial {
             return Ok(Step::Waiting(format!("its work is {state}")));
         }
 
-        let watched = *self.working_since.get_or_insert_with(Instant::now) + arguments.watch;
+        let watch_end = *self.working_since.get_or_insert_with(Instant::now) + arguments.watch;
         let run = self.drive_runs(arguments).await?;
-        if Instant::now() < watched {
+        if Instant::now() < watch_end {
             return Ok(Step::Waiting(format!(
                 "it must work for {}",
                 format_duration(arguments.watch)
@@ -132,8 +132,10 @@ impl GroupTrial {
 
         let awaited = condition
             .or(run)
-            .or_else(|| evidence::awaited_job(&self.status, self.began, watched))
-            .or_else(|| evidence::awaited_progress(&self.status, &self.reply.progressing, watched));
+            .or_else(|| evidence::awaited_job(&self.status, self.began, watch_end))
+            .or_else(|| {
+                evidence::awaited_progress(&self.status, &self.reply.progressing, watch_end)
+            });
         Ok(awaited.map_or(Step::Done, Step::Waiting))
     }
 

@@ -1,4 +1,5 @@
-//! Does for members of release 0.1.2 and earlier what newer ones do themselves in a trial.
+//! Fallbacks of `hustings trial` for members of release 0.1.2 and earlier: derives the status
+//! fields that they lack, and times a transfer to fall between their runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -11,10 +12,11 @@ use super::evidence::is_running;
 use crate::admin::handover::leads;
 use crate::admin::{AdminClient, CommandError};
 
-/// One search for a moment to transfer. Runs that end twice within it fit the default drain limit.
-const SEARCH: Duration = Duration::from_secs(8);
+/// The longest wait for a moment to transfer. If a job ends two runs in this time, they are short
+/// enough for the default drain limit.
+const WAIT_MAX: Duration = Duration::from_secs(8);
 /// A run that is due this soon may start before the transfer arrives.
-const MARGIN: Duration = Duration::from_millis(500);
+const DUE_SOON: Duration = Duration::from_millis(500);
 
 pub(super) fn is_older(status: &Status) -> bool {
     status.work.as_ref().is_none_or(|work| work.application.is_none())
@@ -74,24 +76,25 @@ pub(super) async fn transfer(
         for job in crate::status::jobs::active(&leader).filter(|job| job.next_due.is_some()) {
             let seen = due_times.entry(job.name.clone()).or_default();
             seen.extend(job.due.clone());
+            // A third due time shows that two runs have ended.
             is_busy |= seen.len() < 3 && (is_running(job) || is_due_soon(job));
         }
 
         if !is_busy || leader.working == "no" {
             break;
         }
-        if began.elapsed() >= SEARCH {
+        if began.elapsed() >= WAIT_MAX {
             return Ok(format!("{} has a run in progress", leader.node));
         }
         sleep(POLL_INTERVAL).await;
     }
 
-    // Such a leader's refusal does not say whether its cause will pass.
+    // A refusal is not an error here: an older leader does not say whether it is temporary.
     let order = Order::Transfer { to: Some(to.node.clone()) };
     Ok(client.send(client.address, &order, group).await.unwrap_or_else(|error| error.to_string()))
 }
 
 fn is_due_soon(job: &JobStatus) -> bool {
     let due = job.next_due.as_deref().and_then(|due| humantime::parse_rfc3339(due).ok());
-    due.is_some_and(|due| due < SystemTime::now() + MARGIN)
+    due.is_some_and(|due| due < SystemTime::now() + DUE_SOON)
 }

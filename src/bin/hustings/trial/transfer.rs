@@ -1,4 +1,4 @@
-//! Asks a group's leader to give the work to the tried member, and that member to keep it.
+//! Asks a group's leader to give the work to the member on trial (`tried`), which is to keep it.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) fn request(client: &AdminClient<'_>, tried: Status, must_move: bool) 
         let client = AdminClient::new(&address, &security, timeout);
         let order = Order::Trial { member: tried.node.clone() };
 
-        // This also shows, before anything moves, that the member would accept a drain from here.
+        // This also checks, before the work moves, that the member accepts our admin commands.
         if !older::is_older(&tried) {
             client.send(&address, &order, Some(&tried.group)).await?;
         }

@@ -31,7 +31,7 @@ pub(crate) struct ChangeLog {
 struct FailureRun {
     /// The number of failures that each member last reported.
     counters: BTreeMap<NodeId, u64>,
-    /// The failures since the last summary, whose time follows.
+    /// The number of failures since the last summary, which was printed at `reported_at`.
     unreported: u64,
     reported_at: Duration,
     /// Whether work ran at the last summary.
@@ -47,8 +47,7 @@ impl ChangeLog {
             summaries.extend(self.summary(name, group, now).map(|text| line(name, &text)));
         }
 
-        // Report the subjects that have gone, except an overdue job that the next retry brings
-        // back.
+        // Report the subjects that have gone, except an overdue job, which returns at each retry.
         let facts = facts(survey);
         let mut gone = Vec::new();
         self.printed.retain(|subject, (fact, _)| {

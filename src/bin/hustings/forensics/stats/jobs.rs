@@ -40,7 +40,7 @@ impl JobStats {
         json["jobs_caveats"] = self.caveats.iter().map(|caveat| caveat.code()).collect();
     }
 
-    /// Qualifies the share of time with work, in which a leader's jobs may all have done nothing.
+    /// Names the worst job, as a caveat: time counts as "working" even while every job fails.
     pub(super) fn warning(&self) -> Option<String> {
         let behind =
             self.jobs.iter().filter(|(_, job)| job.undone() > 0 || !job.conditions.is_empty());

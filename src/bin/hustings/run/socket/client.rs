@@ -184,13 +184,11 @@ impl Client {
         self.watch_for_release(elector, lead.fence().get(), policy);
         let end = self.hold(elector, &lead, policy, requested_at).await;
 
-        // If leadership was given up and no other member wants it, the next client campaigns at
-        // once.
+        // If no other member wants the released leadership, the next client campaigns at once.
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await) };
         let has_resigned = match cause {
             Some(LossCause::Resigning) => true,
-            // In a cluster of one, only the client's lease can lapse, and no other member can take
-            // over.
+            // In a cluster of one, only the client's lease can lapse, and nobody can take over.
             Some(LossCause::LeaseLapsed) => elector.members().len() == 1,
             _ => false,
         };
@@ -238,9 +236,8 @@ impl Client {
         let elector = elector.clone();
         let process = self.process.clone();
         let policy = policy.clone();
-        // The member's shutdown waits until this is dropped, so that it does not exit before the
-        // kill.
-        let pending = policy.kills_holder.then(|| policy.pending_kills.subscribe());
+        // Shutdown waits until this is dropped, so that the member cannot exit before the kill.
+        let pending_kill = policy.kills_holder.then(|| policy.pending_kills.subscribe());
         let mut connected = self.connected.subscribe();
 
         let task = tokio::spawn(async move {
@@ -258,7 +255,7 @@ impl Client {
                 return;
             }
             let is_killed = policy.kills_holder && process.kill(&elector, fence);
-            drop(pending);
+            drop(pending_kill);
 
             if !is_killed {
                 // A client that has disconnected cannot say when its work ends.

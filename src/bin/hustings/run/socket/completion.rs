@@ -36,7 +36,7 @@ impl Completion {
 
     /// Returns whether the work is complete, and forgets that. Call it after each exit of the command.
     pub(in crate::run) async fn take(&self) -> bool {
-        // The news of the exit can overtake the release that was sent before it.
+        // The exit may be noticed before the release that the command sent just before it.
         let mut work = self.0.subscribe();
         let _ = timeout(RELEASE_DELAY_MAX, work.wait_for(|work| *work != Work::Running)).await;
 

@@ -32,11 +32,11 @@ use crate::run::signals::SIGNAL_SKEW;
 /// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
 /// This is below the longest usual heartbeat interval, so the client's lease survives the same
 /// pauses as the member's.
-const STEP_MAX: Duration = Duration::from_millis(200);
+const GROWTH_STEP_MAX: Duration = Duration::from_millis(200);
 
 /// A client counts its lease from before its request, so it sees the end before the member does.
 /// A lease counts as running out in its last sixteenth, and for at most this long.
-const LAST_STRETCH_MAX: Duration = Duration::from_millis(250);
+const EXPIRY_MARGIN_MAX: Duration = Duration::from_millis(250);
 
 /// The state of the client's renewals.
 #[derive(Clone, Copy, PartialEq)]
@@ -74,15 +74,15 @@ pub(super) struct Holder<'a> {
     release_watch: &'a mut Option<AbortHandle>,
     /// Sent in the first response only.
     grant: Option<Grant>,
-    /// The reports of progress until the features are sent. A client without jobs needs none of
-    /// them sooner, so its grant stays that of release 0.1.2.
-    features_after: Option<u8>,
+    /// The number of progress reports left until `FEATURES` is sent; `None` afterwards. A client
+    /// without jobs needs no feature sooner, so its grant keeps the format of release 0.1.2.
+    features_countdown: Option<u8>,
     /// The arrival time of the request that awaits a response.
     requested_at: Option<Timestamp>,
     /// The latest end of any lease that the client was granted.
     granted: Option<Deadline>,
-    /// See [`LAST_STRETCH_MAX`].
-    last_stretch: Duration,
+    /// See [`EXPIRY_MARGIN_MAX`].
+    expiry_margin: Duration,
     /// The time of the last response with a lease.
     answered_at: Time,
     /// When the work counts as stalled. The elector acts on that only until a handover begins.
@@ -122,10 +122,10 @@ pub(super) async fn hold(
         connection: &mut client.connection,
         release_watch: &mut client.release_watch,
         grant: Some(grant),
-        features_after: Some(if has_jobs { 0 } else { 2 }),
+        features_countdown: Some(if has_jobs { 0 } else { 2 }),
         requested_at: Some(requested_at),
         granted: None,
-        last_stretch: Duration::ZERO,
+        expiry_margin: Duration::ZERO,
         answered_at: hustings::clock::now(),
         stalls_at: hustings::clock::now() + policy.stall_limit,
         has_renewed: false,
@@ -156,8 +156,7 @@ pub(super) async fn hold(
 }
 
 impl Holder<'_> {
-    /// Serves the client until its work has ended, and then answers a request that is still
-    /// pending.
+    /// Serves the client until its work has ended, and then answers any pending request.
     async fn serve(mut self, process: &Process) -> WorkEnd {
         self.lead.report_work(WorkEvent::Renewed);
         let end = self.run(process).await;
@@ -252,8 +251,8 @@ impl Holder<'_> {
         if self.is_response_overdue() {
             self.renewals = Renewals::AnsweredLate;
         }
-        self.last_stretch =
-            (deadline.terminate.remaining() / 16).clamp(self.last_stretch, LAST_STRETCH_MAX);
+        self.expiry_margin =
+            (deadline.terminate.remaining() / 16).clamp(self.expiry_margin, EXPIRY_MARGIN_MAX);
         self.answered_at = hustings::clock::now();
 
         if self.granted.is_none_or(|granted| granted.kill <= deadline.kill) {
@@ -267,7 +266,7 @@ impl Holder<'_> {
             )),
             stop: self.stop.is_some_and(|stop| stop.is_sent),
             grant: self.grant.take(),
-            features: self.features_after.take_if(|left| *left == 0).map(|_| FEATURES),
+            features: self.features_countdown.take_if(|left| *left == 0).map(|_| FEATURES),
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
@@ -290,7 +289,8 @@ impl Holder<'_> {
 
     /// Whether a response with `deadline` would bring the client a longer lease or an order.
     fn has_update(&self, deadline: Deadline) -> bool {
-        let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
+        let step =
+            (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), GROWTH_STEP_MAX);
         let has_grown =
             self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
         let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
@@ -303,7 +303,7 @@ impl Holder<'_> {
         let (Some(requested_at), Some(granted)) = (self.requested_at, self.granted) else {
             return false;
         };
-        requested_at < granted.terminate && granted.terminate.remaining() <= self.last_stretch
+        requested_at < granted.terminate && granted.terminate.remaining() <= self.expiry_margin
     }
 
     /// Called when the client's work ends. If the member extended the lease too late, reports that
@@ -372,13 +372,13 @@ impl Holder<'_> {
 
         // A renewal alone resets the elector's work timeout if the user has set none, or if there
         // are jobs, whose attempts are timed separately.
-        let is_excused = self.policy.work_timeout.is_none() || self.jobs.is_some();
+        let resets_timeout = self.policy.work_timeout.is_none() || self.jobs.is_some();
         if self.jobs.is_some() {
             self.lead.report_work(WorkEvent::Excused);
-        } else if is_excused {
+        } else if resets_timeout {
             self.lead.report_work(WorkEvent::Untimed);
         }
-        if is_excused || renewal.progress {
+        if resets_timeout || renewal.progress {
             self.stalls_at = hustings::clock::now() + self.policy.stall_limit;
         }
         self.record(renewal);
@@ -396,7 +396,7 @@ impl Holder<'_> {
         // progress may date from before that.
         if renewal.progress {
             self.lead.report_work(WorkEvent::Progressed(self.answered_at));
-            self.features_after = self.features_after.map(|left| left.saturating_sub(1));
+            self.features_countdown = self.features_countdown.map(|left| left.saturating_sub(1));
         }
 
         if let Some(Sleep { ms, id }) = renewal.sleep {
@@ -417,7 +417,7 @@ impl Holder<'_> {
         self.connection.send(refusal);
     }
 
-    /// Handles the client's word that its work has ended: failed, `finished`, or else given up.
+    /// Handles the client's report that its work has ended: failed, `finished`, or else given up.
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
         cancel_watch(self.release_watch);
         self.check_lapse();

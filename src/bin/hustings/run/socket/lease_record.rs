@@ -22,8 +22,7 @@ use crate::run::deadline::Timestamp;
 const DATA_FILE: &str = "client-lease.ms";
 /// The largest valid value. `tolerate_pauses` is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
-/// A stored lease is rounded up to a multiple of this, so that a slightly longer one needs no
-/// write.
+/// A stored lease is rounded up to a multiple of this, so a slightly longer one needs no write.
 const ROUNDING_MS: u64 = 50;
 
 #[derive(Debug)]
@@ -101,7 +100,7 @@ impl LeaseRecord {
     pub(super) fn clear(&mut self) {
         if self.free_at.has_passed() {
             for file in self.data_file.iter().chain([&self.lock_file]) {
-                // A number that stays only delays the next start.
+                // If this fails, the stale value only delays the next start.
                 let _ = file.set_len(0);
             }
             self.longest = Duration::ZERO;

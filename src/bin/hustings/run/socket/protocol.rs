@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
-/// The additions for jobs that a client may use only if its grant names them.
+/// The protocol extensions that a client may use only after a response has listed them.
 pub(super) const FEATURES: &[&str] = &["deferred_stop", "late", "sleep"];
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -102,7 +102,7 @@ pub(super) enum Response {
         /// Only in the response to `lead`.
         #[serde(flatten)]
         grant: Option<Grant>,
-        /// Sent once.
+        /// `FEATURES`, in one response of each leadership.
         #[serde(skip_serializing_if = "Option::is_none")]
         features: Option<&'static [&'static str]>,
         #[serde(flatten)]

@@ -1,10 +1,10 @@
 //! Keeps `kill_holder` from killing the last application that is up.
 //!
 //! When a database stalls, the work hangs wherever it moves, and a killed application cannot start
-//! again. So while one victim is down and no other member's application is up, the holder is
-//! spared.
+//! again. So while a *victim* (a holder that was killed for a hang) is still down and no other
+//! member's application is up, the present holder is not killed.
 //!
-//! It is the handover that waits, and the kill follows that as usual. A spared holder keeps its
+//! This is done by postponing the handover, which precedes any kill. A spared holder keeps its
 //! leadership, so no other holder works beside it, and its renewals show that it still responds.
 
 use std::collections::BTreeSet;
@@ -23,7 +23,8 @@ use super::Policy;
 use super::process::Process;
 use crate::run::deadline::TICK;
 
-/// Longer than a database's failover. A call on a dead connection may never return by itself.
+/// The longest that a holder is spared. It exceeds a database's failover, but is finite because a
+/// call on a dead connection may never return.
 const SPARE_LIMIT: Duration = Duration::from_secs(300);
 /// An application in a crash loop counts as up once it has waited for leadership this long.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
@@ -159,7 +160,7 @@ impl<'a> Sparing<'a> {
     fn hand_over(&self) {
         self.lead.report_work(WorkEvent::HangConfirmed);
 
-        // After an only client, the next holder here is its replacement.
+        // If the holder was the only client, any later holder here proves that it was replaced.
         let has_other_clients = self.policy.count_clients() > 1;
         let mut victims = self.policy.victims.lock();
         if has_other_clients {

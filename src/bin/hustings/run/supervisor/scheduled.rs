@@ -18,7 +18,7 @@ use super::Supervisor;
 use crate::run::attempt::{Purpose, RUN_CLEANUP};
 use crate::run::channel::Ending;
 
-/// Several reports fit into the shortest useful `work_timeout`.
+/// How often the idle scheduler resets `work_timeout`: well below its shortest useful value.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// The longest wait for a stop signal that has already reached the guard.
 const OWN_SIGNAL_LIMIT: Duration = Duration::from_secs(1);
