@@ -78,14 +78,13 @@ impl<'h> IncidentContext<'h> {
 
         // Drop the misses that the member's own stall explains. A refused connection is not one.
         misses.retain(|miss| {
-            let stalls = members.stalls(miss.by, miss.at.before(timeout), miss.at);
-            miss.cause == Problem::Refused || !stalls.iter().any(|stall| stall.is_exact)
+            miss.cause == Problem::Refused
+                || members.stall_before(miss.by, miss.at, timeout).is_none()
         });
         // Drop the misses of a peer that ended only after the incident, as in a rolling restart.
         misses.retain(|miss| {
             members.process(miss.peer, until).is_none_or(|process| {
-                let has_ended = process.is_stopped || process.refused_at.is_some();
-                !has_ended
+                !process.has_exited()
                     || process.last <= until.after(CLOCK_ERROR)
                     || miss.at.after(CLOCK_ERROR) < process.last
             })

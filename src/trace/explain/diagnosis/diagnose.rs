@@ -10,7 +10,6 @@ use super::quorum::no_quorum;
 use super::sign::Sign;
 use crate::trace::explain::timeline::codes::{ElectionOutcome, Problem, Reason, Trigger};
 use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::incident::IncidentKind;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::phases::{ESTABLISHMENT, VOTES_ON_DISK, phases};
 use crate::trace::sorting::OrderBy;
@@ -29,10 +28,7 @@ impl IncidentContext<'_> {
         let no_quorum = if self.is_prompt_start() { None } else { no_quorum(self) };
 
         // Look for the first fault at the member that the incident is about.
-        let subject = match &self.incident.kind {
-            IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
-            IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
-        };
+        let subject = self.incident.member().or(self.before.map(|era| &era.leader));
         let own = subject
             .and_then(|node| take(&mut found, |it| it.members.contains(node) && !self.is_late(it)));
         // A leader that had no fault of its own lost its followers.
@@ -118,7 +114,6 @@ impl IncidentContext<'_> {
         let is_stalling =
             found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
         let network = if is_stalling { None } else { self.slow_network() };
-        // `cut` looks for broken links, and does not blame them for the calls of `faulty` members.
         found.extend(network.or_else(|| self.cut(&faulty)));
 
         found.order_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
@@ -137,22 +132,17 @@ impl IncidentContext<'_> {
         })?;
         // A lone member campaigns in this way after its lease has lapsed.
         let before = self.before.filter(|era| era.lapsed.is_none())?;
+        let leader = &before.leader;
 
         // Without the leader's own record of its end, the transfer may also be due to failed work.
         // That does not hold for releases without signs of life: they resigned after a failure, so
         // their transfers were planned.
         if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
-            let leader = &before.leader;
             let sign = Sign::UnrecordedHandover { leader: leader.clone(), to: candidate.clone() };
             let finding = self.finding(Cause::Unknown, &[leader], sign);
-            let check = Check::JournalOrLog;
-            return Some(finding.one_of(&HANDOVER_CAUSES, check));
+            return Some(finding.one_of(&HANDOVER_CAUSES, Check::JournalOrLog));
         }
-        Some(self.finding(
-            Cause::Planned,
-            &[&before.leader],
-            Sign::CampaignedOnRequest(candidate.clone()),
-        ))
+        Some(self.finding(Cause::Planned, &[leader], Sign::CampaignedOnRequest(candidate.clone())))
     }
 
     /// Returns a finding if this is the first election after the members started.
@@ -184,7 +174,7 @@ impl IncidentContext<'_> {
 
     /// Returns the cause of an incident without findings: mostly unknown, with the possible causes.
     fn unexplained(&self) -> Fault {
-        if let IncidentKind::Apart(node) | IncidentKind::Member(node) = &self.incident.kind {
+        if let Some(node) = self.incident.member() {
             let sign = Sign::OutOfContact(node.clone());
             let candidates =
                 [Cause::Cut, Cause::FlappingLink, Cause::Paused, Cause::Crash, Cause::Planned];
@@ -210,11 +200,9 @@ impl IncidentContext<'_> {
             return finding.one_of(&HANDOVER_CAUSES, Check::Log).with_remedy(remedy);
         }
 
-        let sign = Sign::Unexplained;
         let others = [Cause::Crash, Cause::Paused, Cause::Cut, Cause::ColdStart];
-        let check = Check::EarlierJournals;
-        self.finding(Cause::Unknown, &[], sign)
-            .one_of(&[&HANDOVER_CAUSES[..], &others].concat(), check)
+        self.finding(Cause::Unknown, &[], Sign::Unexplained)
+            .one_of(&[&HANDOVER_CAUSES[..], &others].concat(), Check::EarlierJournals)
     }
 
     /// Returns the fault that prolonged the outage, if it accounts for most of the time.

@@ -13,7 +13,7 @@ use crate::conditions::ConditionKind::{CommandFailing, WorkAbsent};
 use crate::trace::explain::timeline::codes::JobOutcome;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
+use crate::trace::explain::timeline::incident::Incident;
 use crate::trace::explain::timeline::lost_runs::LostRuns;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::series::STREAK_WITHIN;
@@ -97,7 +97,7 @@ fn of_lost_runs<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<'h
     let series =
         lost.chunk_by(|one, next| one.is_like(next) && next.at.since(one.at) <= STREAK_WITHIN);
     let episode = |series: &[LostRuns]| {
-        let fault = Fault::new(Cause::JobLost, &[], series[0].at, Sign::Lost(series.to_vec()));
+        let fault = Fault::new(Cause::JobLost, &[], series[0].at, Sign::RunsLost(series.to_vec()));
         Episode::of_record(fault, series[series.len() - 1].at, true)
     };
     series.map(episode).collect()
@@ -239,10 +239,7 @@ impl<'h> Episode<'h> {
 
     /// Returns the member, if this is a fault of one that cost no work.
     fn member(&self) -> Option<&'h Name> {
-        match &self.incidents.first()?.kind {
-            IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
-            IncidentKind::Change { .. } => None,
-        }
+        self.incidents.first().copied()?.member()
     }
 
     /// Returns the most time for which the group was without work or without a leader.

@@ -13,7 +13,6 @@ use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::intervals::IntervalKind;
-use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::{Fact, Name};
@@ -140,8 +139,7 @@ impl History {
 
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
-        let is_drained = |node: &&Name| self.members.standby(node, at) == Some(Standby::Drained);
-        let drained = voters.iter().filter(is_drained).cloned().collect();
+        let drained = self.members.drained_voters(at).into_iter().cloned().collect();
         Health {
             at,
             status,
@@ -177,8 +175,7 @@ impl History {
         {
             event.record.fact.misses(|peer, _| is_missed |= peer == node);
         }
-        is_missed
-            || process.is_some_and(|process| process.is_stopped || process.refused_at.is_some())
+        is_missed || process.is_some_and(|process| process.has_exited())
     }
 }
 

@@ -134,70 +134,56 @@ fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impass
 
 /// Finds the agents that have been cycling since any agent last completed a task.
 fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impasse> {
-    let steps = histories.values().flat_map(|histories| histories.windows(2));
+    let steps = histories.values().flat_map(|history| history.windows(2));
     let progress = steps.filter_map(|step| match step {
         [(_, before), (when, after)] if after.done > before.done => Some(*when),
         _ => None,
     });
     let progress = progress.max().unwrap_or_default();
 
-    let mut found = Vec::new();
-    for (node, histories) in histories {
-        let since = histories.partition_point(|(when, _)| *when <= progress);
-        let Some(cycle) = Cycle::of(&histories[since..], at) else { continue };
-        found.push((node, cycle));
+    let mut starts = Vec::new();
+    let mut members = Vec::new();
+    let mut evidence = Vec::new();
+    for (node, history) in histories {
+        let first = history.partition_point(|(when, _)| *when <= progress);
+        let Some((since, stuck)) = cycle(node, &history[first..], at) else { continue };
+        starts.push(since);
+        members.push(node.clone());
+        evidence.push(stuck);
     }
 
-    let since = found.iter().map(|(_, cycle)| cycle.since).min()?;
-    let evidence = |(node, cycle): &(&Name, Cycle)| Stuck::Cycles {
-        node: (*node).clone(),
-        times: cycle.times,
-        path: cycle.path.clone(),
+    let since = starts.into_iter().min()?;
+    Some(Impasse { kind: ImpasseKind::Livelock, since, members, evidence })
+}
+
+/// Returns since when an agent keeps coming back to its current state, and its last lap. Returns
+/// `None` if the agent has no task, has stopped cycling, or is in a new state.
+fn cycle(node: &Name, history: &[(Moment, AgentState)], at: Moment) -> Option<(Moment, Stuck)> {
+    if history.iter().any(|(_, state)| state.queue == 0) {
+        return None;
+    }
+
+    // A place is a state without its counters.
+    let place = |state: &AgentState| {
+        (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
     };
-    Some(Impasse {
-        kind: ImpasseKind::Livelock,
-        since,
-        members: found.iter().map(|(node, _)| (*node).clone()).collect(),
-        evidence: found.iter().map(evidence).collect(),
-    })
-}
+    let mut places: Vec<(Moment, _)> =
+        history.iter().map(|(when, state)| (*when, place(state))).collect();
+    places.dedup_by(|next, before| next.1 == before.1);
 
-/// An agent's repeated return to its current state. `path` is the last lap.
-struct Cycle {
-    since: Moment,
-    times: usize,
-    path: Vec<(&'static str, Option<Name>)>,
-}
-
-impl Cycle {
-    /// Returns `None` if the agent has no task, has stopped cycling, or is in a new state.
-    fn of(histories: &[(Moment, AgentState)], at: Moment) -> Option<Cycle> {
-        if histories.iter().any(|(_, state)| state.queue == 0) {
-            return None;
-        }
-
-        // A place is a state without its counters.
-        let place = |state: &AgentState| {
-            (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
-        };
-        let mut places: Vec<(Moment, _)> =
-            histories.iter().map(|(when, state)| (*when, place(state))).collect();
-        places.dedup_by(|next, before| next.1 == before.1);
-
-        // It is still cycling unless it has stayed here twice as long as its last lap took.
-        let (_, last) = places.last()?;
-        let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
-        let [first, .., before, now] = visits[..] else { return None };
-        let (times, lasted) = (visits.len() - 1, places[now].0.since(places[before].0));
-        if times < CYCLES_MIN || at.since(places[now].0) > 2 * lasted {
-            return None;
-        }
-        let path = places[before..now]
-            .iter()
-            .map(|(_, (activity, goal, ..))| (*activity, goal.clone()))
-            .collect();
-        Some(Cycle { since: places[first].0, times, path })
+    // It is still cycling unless it has stayed here twice as long as its last lap took.
+    let (_, last) = places.last()?;
+    let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
+    let [first, .., before, now] = visits[..] else { return None };
+    let (times, lasted) = (visits.len() - 1, places[now].0.since(places[before].0));
+    if times < CYCLES_MIN || at.since(places[now].0) > 2 * lasted {
+        return None;
     }
+    let path = places[before..now]
+        .iter()
+        .map(|(_, (activity, goal, ..))| (*activity, goal.clone()))
+        .collect();
+    Some((places[first].0, Stuck::Cycles { node: node.clone(), times, path }))
 }
 
 impl ImpasseKind {

@@ -112,7 +112,7 @@ impl JobProblems {
             };
             self.failures.insert(attempt.job.clone(), failure);
         } else if let Some(failure) = known
-            && JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded
+            && attempt.has_succeeded()
         {
             failure.cleared.get_or_insert(event.at);
         }

@@ -97,7 +97,7 @@ impl<'h> IncidentContext<'h> {
         let reports = self.history.reports(ConditionKind::CertificateExpiring, self.from, until);
         let expired = reports.filter(|it| it.has_cause("expired")).map(|it| &it.node);
         let expired = Vec::from_iter(BTreeSet::from_iter(expired));
-        let sign = Sign::Expired(owned(&expired));
+        let sign = Sign::CertificatesExpired(owned(&expired));
         (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, sign))
     }
 
@@ -114,8 +114,7 @@ impl<'h> IncidentContext<'h> {
             None if too_far.len() < 2 => return None,
             None => Sign::TooFar(too_far.into_iter().cloned().collect()),
         };
-        let timeout = Sign::ElectionTimeout(self.timeout);
-        Some(self.finding(Cause::ShortTimeouts, &[], sign).and(timeout))
+        Some(self.finding(Cause::ShortTimeouts, &[], sign).and(Sign::ElectionTimeout(self.timeout)))
     }
 
     /// Whether `node` ran from `since` until `at`, neither stalled nor just started. If so, the
@@ -145,8 +144,7 @@ impl<'h> IncidentContext<'h> {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
             });
             // The leader may take another timeout to reconnect to a member that was paused.
-            let stalls = self.members.stalls(miss.by, miss.at.before(2 * self.timeout), miss.at);
-            let has_woken = stalls.iter().any(|stall| stall.is_exact);
+            let has_woken = self.members.stall_before(miss.by, miss.at, 2 * self.timeout).is_some();
             let is_explained = faulty.contains(&miss.peer)
                 || faulty.contains(&miss.by)
                 || (miss.cause == Problem::Unheard && (had_ended || has_woken));
@@ -199,10 +197,9 @@ impl<'h> IncidentContext<'h> {
         // The leader's misses at a single moment do not tell a cut from a pause.
         if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
             let sign = Sign::Unacknowledged(first.by.clone());
-            let check = Check::Load;
             let finding = self.finding(Cause::Unknown, &side, sign);
             let candidates = [Cause::Cut, Cause::FlappingLink, Cause::Paused];
-            return Some(finding.one_of(&candidates, check));
+            return Some(finding.one_of(&candidates, Check::Load));
         }
 
         // The directions in which messages still arrived tell the kind of fault. In a one-way cut,
@@ -283,8 +280,7 @@ impl<'h> IncidentContext<'h> {
         let miss = broken.iter().find(|miss| is_refused(miss))?;
         let sign = Sign::RefusedWhileRunning { by: miss.by.clone(), peer: miss.peer.clone() };
         let finding = self.finding(Cause::Unknown, side, sign).with_remedy(Remedy::CheckAddresses);
-        let check = Check::Addresses;
-        Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], check))
+        Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], Check::Addresses))
     }
 
     /// Returns whether messages from the side `one` crossed these links, and whether those from the
@@ -379,8 +375,7 @@ impl<'h> IncidentContext<'h> {
 
 /// Returns a small set of members that touches every link, chosen greedily, with `suspect` winning
 /// ties. An isolated link contributes both ends.
-fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
-    let all = links;
+fn vertex_cover<'h>(all: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let mut links = all.clone();
     let mut ends = BTreeSet::<&'h Name>::new();
     loop {

@@ -8,7 +8,7 @@ use super::cause::{Cause, HANDOVER_CAUSES};
 use super::context::IncidentContext;
 use super::fault::{Check, Fault, Remedy};
 use super::sign::{Disk, OwnRecords, Sign, Silence};
-use super::work_causes::failed;
+use super::work_causes::fault_of_runs;
 use crate::conditions::ConditionKind;
 use crate::trace::explain::timeline::codes::{Problem, Reason, Trigger};
 use crate::trace::explain::timeline::eras::Era;
@@ -100,9 +100,8 @@ impl<'h> IncidentContext<'h> {
             return None;
         }
 
-        // `failed` builds the fault for a list of failed runs. `false`: the list is complete.
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
-            return failed(&[(node, run)], false);
+            return fault_of_runs(&[(node, run)], false);
         }
         if self.has_resigned_at_lapse(era) {
             return None;
@@ -114,7 +113,7 @@ impl<'h> IncidentContext<'h> {
                 self.history.eras_until(era.since).iter().rev().filter(|it| it.leader == *node);
             let run = earlier.filter_map(|it| it.runs.all.last()).next();
             if let Some(run) = run.filter(|run| run.has_failed() && !era.hides_failure()) {
-                return failed(&[(node, run)], false);
+                return fault_of_runs(&[(node, run)], false);
             }
 
             let sign = Sign::HandedOverForFailure(node.clone());
@@ -159,7 +158,7 @@ impl<'h> IncidentContext<'h> {
         let was_down = |node: &&Name| {
             self.members
                 .process(node, earlier)
-                .is_some_and(|it| it.last <= earlier && (it.is_stopped || it.refused_at.is_some()))
+                .is_some_and(|it| it.last <= earlier && it.has_exited())
         };
         let is_unheard = era.last_contact.is_some_and(|contact| contact < earlier);
         let down = self.voters().iter().filter(|node| {
@@ -191,7 +190,7 @@ impl<'h> IncidentContext<'h> {
     fn exit_finding(&self, node: &Name) -> Option<Fault> {
         let horizon = self.until.after(self.timeout);
         let is_refusing = self.is_refusing(node);
-        let refused = is_refusing.then(|| Sign::Refused(node.clone()));
+        let refused = is_refusing.then(|| Sign::ConnectionsRefused(node.clone()));
         let Some((process, next)) = self.process(node) else {
             // In a recording without signs of life, an idle leader leaves no record.
             let is_evident = self.is_lost_leader(node)
@@ -262,12 +261,11 @@ impl<'h> IncidentContext<'h> {
         if may_have_stopped {
             let sign = Sign::ExitUnrecorded { node: node.clone(), back, last: process.last };
             let finding = Fault::new(Cause::Unknown, &[node], at, sign);
-            let check = Check::CompleteJournal;
-            return finding.one_of(&[Cause::Crash, Cause::Planned], check);
+            return finding.one_of(&[Cause::Crash, Cause::Planned], Check::CompleteJournal);
         }
         let sign = Sign::Crashed { node: node.clone(), back };
         let crash = Fault::new(Cause::Crash, &[node], at, sign);
-        let refused = self.is_refusing(node).then(|| Sign::Refused(node.clone()));
+        let refused = self.is_refusing(node).then(|| Sign::ConnectionsRefused(node.clone()));
         self.restart_loop(node).unwrap_or_else(|| crash.and(refused))
     }
 
@@ -290,8 +288,7 @@ impl<'h> IncidentContext<'h> {
             }
             Fact::ElectionStarted { previous: Some((_, term)), .. } if is_later(term) => false,
             Fact::ElectionStarted { trigger, .. } => {
-                Trigger::of(trigger) == Trigger::Transfer
-                    || Trigger::of(trigger) == Trigger::LeaderResigned
+                matches!(Trigger::of(trigger), Trigger::Transfer | Trigger::LeaderResigned)
             }
             _ => false,
         })
@@ -410,8 +407,8 @@ impl<'h> IncidentContext<'h> {
             (None, None) => OwnRecords::Missing,
         };
         let how = match process {
-            None if gave_up => Silence::GaveUp,
-            None if self.is_refusing(node) => Silence::Refused,
+            None if gave_up => Silence::GaveUpLeadership,
+            None if self.is_refusing(node) => Silence::ConnectionsRefused,
             None if is_unseen => Silence::StoppedLeading,
             _ => Silence::NoAnswer,
         };
@@ -449,8 +446,8 @@ impl<'h> IncidentContext<'h> {
 
     /// Whether the process of any voter has ever heard from `node`.
     pub(crate) fn was_reached(&self, node: &Name) -> bool {
-        let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
-        processes.into_iter().any(|process| process.reached.contains(node))
+        let mut processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
+        processes.any(|process| process.reached.contains(node))
     }
 
     /// Returns each alarm and condition as (reporter, code, peer).

@@ -9,10 +9,10 @@ use crate::trace::Fact;
 use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::members::TIMEOUT_DEFAULT;
 use crate::trace::explain::timeline::moment::Moment;
 
 pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
-const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// Returns an upper bound on each stall that cost a lease in this time range.
 pub(crate) fn costly(
@@ -28,7 +28,7 @@ pub(crate) fn costly(
 /// this leadership lapse.
 fn stall_behind_lapse(history: &History, era: &Era) -> Option<Duration> {
     let lapsed = era.lapsed?;
-    let timeout = history.members.timeout(lapsed).max(DEFAULT_ELECTION_TIMEOUT);
+    let timeout = history.members.timeout(lapsed).max(TIMEOUT_DEFAULT);
 
     // The stall began up to one heartbeat interval before the deadline that it missed. That
     // interval is taken to be a third of the election timeout.
@@ -37,13 +37,12 @@ fn stall_behind_lapse(history: &History, era: &Era) -> Option<Duration> {
     match own.iter().rfind(|stall| stall.is_exact && stall.until.since(lapsed) < interval) {
         Some(stall) => Some(stall.lag + interval),
         // The voters had been silent for up to an election timeout when the lease lapsed.
-        None => Some(timeout + silence_of_stalled_voters(history, era)?),
+        None => Some(timeout + silence_of_stalled_voters(history, era, lapsed)?),
     }
 }
 
 /// Returns the time from the lapse until the member knew a leader again, if stalls explain it.
-fn silence_of_stalled_voters(history: &History, era: &Era) -> Option<Duration> {
-    let lapsed = era.lapsed?;
+fn silence_of_stalled_voters(history: &History, era: &Era, lapsed: Moment) -> Option<Duration> {
     let ends_silence = |event: &&Event| {
         *event.node() == era.leader
             && matches!(event.record.fact, Fact::LeaderKnown { .. } | Fact::Elected { .. })

@@ -130,9 +130,7 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
         let back = processes.get(at + 1).map(|next| next.first);
         // Proof of its end is a recorded shutdown, a refused connection or a later process.
         // Incomplete records do not date its end.
-        if !process.is_incomplete
-            && (process.is_stopped || process.refused_at.is_some() || back.is_some())
-        {
+        if !process.is_incomplete && (process.has_exited() || back.is_some()) {
             times.push((end_of(context, process).max(context.from), back.unwrap_or(context.until)));
         }
     }

@@ -19,7 +19,6 @@ use crate::trace::explain::timeline::runs::Run;
 /// may be too low.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Sign {
-    // `node` stopped before `unready` was ready again.
     StoppedEarly { node: Name, unready: Name },
     CampaignedOnRequest(Name),
     UnrecordedHandover { leader: Name, to: Name },
@@ -48,8 +47,7 @@ pub(crate) enum Sign {
     HandedOver { node: Name, to: Option<Name>, reason: Reason },
     // A handover by `node` that only a follower recorded. `has_stalled` is about the work.
     HandoverReceived { node: Name, reason: Reason, has_stalled: bool },
-    // Connections to it were refused.
-    Refused(Name),
+    ConnectionsRefused(Name),
     DidNotResign(Name),
     RestartedOn { node: Name, at: Moment, disk: Disk },
     StartedOn { node: Name, at: Moment, disk: Disk },
@@ -59,7 +57,7 @@ pub(crate) enum Sign {
     // A condition, and a time up to which it was observed.
     Condition(Reported, Moment),
     // Losses of one job, for one reason.
-    Lost(Vec<LostRuns>),
+    RunsLost(Vec<LostRuns>),
     ShutdownUnfinished { node: Name, back: Option<Moment> },
     // It exited, but its records end earlier, at `last`.
     ExitUnrecorded { node: Name, back: Option<Moment>, last: Moment },
@@ -72,8 +70,7 @@ pub(crate) enum Sign {
     Stalled { node: Name, lag: Duration },
     Silent { node: Name, how: Silence, records: OwnRecords },
     Reports { by: Name, peers: Vec<Name>, problem: Problem },
-    // Their TLS certificates have expired.
-    Expired(Vec<Name>),
+    CertificatesExpired(Vec<Name>),
     // The one-way time of the fastest request.
     Latency(Duration),
     // They measured round trips that are too long for a lease.
@@ -96,7 +93,6 @@ pub(crate) enum Sign {
     Failed(Box<Failures>),
     // Successive leaders crashed or stalled, each while it ran the work.
     LeadersLost { count: usize, loss: Loss, within: Duration },
-    // A step of an agent's task was cut off.
     StepLost(LostStep),
     // The work keeps ending without an error, and each restart waits for a backoff.
     RestartDelayed { node: Name },
@@ -114,10 +110,8 @@ pub(crate) enum Disk {
 /// The last that the others saw of a silent member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Silence {
-    /// It gave up leadership.
-    GaveUp,
-    /// Connections to it were refused.
-    Refused,
+    GaveUpLeadership,
+    ConnectionsRefused,
     StoppedLeading,
     NoAnswer,
 }

@@ -60,7 +60,7 @@ pub(crate) struct Stretches<'h> {
     reported: Option<usize>,
 }
 
-/// A diagnosed leader change. Its faults are positions in `Stretches::faults`.
+/// A diagnosed leader change.
 pub(crate) struct Change<'h> {
     pub(crate) incident: &'h Incident,
     pub(crate) opening: usize,
@@ -279,10 +279,8 @@ impl<'h> Stretches<'h> {
 
     /// Returns the fault of the failure that is nearest to `at`.
     fn failure_near(&self, at: Moment) -> Option<usize> {
-        let (before, after) = self
-            .gap
-            .failures
-            .split_at(self.gap.failures.partition_point(|(_, run)| run.until < at));
+        let failures = &self.gap.failures;
+        let (before, after) = failures.split_at(failures.partition_point(|(_, it)| it.until < at));
         let neighbours = after.first().into_iter().chain(before.last());
         let (_, run) = neighbours.min_by_key(|(_, run)| run.until.0.abs_diff(at.0))?;
         self.summary_of(run)

@@ -112,9 +112,8 @@ impl Verdict {
         }
 
         // The work cannot have caused a stall that also hit followers.
-        let mut same =
-            self.causes.iter().chain(&self.others).filter(|fault| causes.contains(&fault.cause));
-        if *loss == Loss::Stall && same.any(|fault| fault.members.len() > 1) {
+        let hit_followers = |it: &Fault| causes.contains(&it.cause) && it.members.len() > 1;
+        if *loss == Loss::Stall && self.all().any(hit_followers) {
             return;
         }
 

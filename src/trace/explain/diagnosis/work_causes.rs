@@ -13,7 +13,6 @@ use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::job_failures::BACKOFF_MAX;
-use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::runs::{End, Run};
 use crate::trace::explain::timeline::work::Work;
@@ -27,8 +26,7 @@ const PROGRAM_NOT_FOUND: &str = "exit status 127";
 impl History {
     /// Whether the gap's failures go on at the end of the evidence. A single one does not count.
     pub(crate) fn is_failing(&self, gap: &Gap) -> bool {
-        let longest_retry =
-            gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
+        let longest_retry = gap.failures.iter().skip(1).map(|(_, run)| run.lasted()).max();
         let lasted = self.span().1.since(gap.until);
 
         // If the gap is open, another retry may still follow its backoff. If the work runs again,
@@ -52,7 +50,7 @@ impl History {
 pub(crate) fn failures_of(history: &History, gap: &Gap, of_stalls: bool) -> Option<Fault> {
     let failures = gap.failures.iter().filter(|(_, run)| (run.end == End::Stalled) == of_stalls);
     let failures: Vec<_> = failures.map(|(era, run)| (&history.eras()[*era].leader, run)).collect();
-    failed(&failures, failures.len() > 1 && history.may_lack_failures(gap))
+    fault_of_runs(&failures, failures.len() > 1 && history.may_lack_failures(gap))
 }
 
 /// Returns the fault that a member reported for this gap.
@@ -101,8 +99,7 @@ pub(crate) fn idleness(
             .with_remedy(remedy);
     }
 
-    let is_drained = |node: &&Name| history.members.standby(node, at) == Some(Standby::Drained);
-    let drained: Vec<&Name> = history.members.voters(at).iter().filter(is_drained).collect();
+    let drained = history.members.drained_voters(at);
     if drained.is_empty() {
         return Fault::new(Cause::NoWorker, &[], from, Sign::IdleLeader { leader, standby });
     }
@@ -119,7 +116,7 @@ pub(crate) fn last_run(history: &History, at: Moment) -> Option<(&Era, &Run)> {
 
 /// Sums up failed runs, each with its member, as one fault; `None` if there are none. `is_partial`:
 /// further failures may be missing from the records.
-pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fault> {
+pub(crate) fn fault_of_runs(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fault> {
     let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());
 

@@ -41,7 +41,7 @@ impl Era {
             },
             (None, Some(_)) => match &self.received_handover {
                 Some((_, true)) => "work stalled".to_owned(),
-                Some((reason, _)) if *reason == Reason::Failure => "work failed".to_owned(),
+                Some((Reason::Failure, _)) => "work failed".to_owned(),
                 Some((reason, _)) => format!("handed over ({})", plain(reason.code())),
                 None if self.is_gone => "process exited".to_owned(),
                 None => "stopped responding".to_owned(),

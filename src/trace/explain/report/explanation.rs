@@ -12,7 +12,6 @@ use crate::trace::explain::diagnosis::context::IncidentContext;
 use crate::trace::explain::timeline::campaign::{Campaign, campaigns};
 use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::IncidentKind;
 use crate::trace::explain::timeline::intervals::Outage;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
 use crate::trace::explain::timeline::phases::{FORMER_LEASE, phases};
@@ -95,18 +94,15 @@ impl IncidentContext<'_> {
         };
 
         let failed: u64 = self.failures().values().sum();
-        let listed = if unsuccessful.len().max(failed as usize) <= LISTED_MAX {
-            unsuccessful.len()
-        } else {
-            1
-        };
+        let count = unsuccessful.len();
+        let listed = if count.max(failed as usize) <= LISTED_MAX { count } else { 1 };
         story.extend(unsuccessful.iter().take(listed).map(|campaign| (campaign.at, how(campaign))));
         if let Some(next) = unsuccessful.get(listed) {
-            story.push((next.at, self.describe_failures(unsuccessful.len() - listed)));
+            story.push((next.at, self.describe_failures(count - listed)));
         }
 
         story.extend(winner.map(|winner| (winner.at, winner.describe())));
-        story.extend(self.ending());
+        story.push(self.ending());
         story[1..].order_by_key(|(at, _)| *at);
         // A hand-over begins while its leader still leads.
         story[0].0 = story.iter().map(|(at, _)| *at).min().unwrap_or(self.from);
@@ -127,10 +123,8 @@ impl IncidentContext<'_> {
     }
 
     fn beginning(&self) -> String {
-        let member = match (&self.incident.kind, self.before) {
-            (IncidentKind::Change { .. }, Some(leader)) => return self.describe_loss(leader),
-            (IncidentKind::Change { .. }, None) => return "no leader yet".to_owned(),
-            (IncidentKind::Apart(member) | IncidentKind::Member(member), _) => member,
+        let Some(member) = self.incident.member() else {
+            return self.before.map_or("no leader yet".to_owned(), |era| self.describe_loss(era));
         };
         let what = self.events.iter().find_map(|event| {
             let (by, is_own) = (event.node(), event.node() == member);
@@ -173,7 +167,7 @@ impl IncidentContext<'_> {
         format!("last sign of {who}{}{}", asked.unwrap_or_default(), noticed.unwrap_or_default())
     }
 
-    fn ending(&self) -> Option<(Moment, String)> {
+    fn ending(&self) -> (Moment, String) {
         if let Some(era) = self.after {
             let mut text = format!("{} leads T{}", era.leader, era.term);
             if !era.has_beginning {
@@ -185,53 +179,39 @@ impl IncidentContext<'_> {
             if let Some(run) = era.runs.all.first().filter(|run| run.has_start) {
                 let _ = write!(text, ", work began at {}", run.from.clock());
             }
-            return Some((era.established.unwrap_or(era.since), text));
+            return (era.established.unwrap_or(era.since), text);
         }
 
-        match (&self.incident.kind, self.incident.until) {
-            (IncidentKind::Change { .. }, None) if self.history.is_stopped() => {
-                Some((self.history.span().1, "all members have shut down".to_owned()))
-            }
-            (IncidentKind::Apart(member) | IncidentKind::Member(member), None) => Some((
-                self.history.span().1,
-                format!("{member} is not back when the evidence ends"),
-            )),
-            (_, None) => Some((
-                self.history.span().1,
-                "the evidence ends before the incident does".to_owned(),
-            )),
-            (IncidentKind::Apart(member) | IncidentKind::Member(member), Some(until)) => {
-                Some((until, format!("{member} is back")))
-            }
-            _ => None,
-        }
+        let text = match (self.incident.member(), self.incident.until) {
+            (Some(member), Some(_)) => format!("{member} is back"),
+            (Some(member), None) => format!("{member} is not back when the evidence ends"),
+            (None, _) if self.history.is_stopped() => "all members have shut down".to_owned(),
+            (None, _) => "the evidence ends before the incident does".to_owned(),
+        };
+        (self.incident.until.unwrap_or(self.history.span().1), text)
     }
 }
 
 impl History {
     /// Returns the caveats about the evidence for an incident that began at `at`.
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
-        let (history, mut notes) = (self, Vec::new());
-        let outage = outage.filter(|outage| !outage.unobserved.is_zero());
-        for node in self.members.nodes().filter(|_| outage.is_some()) {
-            let first = self.members.processes(node).first();
-            notes.extend(first.filter(|process| !process.has_start && process.first > at).map(|process| {
-                let begin = process.first.clock();
-                format!("the records of {node} begin at {begin}: older ones were rotated away or not read")
-            }));
-        }
-        notes.extend(outage.map(|outage| {
-            let signs = self.members.interval().map(|interval| {
-                let interval = spoken(interval);
+        let mut notes = Vec::new();
+        if let Some(outage) = outage.filter(|outage| !outage.unobserved.is_zero()) {
+            let oldest = self.members.nodes().flat_map(|node| self.members.processes(node).first());
+            for process in oldest.filter(|process| !process.has_start && process.first > at) {
+                let (node, begin) = (&process.node, process.first.clock());
+                notes.push(format!("the records of {node} begin at {begin}: older ones were rotated away or not read"));
+            }
+            let signs = self.members.interval().map(spoken).map(|interval| {
                 format!(", though a running member records a sign of life every {interval}")
             });
             let (unobserved, signs) = (spoken(outage.unobserved), signs.unwrap_or_default());
-            format!(
+            notes.push(format!(
                 "{unobserved} unobserved: too few members recorded anything in that time{signs}"
-            )
-        }));
+            ));
+        }
 
-        let silent = history.silent();
+        let silent = self.silent();
         if !silent.is_empty() {
             let silent = list(&silent);
             notes.push(format!(
@@ -239,7 +219,7 @@ impl History {
             ));
         }
 
-        if let Some((node, offset)) = history.offsets(at).largest()
+        if let Some((node, offset)) = self.offsets(at).largest()
             && offset.ahead.unsigned_abs() > 50_000_000
         {
             let off = spoken(Duration::from_nanos(offset.ahead.unsigned_abs()));
@@ -248,8 +228,8 @@ impl History {
                 "the clock of {node} is {off} {side}: its times are corrected in this report"
             ));
         }
-        if history.left_out > 0 {
-            let count = history.left_out;
+        if self.left_out > 0 {
+            let count = self.left_out;
             notes.push(format!("{count} records were left out: too old, or without a time"));
         }
         notes
@@ -297,24 +277,21 @@ impl Explanation {
     fn text(&self, in_full: bool) -> String {
         let gap =
             self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
-        let (causes, closing) = (self.causes(in_full), self.closing(&self.cause.advice()));
-        let (gap, election) = (gap.unwrap_or_default(), self.election(in_full, None));
-        format!("{gap}{causes}\n{closing}\n\n{election}")
+        let advice = self.advice_and_notes(&self.cause.advice());
+        let election = self.election(in_full, None);
+        format!("{}{}\n{advice}\n\n{election}", gap.unwrap_or_default(), self.causes(in_full))
     }
 
     pub(crate) fn causes(&self, in_full: bool) -> String {
         let mut lines = Vec::new();
-        for (title, found) in
-            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
-        {
-            match found {
-                Some(found) if in_full => {
-                    lines.push(format!("{title}: {}", found.headline()));
-                    lines.extend(found.support.iter().map(|line| format!("  for      {line}")));
-                    lines.extend(found.against.iter().map(|line| format!("  against  {line}")));
-                }
-                Some(found) => lines.push(format!("{title}: {}.", found.summary())),
-                None => {}
+        let trigger = self.trigger.iter().map(|trigger| ("It began with", trigger));
+        for (title, found) in [("Cause", &self.cause)].into_iter().chain(trigger) {
+            if in_full {
+                lines.push(format!("{title}: {}", found.headline()));
+                lines.extend(found.support.iter().map(|line| format!("  for      {line}")));
+                lines.extend(found.against.iter().map(|line| format!("  against  {line}")));
+            } else {
+                lines.push(format!("{title}: {}.", found.summary()));
             }
         }
         lines.join("\n")
@@ -349,8 +326,7 @@ impl Explanation {
         text + &self.duration(outage)
     }
 
-    /// Formats the advice and the notes.
-    pub(crate) fn closing(&self, advice: &str) -> String {
+    pub(crate) fn advice_and_notes(&self, advice: &str) -> String {
         let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
         format!("Do: {advice}{}", notes.collect::<String>())
     }

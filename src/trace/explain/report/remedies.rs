@@ -204,7 +204,6 @@ pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> String {
     if nodes.is_empty() { advice } else { format!("on {}: {advice}", list(nodes)) }
 }
 
-/// Returns the advice for a pause of this length.
 pub(crate) fn pause_advice(pause: Duration) -> String {
     if pause >= TOLERANCE_MAX {
         return "no value of `tolerate_pauses` covers such a pause".to_owned();

@@ -409,7 +409,7 @@ impl Review {
         let mut also: Vec<_> = also.chain(self.maintenance()).collect();
         also.order_by_key(|(at, _)| *at);
         lines.extend(also.iter().map(|(at, what)| format!("Also at {}: {what}.", at.clock())));
-        lines.push(explanation.closing(&advice));
+        lines.push(explanation.advice_and_notes(&advice));
 
         lines.extend(self.period.lines());
         if !explanation.story.is_empty() {
@@ -436,10 +436,15 @@ impl Review {
     }
 
     fn maintenance(&self) -> impl Iterator<Item = (Moment, String)> {
-        self.around
-            .maintenance
-            .iter()
-            .map(|(at, node, change)| (*at, format!("{node} {}", describe_maintenance(*change))))
+        self.around.maintenance.iter().map(|(at, node, change)| {
+            let text = match change {
+                Maintenance::Added => format!("{node} became a voter"),
+                Maintenance::Removed => format!("{node} was removed"),
+                Maintenance::Drained => format!("{node} was drained"),
+                Maintenance::Undrained => format!("{node} was undrained"),
+            };
+            (*at, text)
+        })
     }
 
     /// Returns the fields of [`Explanation::to_json`], plus the state and the other findings.
@@ -453,12 +458,11 @@ impl Review {
         json["leaderless_min_s"] = seconds(|outage| outage.at_least);
         json["unobserved_s"] = seconds(|outage| outage.unobserved);
 
-        for (key, finding) in
-            ["cause", "trigger"].into_iter().zip(self.verdict.causes.iter().map(Finding::of))
-        {
-            json[key] = finding.to_json();
-            json[key]["advice"] =
-                if key == "cause" { self.advice() } else { finding.advice.clone() }.into();
+        for (key, fault) in ["cause", "trigger"].into_iter().zip(&self.verdict.causes) {
+            json[key] = Finding::of(fault).to_json();
+            if key == "cause" {
+                json[key]["advice"] = self.advice().into();
+            }
         }
 
         json["also"] = self.also.iter().map(Finding::to_json).collect();
@@ -470,9 +474,7 @@ impl Review {
         json["state"] = self.state.to_json();
         json["advice"] = self.advice().into();
         json["steps"] = self.steps().into();
-        let (stretches, omitted) = self.verdict.stretches_to_json();
-        json["stretches"] = stretches;
-        json["stretches_omitted"] = omitted.into();
+        self.verdict.add_stretches_to(&mut json);
         self.period.add_to(&mut json);
         json["nothing_to_do"] = self.is_nothing_to_do().into();
         json
@@ -482,14 +484,5 @@ impl Review {
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(true))
-    }
-}
-
-fn describe_maintenance(change: Maintenance) -> &'static str {
-    match change {
-        Maintenance::Added => "became a voter",
-        Maintenance::Removed => "was removed",
-        Maintenance::Drained => "was drained",
-        Maintenance::Undrained => "was undrained",
     }
 }

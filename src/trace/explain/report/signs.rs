@@ -81,7 +81,7 @@ impl Sign {
                 "{node} gave up leadership ({}), and its own records are missing",
                 describe_received(reason, *has_stalled)
             ),
-            Sign::Refused(node) => format!("connections to {node} were refused"),
+            Sign::ConnectionsRefused(node) => format!("connections to {node} were refused"),
             Sign::DidNotResign(node) => format!("{node} did not resign"),
             Sign::RestartedOn { node, at, disk } => {
                 format!("{node} restarted at {} {}", at.clock(), describe_disk(*disk))
@@ -101,7 +101,7 @@ impl Sign {
                 format!("{node} could not start: {}", printable(error))
             }
             Sign::Condition(condition, end) => describe_condition(condition, *end),
-            Sign::Lost(series) => describe_losses(series),
+            Sign::RunsLost(series) => describe_losses(series),
             Sign::ShutdownUnfinished { node, back } => format!(
                 "{node} began to shut down, but did not record the end of that{}",
                 describe_restart(*back)
@@ -131,7 +131,7 @@ impl Sign {
             }
             Sign::Silent { node, how, records } => describe_silence(node, *how, *records),
             Sign::Reports { by, peers, problem } => describe_report(by, peers, problem),
-            Sign::Expired(nodes) => {
+            Sign::CertificatesExpired(nodes) => {
                 format!("a certificate of {} has expired, and TLS connections fail", list(nodes))
             }
             Sign::Latency(least) => {
@@ -303,8 +303,8 @@ fn describe_silence(node: &Name, how: Silence, records: OwnRecords) -> String {
         }
     };
     match how {
-        Silence::GaveUp => format!("{node} gave up leadership, and {records}"),
-        Silence::Refused => format!("connections to {node} were refused, and {records}"),
+        Silence::GaveUpLeadership => format!("{node} gave up leadership, and {records}"),
+        Silence::ConnectionsRefused => format!("connections to {node} were refused, and {records}"),
         Silence::StoppedLeading => format!("{node} stopped leading, and {records}"),
         Silence::NoAnswer => format!("{node} does not answer, and {records}"),
     }
@@ -366,7 +366,7 @@ fn describe_failures(failures: &Failures) -> String {
         } else {
             "had run"
         };
-        text += &format!("; {run} {had} for {}", spoken(last.until.since(last.from)));
+        text += &format!("; {run} {had} for {}", spoken(last.lasted()));
     }
     text
 }

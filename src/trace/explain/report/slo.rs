@@ -326,8 +326,7 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
         ),
         Available::Work => (stats.worked, bounds.work_unobserved, bounds.perhaps_worked),
     };
-    let is_down =
-        bounds.ongoing.is_some() || (of == Available::Work && bounds.ongoing_gap.is_some());
+    let is_down = bounds.ongoing.is_some() || (of == Available::Work && bounds.has_ongoing_gap);
 
     // Exclusivity and work are judged only from the leader's first sign of life on.
     let opening = if of == Available::Leader { Duration::ZERO } else { bounds.opening };

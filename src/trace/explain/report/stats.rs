@@ -126,8 +126,7 @@ impl Stats {
 
         match &event.record.fact {
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
-                self.timeout =
-                    Some(self.timeout.map_or(timeout.min, |known| known.min(timeout.min)));
+                self.timeout = self.timeout.into_iter().chain([timeout.min]).min();
             }
             Fact::ElectionEnded { outcome, rounds, .. } => {
                 *self.outcomes.entry(outcome.clone()).or_default() += 1;
@@ -236,8 +235,8 @@ impl Stats {
         if history.members.interval().is_some_and(|interval| opening <= interval) {
             bounds.opening = opening;
         }
-        let open = history.gaps.last().filter(|gap| gap.after.is_none() && !history.is_stopped());
-        bounds.ongoing_gap = open.map(|gap| gap.downtime_max);
+        let is_open = history.gaps.last().is_some_and(|gap| gap.after.is_none());
+        bounds.has_ongoing_gap = is_open && !history.is_stopped();
     }
 
     /// Returns the total time for which the records do not show whether the work ran: the leader's

@@ -109,8 +109,8 @@ impl Verdict {
         totals
     }
 
-    /// Returns the first stretches, and the number of those that are left out.
-    pub(crate) fn stretches_to_json(&self) -> (Value, usize) {
+    /// Adds the first stretches to the JSON report, and the number of those that are left out.
+    pub(crate) fn add_stretches_to(&self, report: &mut Value) {
         let one = |stretch: &Blocked| {
             let fault = stretch.fault.map(|at| &self.faults[at]);
             let members = fault.iter().flat_map(|fault| &fault.members);
@@ -125,9 +125,7 @@ impl Verdict {
                 "for": signs.map(Sign::describe).collect::<Value>(),
             })
         };
-        (
-            self.stretches.iter().take(JSON_MAX).map(one).collect(),
-            self.stretches.len().saturating_sub(JSON_MAX),
-        )
+        report["stretches"] = self.stretches.iter().take(JSON_MAX).map(one).collect();
+        report["stretches_omitted"] = self.stretches.len().saturating_sub(JSON_MAX).into();
     }
 }

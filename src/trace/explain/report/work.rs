@@ -16,18 +16,15 @@ impl History {
     /// Returns a JSON array of the periods in which the work ran, did not run, or was unobserved.
     #[must_use]
     pub fn work_to_json(&self) -> Value {
-        self.work.iter().map(|stretch| stretch.to_json()).collect()
-    }
-}
-
-impl Stretch {
-    pub(crate) fn to_json(self) -> Value {
-        let kind = match self.work {
-            Work::Running => "running",
-            Work::Idle => "none",
-            Work::Unproven | Work::Unrecorded | Work::Unobserved => "unobserved",
+        let one = |stretch: &Stretch| {
+            let kind = match stretch.work {
+                Work::Running => "running",
+                Work::Idle => "none",
+                Work::Unproven | Work::Unrecorded | Work::Unobserved => "unobserved",
+            };
+            json!({ "from": iso(stretch.from), "to": iso(stretch.until), "kind": kind })
         };
-        json!({ "from": iso(self.from), "to": iso(self.until), "kind": kind })
+        self.work.iter().map(one).collect()
     }
 }
 

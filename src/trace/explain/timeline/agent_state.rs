@@ -35,8 +35,7 @@ impl AgentState {
         let activity = ACTIVITIES.into_iter().find(|known| *known == activity)?;
         let number = |field: Option<&str>, key: &str| field?.strip_prefix(key)?.parse().ok();
         let (queue, done) = (number(fields.next(), "queue=")?, number(fields.next(), "done=")?);
-        let (waits_for, beliefs) = (None, None);
-        let mut state = AgentState { activity, waits_for, goal, queue, done, beliefs };
+        let mut state = AgentState { activity, waits_for: None, goal, queue, done, beliefs: None };
         for (key, value) in fields.filter_map(|field| field.split_once('=')) {
             match key {
                 "for" => state.waits_for = Some(value.into()),

@@ -1,5 +1,6 @@
 //! Parses the codes in journals and spans on which the diagnosis depends.
 
+use crate::conditions::ConditionKind;
 use crate::trace::{Name, SignOfLife};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
@@ -113,8 +114,6 @@ codes! {
         DifferentTiming = "different_timing",
         DiskAdmissionImpossible = "disk_admission_impossible",
         DuplicateNode = "duplicate_node",
-        JobGaveUp = "job_gave_up",
-        LeadsWithoutWork = "leads_without_work",
         MalformedReply = "malformed_reply",
         Misaddressed = "misaddressed",
         NoAddress = "no_address",
@@ -123,7 +122,6 @@ codes! {
         OtherCluster = "other_cluster",
         Outlived = "outlived",
         Silent = "silent",
-        StorageFailed = "storage_failed",
         Tls = "tls",
         TooFar = "too_far",
         Unanswered = "unanswered",
@@ -132,20 +130,23 @@ codes! {
         UnsupportedVersion = "unsupported_version",
         Untried = "untried",
         WaitsForMembers = "waits_for_members",
-        WorkStalled = "work_stalled",
         WrongAddress = "wrong_address",
         WrongCluster = "wrong_cluster",
     }
 }
 
 impl SignOfLife {
-    /// Whether this sign of life lists `problem` among the member's conditions.
-    pub(crate) fn reports(&self, problem: &Problem) -> bool {
-        self.conditions.iter().any(|code| *code == problem.code())
+    /// Whether this sign of life lists `kind` among the member's conditions.
+    pub(crate) fn reports(&self, kind: ConditionKind) -> bool {
+        self.conditions.iter().any(|code| *code == kind.code())
     }
 }
 
 impl crate::trace::JobAttempt {
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.outcome == JobOutcome::Succeeded.code()
+    }
+
     /// Its outcome, unless it was ended on purpose: that is no failure, whatever the job returned.
     pub(crate) fn ending(&self) -> JobOutcome {
         match (JobOutcome::of(&self.outcome), self.reason.as_ref().map(JobOutcome::of)) {

@@ -72,7 +72,7 @@ pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
     for ((node, first), open) in processes {
         let (Some(process), next) = members.process_at(node, first) else { continue };
         let is_silent = end.since(process.last) > process.interval.map_or(SILENCE_MAX, |it| 2 * it);
-        if next.is_some() || process.is_stopped || process.refused_at.is_some() || is_silent {
+        if next.is_some() || process.has_exited() || is_silent {
             open.into_iter().for_each(|at| all[at].until = Some(process.last));
         }
     }

@@ -11,7 +11,7 @@ use super::process::Process;
 use super::runs::{End, Run, Runs};
 use super::thinned::ThinnedLoop;
 use crate::trace::legacy::{CommandStatus, is_death};
-use crate::trace::{Ballot, Fact, Name, Role, SignOfLife};
+use crate::trace::{Ballot, Fact, Name, Role};
 
 /// One leadership: a term that had a leader.
 #[derive(Debug, Clone)]
@@ -303,10 +303,9 @@ impl<'h> EraBuilders<'h> {
 
         if let (Some(leader), Some(term)) = (leader, fact.work_term().or(event.record.term)) {
             // A report made just after a stall describes the time when the stall began.
-            let stalls = self.members.stalls(me, at.before(self.members.timeout(at)), at).iter();
-            let stall = stalls
-                .filter(|_| !matches!(fact, Fact::Elected { .. } | Fact::LeaderKnown { .. }))
-                .find(|stall| stall.is_exact);
+            let stall = self.members.stall_before(me, at, self.members.timeout(at));
+            let stall =
+                stall.filter(|_| !matches!(fact, Fact::Elected { .. } | Fact::LeaderKnown { .. }));
             self.builder(term, leader, stall.map_or(at, |stall| stall.from)).lost.remove(me);
             self.present.insert(me, (term, process));
             self.led.extend((leader == me).then_some((me, term)));
@@ -318,7 +317,8 @@ impl<'h> EraBuilders<'h> {
     /// Extends the era that the member leads or follows. `process` is the start of its process.
     fn apply_to_era(&mut self, event: &'h Event, process: Moment) {
         let (me, at, fact) = (event.node(), event.at, &event.record.fact);
-        let is_fresh = self.is_fresh(me, at)
+        // Just after a stall, a process reads stale heartbeats from its sockets.
+        let is_fresh = self.members.stall_before(me, at, self.members.timeout(at)).is_none()
             || self.led.get(me).is_some_and(|term| self.is_elected_since_stall(*term, at));
         let present = self.present.get(me).filter(|(_, since)| *since == process);
         if let Some(builder) = present.and_then(|(term, _)| self.by_term.get_mut(term))
@@ -383,12 +383,6 @@ impl<'h> EraBuilders<'h> {
         })
     }
 
-    /// False just after a stall, when a process reads stale heartbeats from its sockets.
-    fn is_fresh(&self, node: &Name, at: Moment) -> bool {
-        let timeout = self.members.timeout(at);
-        !self.members.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
-    }
-
     fn is_elected_since_stall(&self, term: u64, at: Moment) -> bool {
         let era = self.by_term.get(&term).map(|builder| &builder.era);
         era.is_some_and(|era| {
@@ -406,8 +400,7 @@ impl<'h> EraBuilders<'h> {
         how: &Name,
     ) {
         let (me, timeout) = (event.node(), self.members.timeout(contact));
-        let stalls = self.members.stalls(me, contact.before(timeout), contact);
-        let stall = stalls.iter().find(|stall| stall.is_exact);
+        let stall = self.members.stall_before(me, contact, timeout);
         // A follower's stall shows only from its election deadline on.
         let before_stall = stall.map_or(contact, |stall| stall.from.before(timeout));
         let builder = self.builder(term, leader, before_stall);
@@ -444,7 +437,12 @@ impl EraBuilder<'_> {
                 era.dropped = Some((at, Reason::of(cause), *drain_limit));
             }
             Fact::Handover { reason } => era.handover = Some(Reason::of(reason)),
-            Fact::Alive(sign) if sign.role == Role::Leader => self.apply_sign_of_life(at, sign),
+            // The evidence may begin after the establishment and exclusivity.
+            Fact::Alive(sign) if sign.role == Role::Leader && sign.is_exclusive => {
+                era.established = era.established.or(Some(era.since));
+                era.exclusive = era.exclusive.or(Some(at));
+                era.is_told = true;
+            }
             Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
                 era.revoked = Some((at, Reason::of(cause)));
             }
@@ -457,15 +455,6 @@ impl EraBuilder<'_> {
                 era.missing.clone_from(missing);
             }
             _ => {}
-        }
-    }
-
-    /// Infers establishment and exclusivity if the evidence begins after them.
-    fn apply_sign_of_life(&mut self, at: Moment, sign: &SignOfLife) {
-        if sign.is_exclusive {
-            self.era.established = self.era.established.or(Some(self.era.since));
-            self.era.exclusive = self.era.exclusive.or(Some(at));
-            self.era.is_told = true;
         }
     }
 

@@ -197,17 +197,15 @@ impl Gap {
     }
 
     fn of_job(failing: FailingJob) -> Gap {
-        Gap {
-            after: match failing.sequel {
-                Sequel::StillFailing => None,
-                Sequel::Recovered => Some(Work::Running),
-                Sequel::Unrecorded => Some(Work::Unrecorded),
-            },
+        let (after, downtime_min) = match failing.sequel {
+            Sequel::StillFailing => (None, Duration::ZERO),
+            Sequel::Recovered => (Some(Work::Running), Duration::ZERO),
             // Without later records, `until` is the last known failure: the job was down that long.
-            downtime_min: match failing.sequel {
-                Sequel::Unrecorded => failing.until.since(failing.from),
-                Sequel::StillFailing | Sequel::Recovered => Duration::ZERO,
-            },
+            Sequel::Unrecorded => (Some(Work::Unrecorded), failing.until.since(failing.from)),
+        };
+        Gap {
+            after,
+            downtime_min,
             failures: failing.failures,
             job: Some(failing.job),
             ..Gap::new(failing.from, failing.until)

@@ -5,7 +5,6 @@ mod window;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use super::codes::JobOutcome;
 use super::event::Event;
 use super::history::History;
 use super::moment::Moment;
@@ -66,8 +65,8 @@ impl Histories {
     pub fn lean() -> Histories {
         Histories::without(|fact| match fact {
             Fact::RoleChanged { to, .. } => *to != Role::Stopped,
-            Fact::TermAdvanced { .. } => true,
-            _ => matches!(fact, Fact::Other { .. } | Fact::PersistStarted { .. }),
+            Fact::TermAdvanced { .. } | Fact::Other { .. } | Fact::PersistStarted { .. } => true,
+            _ => false,
         })
     }
 
@@ -157,15 +156,12 @@ impl Histories {
         if self.span.as_ref() == Some(source) {
             return false;
         }
-        self.span = Some(source.clone());
         if self.spans.len() >= SPANS_MAX {
             self.spans.clear();
         }
         let is_new = self.spans.insert(span);
-        if !is_new {
-            // Its other records are repeated, too.
-            self.span = None;
-        }
+        // Forget a repeated span, so that its other records count as repeated too.
+        self.span = is_new.then(|| source.clone());
         !is_new
     }
 
@@ -222,9 +218,7 @@ impl GroupRecords {
         let mut kept = HashSet::new();
         let mut kept_jobs = HashSet::new();
         self.events.retain(|Event { at, record }| match &record.fact {
-            Fact::JobAttempt(attempt)
-                if *at < recent && JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded =>
-            {
+            Fact::JobAttempt(attempt) if *at < recent && attempt.has_succeeded() => {
                 attempt.missed > 0 || kept_jobs.insert((attempt.job.clone(), at.0 / THINNED_TO))
             }
             Fact::Alive(sign) if *at < recent && sign.leader.is_some() => {

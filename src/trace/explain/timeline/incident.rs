@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::codes::{Problem, Trigger};
+use super::codes::Trigger;
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
+use crate::conditions::ConditionKind::StorageFailed;
 use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, Name, Role};
 
@@ -41,6 +42,14 @@ impl Incident {
         matches!(self.kind, IncidentKind::Change { .. })
     }
 
+    /// Returns the member that it is about; `None` for a leader change.
+    pub(crate) fn member(&self) -> Option<&Name> {
+        match &self.kind {
+            IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
+            IncidentKind::Change { .. } => None,
+        }
+    }
+
     pub(crate) fn end(&self) -> Moment {
         self.until.unwrap_or(Moment(u64::MAX))
     }
@@ -62,22 +71,17 @@ impl Incident {
 pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(known);
     let incidents = MemberIncidents::of(known);
-    let member = |incident: &Incident| match (&incident.kind, incident.until) {
-        (IncidentKind::Apart(node) | IncidentKind::Member(node), None) => {
-            Some((node.clone(), incident.from))
-        }
-        _ => None,
-    };
-    let absent = incidents.iter().filter_map(member).collect();
+    let ongoing = incidents.iter().filter(|it| it.until.is_none());
+    let absent = ongoing.filter_map(|it| Some((it.member()?.clone(), it.from))).collect();
 
     // A member incident that begins with a leader change is part of that change.
-    let lead = known.members.interval().unwrap_or_default();
+    let interval = known.members.interval().unwrap_or_default();
     let is_separate = |incident: &Incident| {
         let timeout = known.members.timeout(incident.from);
         let change =
             found.partition_point(|change| change.end().after(CLOCK_ERROR) < incident.from);
         found.get(change).is_none_or(|change| {
-            incident.from.after(lead + 2 * timeout) < change.from
+            incident.from.after(interval + 2 * timeout) < change.from
                 || incident.end().after(timeout) < change.from
         })
     };
@@ -91,10 +95,8 @@ pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)
 fn changes(known: Leaderships<'_>) -> Vec<Incident> {
     let is_leaderless = |fact: &Fact| match fact {
         Fact::Alive(sign) => sign.leader.is_none(),
-        _ => matches!(
-            fact,
-            Fact::Started { .. } | Fact::ElectionStarted { .. } | Fact::Elected { .. }
-        ),
+        Fact::Started { .. } | Fact::ElectionStarted { .. } | Fact::Elected { .. } => true,
+        _ => false,
     };
     let first = known.events.iter().find(|event| is_leaderless(&event.record.fact));
 
@@ -144,8 +146,7 @@ impl<'h> MemberIncidents<'h> {
         match fact {
             Fact::LeaderLost { leader, contact_age, cause, term }
                 if leader != me
-                    && (Trigger::of(cause) == Trigger::Timeout
-                        || Trigger::of(cause) == Trigger::ConnectionLost) =>
+                    && matches!(Trigger::of(cause), Trigger::Timeout | Trigger::ConnectionLost) =>
             {
                 let eras = self.known.eras;
                 let era = eras.get(eras.partition_point(|era| era.term < *term));
@@ -175,9 +176,7 @@ impl<'h> MemberIncidents<'h> {
             Fact::PersistEnded { error: Some(_), .. } => self.open((me, true), at, false),
             Fact::PersistEnded { .. } => self.close((me, true), at),
             // A failed write that no operation waited for has no span of its own.
-            Fact::Condition { condition, holds, .. }
-                if Problem::of(condition) == Problem::StorageFailed =>
-            {
+            Fact::Condition { condition, holds, .. } if *condition == StorageFailed.code() => {
                 match holds {
                     true => self.open((me, true), at, false),
                     false => self.close((me, true), at),

@@ -69,7 +69,6 @@ pub(crate) fn divide(known: Leaderships<'_>, incidents: &[Incident]) -> Vec<Inte
         let from = intervals.last().map_or(first, |last| last.until);
         intervals.extend((from < until).then_some(Interval { from, until, kind, era }));
     };
-    let led = |at: usize| known.eras[at].led_until();
     let mut leader = known.eras.iter().position(Era::is_established);
     let opening = leader.map(|at| known.eras[at].since);
 
@@ -97,7 +96,7 @@ pub(crate) fn divide(known: Leaderships<'_>, incidents: &[Incident]) -> Vec<Inte
     // The last leadership has no change after it.
     if let Some((leader, opening)) = leader.zip(opening) {
         extend(opening, IntervalKind::Unobserved, None);
-        extend(led(leader), IntervalKind::Led, Some(leader));
+        extend(known.eras[leader].led_until(), IntervalKind::Led, Some(leader));
     }
     extend(last, IntervalKind::Unobserved, None);
     intervals
@@ -110,10 +109,10 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
     let (members, from) = (known.members, incident.from);
     // No term lies between the two, and the end of the first is known.
     let has_ended = era(before).is_none_or(|era| era.end.is_some() || era.is_gone);
-    let is_witnessed = |event: &Event| {
+    let shows_leader = |event: &Event| {
         matches!(event.record.fact, Fact::Established { .. } | Fact::LeaderKnown { .. })
     };
-    let is_witnessed = known.during(until, until).iter().any(is_witnessed);
+    let is_witnessed = known.during(until, until).iter().any(shows_leader);
     if has_ended
         && is_witnessed
         && era(after).map(|era| era.term) == Some(era(before).map_or(0, |era| era.term) + 1)

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::codes::{JobOutcome, Problem};
 use super::event::Event;
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
@@ -32,7 +31,7 @@ pub(crate) struct FailingJob {
     pub(crate) from: Moment,
     pub(crate) until: Moment,
     pub(crate) sequel: Sequel,
-    /// The failed attempts, each with the position of its era.
+    /// The failed attempts, each with the position of its era. There is at least one.
     pub(crate) failures: Vec<(usize, Run)>,
     /// Whether only this job failed: another one worked meanwhile.
     pub(crate) is_alone: bool,
@@ -103,7 +102,7 @@ impl<'h> Finder<'h> {
 
     fn apply_attempt(&mut self, event: &'h Event, attempt: &'h JobAttempt) {
         let began = event.at.before(attempt.ran.unwrap_or_default());
-        if JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded {
+        if attempt.has_succeeded() {
             self.successes.push((event.at, &attempt.job));
             let Some(mut failing) = self.open.remove(&attempt.job) else { return };
             // The run that hung has ended, and shows when it began.
@@ -194,7 +193,7 @@ impl<'h> Finder<'h> {
 
     fn reports(&self, at: Moment, sign: &SignOfLife, kind: ConditionKind, job: &Name) -> bool {
         let mut held = self.known.conditions.iter().filter(|it| it.overlaps(at, at) && it.is(kind));
-        sign.conditions.iter().any(|code| *code == kind.code())
+        sign.reports(kind)
             && (kind != JobFailing
                 || held.any(|it| it.jobs().is_empty() || it.jobs().contains(job)))
     }
@@ -218,10 +217,7 @@ impl<'h> Finder<'h> {
                 failing.until = at;
             }
 
-            if is_unrecorded
-                && at.since(failing.until) > PAIR_WITHIN
-                && !sign.reports(&Problem::JobGaveUp)
-            {
+            if is_unrecorded && at.since(failing.until) > PAIR_WITHIN && !sign.reports(JobGaveUp) {
                 self.found.push(FailingJob { sequel: Sequel::Unrecorded, ..failing });
             } else if failing.goes_on(at, |kind| self.reports(at, sign, kind, &job)) {
                 self.open.insert(job, failing);
@@ -299,10 +295,8 @@ impl FailingJob {
 
     /// Whether other work reported progress while this job was surely down.
     fn saw_progress(&self, progress: &[Moment]) -> bool {
-        let (Some((_, first)), Some((_, last))) = (self.failures.first(), self.failures.last())
-        else {
-            return false;
-        };
+        let (_, first) = &self.failures[0];
+        let (_, last) = &self.failures[self.failures.len() - 1];
         let until = if last.has_exact_until { last.from } else { self.until.before(PROGRESS_LEAD) };
         self.silences.iter().chain([&(first.until, until)]).any(|(from, until)| {
             progress.get(progress.partition_point(|at| at <= from)).is_some_and(|at| at < until)

@@ -12,7 +12,7 @@ use super::thinned::ThinnedLoop;
 use crate::trace::{Fact, LogId, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.
-const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
+pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
 /// The error that may remain between two corrected clocks.
 pub(crate) const CLOCK_ERROR: Duration = Duration::from_millis(50);
 
@@ -171,11 +171,8 @@ impl Members {
 
     fn apply(&mut self, event: &Event) {
         let (me, at) = (event.node(), event.at);
-        if matches!(event.record.fact, Fact::WorkStarted) {
-            change(self.idle.entry(me.clone()).or_default(), at, false);
-        }
-
         match &event.record.fact {
+            Fact::WorkStarted => change(self.idle.entry(me.clone()).or_default(), at, false),
             Fact::Alive(sign) => self.apply_sign_of_life(me, at, sign),
             Fact::WillingnessChanged { willingness, why } => {
                 let is_idle = Reason::of(willingness) == Reason::Idle;
@@ -289,6 +286,11 @@ impl Members {
         &stalls[..stalls.iter().take_while(|stall| stall.from <= until).count()]
     }
 
+    /// Returns the first exactly recorded stall of `node` in the time `within` before `at`.
+    pub(crate) fn stall_before(&self, node: &Name, at: Moment, within: Duration) -> Option<&Stall> {
+        self.stalls(node, at.before(within), at).iter().find(|stall| stall.is_exact)
+    }
+
     /// Returns the voters at `at`, or all known nodes if no membership is recorded.
     pub(crate) fn voters(&self, at: Moment) -> &BTreeSet<Name> {
         in_force(&self.voters, at).unwrap_or(&self.named)
@@ -297,6 +299,11 @@ impl Members {
     pub(crate) fn standby(&self, node: &Name, at: Moment) -> Option<Standby> {
         let changes = self.standby.get(node)?;
         changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
+    }
+
+    pub(crate) fn drained_voters(&self, at: Moment) -> Vec<&Name> {
+        let is_drained = |node: &&Name| self.standby(node, at) == Some(Standby::Drained);
+        self.voters(at).iter().filter(is_drained).collect()
     }
 
     /// Returns since when no application had asked for leadership on `node`, if none did at `at`.

@@ -80,7 +80,7 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
 fn order_by_sequence(events: &mut [Event]) {
     // Older spans lack the process's random id, `who.start`. Two processes with one incarnation are
     // then told apart by the time of their `Started` events.
-    let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
+    let mut processes: BTreeMap<_, Vec<(u64, usize)>> = BTreeMap::new();
     let mut starts = BTreeMap::new();
     for (place, event) in events.iter().enumerate() {
         let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
@@ -88,13 +88,14 @@ fn order_by_sequence(events: &mut [Event]) {
         if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
             starts.insert(key, event.at);
         }
-        processes.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
+        processes.entry((key, starts.get(&key).copied())).or_default().push((sequence, place));
     }
 
     // Each process has a list of (sequence number, position in `events`). Along it, no event may be
     // earlier than the one before.
     let processes: Vec<_> = processes.into_values().collect();
-    for (mut latest, mut places) in processes {
+    for mut places in processes {
+        let mut latest = Moment(0);
         places.sort_unstable();
         for (_, place) in places {
             latest = latest.max(events[place].at);

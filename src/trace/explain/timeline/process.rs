@@ -81,6 +81,11 @@ impl Process {
         self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
     }
 
+    /// Whether a recorded shutdown or a refused connection shows that it ended.
+    pub(crate) fn has_exited(&self) -> bool {
+        self.is_stopped || self.refused_at.is_some()
+    }
+
     /// Whether it stopped itself, because of an error, or was dropped before it had any work.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.stop, Some((Reason::Error | Reason::WorkFailed, _)))

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use super::codes::{JobOutcome, Problem, Reason};
+use super::codes::{JobOutcome, Reason};
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
+use crate::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
 use crate::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
@@ -73,15 +74,6 @@ pub(crate) struct Runs {
     last_attempt: Option<(Moment, Box<JobAttempt>)>,
 }
 
-/// The state of the work by the records so far.
-enum State {
-    Unknown,
-    Running,
-    /// A sign of life may still report the run that has ended.
-    JustEnded,
-    Idle,
-}
-
 impl Run {
     pub(crate) fn new(from: Moment, until: Moment, end: End) -> Run {
         Run {
@@ -114,7 +106,7 @@ impl Run {
 
     /// A start that fails within a second counts as no work.
     pub(crate) fn is_work(&self) -> bool {
-        let is_brief = self.has_start && self.until.since(self.from) < Duration::from_secs(1);
+        let is_brief = self.has_start && self.lasted() < Duration::from_secs(1);
         !(is_brief && matches!(self.end, End::Failed(_)))
     }
 }
@@ -182,7 +174,7 @@ impl Runs {
                 self.open(at.before(*silent_for), true);
             }
             Fact::Condition { condition, holds: true, .. }
-                if Problem::of(condition) == Problem::LeadsWithoutWork =>
+                if *condition == LeadsWithoutWork.code() =>
             {
                 return self.idle.push((at, false));
             }
@@ -245,7 +237,7 @@ impl Runs {
 
     fn apply_attempt(&mut self, at: Moment, attempt: &JobAttempt) {
         if let Some(run) = self.all.last_mut()
-            && JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded
+            && attempt.has_succeeded()
         {
             run.add_progress(at, at);
         }
@@ -311,13 +303,13 @@ impl Runs {
     }
 
     fn apply_sign_of_life(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
-        if sign.reports(&Problem::LeadsWithoutWork) {
+        if sign.reports(LeadsWithoutWork) {
             let has_finished = sign.idle.as_ref().map(Reason::of) == Some(Reason::Finished);
             self.idle.push((at, has_finished));
         }
 
         // Stalled work has recovered if a later sign no longer reports the stall.
-        let reports_stall = sign.reports(&Problem::WorkStalled);
+        let reports_stall = sign.reports(WorkStalled);
         let was_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
         let is_unrenewed = sign.progress.renewed_ago.is_some_and(|ago| at.before(ago) < known);
         if was_stalled && !reports_stall && !is_unrenewed && at.since(known) > SAME_END {
@@ -326,11 +318,12 @@ impl Runs {
 
         // If the sign contradicts the records so far, a start or an end is missing from them.
         let is_working = sign.is_working && !self.is_masked;
-        let contradicts_records = match self.state(at) {
-            State::Unknown => true,
-            State::Running => !is_working,
-            State::JustEnded => false,
-            State::Idle => is_working,
+        let contradicts_records = match self.all.last() {
+            _ if self.known.is_none() => true,
+            Some(run) if run.end == End::Open => !is_working,
+            // A sign of life may still report the run that has just ended.
+            Some(run) if at.since(run.until) <= SAME_END => false,
+            _ => is_working,
         };
         if contradicts_records {
             self.unrecorded.push((known, at));
@@ -345,15 +338,6 @@ impl Runs {
             if let Some(run) = self.all.last_mut() {
                 run.has_exact_until = false;
             }
-        }
-    }
-
-    fn state(&self, at: Moment) -> State {
-        match self.all.last() {
-            _ if self.known.is_none() => State::Unknown,
-            Some(run) if run.end == End::Open => State::Running,
-            Some(run) if at.since(run.until) <= SAME_END => State::JustEnded,
-            _ => State::Idle,
         }
     }
 

@@ -38,8 +38,8 @@ pub(crate) struct AvailabilityBounds {
     pub(crate) unrecorded: Duration,
     /// The time at the beginning, before the leader's first sign of life.
     pub(crate) opening: Duration,
-    /// The upper bound on a gap in the work that is ongoing, unless all members have shut down.
-    pub(crate) ongoing_gap: Option<Duration>,
+    /// Whether a gap in the work is ongoing. False if all members have shut down.
+    pub(crate) has_ongoing_gap: bool,
     /// Whether the records end right after the first election.
     pub(crate) is_start_only: bool,
     /// The upper bound of each stall that cost a leader its lease.

@@ -44,7 +44,7 @@ pub struct MemberState {
 pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
     let mut members: BTreeMap<&Name, MemberState> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
-        let Some(process) = history.members.process_at(event.node(), at).0 else { continue };
+        let Some(process) = history.members.process(event.node(), at) else { continue };
         if event.at >= process.first && event.has_process() {
             members.entry(event.node()).or_insert_with(|| MemberState::new(event)).apply(event);
         }
