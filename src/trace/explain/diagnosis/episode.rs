@@ -153,8 +153,8 @@ pub(crate) fn other_faults<'e, 'h>(
     // By member: the position of its newest series, and when that ended.
     let mut newest = BTreeMap::<&Name, (usize, Moment)>::new();
     for episode in episodes.iter().filter(|it| it.severity >= Severity::MemberFault) {
-        let last = episode.member().and_then(|member| newest.get(member));
-        let at = match last {
+        let member = episode.incidents.first().and_then(|incident| incident.member());
+        let at = match member.and_then(|member| newest.get(member)) {
             Some((at, ended)) if episode.from.since(*ended) <= STREAK_WITHIN => *at,
             _ => {
                 series.push(Vec::new());
@@ -162,7 +162,7 @@ pub(crate) fn other_faults<'e, 'h>(
             }
         };
         series[at].push(episode);
-        newest.extend(episode.member().map(|member| (member, (at, episode.until))));
+        newest.extend(member.map(|member| (member, (at, episode.until))));
     }
 
     // Leave out a series that the report of `explained` already shows. That report includes the
@@ -235,11 +235,6 @@ impl<'h> Episode<'h> {
     /// Whether the group was without work or without a leader.
     pub(crate) fn is_outage(&self) -> bool {
         self.gap.is_some() || self.incidents.iter().any(|incident| incident.is_change())
-    }
-
-    /// Returns the member, if this is a fault of one that cost no work.
-    fn member(&self) -> Option<&'h Name> {
-        self.incidents.first().copied()?.member()
     }
 
     /// Returns the most time for which the group was without work or without a leader.

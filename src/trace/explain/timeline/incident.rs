@@ -119,8 +119,15 @@ fn changes(known: Leaderships<'_>) -> Vec<Incident> {
 struct MemberIncidents<'h> {
     known: Leaderships<'h>,
     found: Vec<Incident>,
-    /// The index in `found` of the newest incident, by member and whether it is of its disk.
-    newest: BTreeMap<(&'h Name, bool), usize>,
+    /// The index in `found` of the newest incident of each member and part.
+    newest: BTreeMap<(&'h Name, Part), usize>,
+}
+
+/// A member's disk has incidents of its own, which may overlap those of its process and links.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Node,
+    Disk,
 }
 
 impl<'h> MemberIncidents<'h> {
@@ -153,33 +160,33 @@ impl<'h> MemberIncidents<'h> {
 
                 // If the leader had vanished by then, the incident is the leader's.
                 match era.filter(|era| era.end.is_none()).and_then(|era| era.until) {
-                    Some(until) if until <= at => self.open((leader, false), until, false),
-                    _ => self.open((me, false), at.before(*contact_age), true),
+                    Some(until) if until <= at => self.open((leader, Part::Node), until, false),
+                    _ => self.open((me, Part::Node), at.before(*contact_age), true),
                 }
             }
-            Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
-            Fact::Stopped { .. } => self.open((me, false), at, false),
+            Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, Part::Node), at),
+            Fact::Stopped { .. } => self.open((me, Part::Node), at, false),
             Fact::Started { .. } => {
                 let Some(former) = members.former(me, at) else {
                     return;
                 };
                 // Without signs of life, its last record may be long before its exit.
-                self.open((me, false), former.interval.map_or(at, |_| former.last), false);
+                self.open((me, Part::Node), former.interval.map_or(at, |_| former.last), false);
             }
-            Fact::Paused { lag } if !self.is_open((me, false)) => {
-                self.open((me, false), at.before(*lag), false);
-                self.close((me, false), at);
+            Fact::Paused { lag } if !self.is_open((me, Part::Node)) => {
+                self.open((me, Part::Node), at.before(*lag), false);
+                self.close((me, Part::Node), at);
             }
             Fact::PersistStalled { outstanding } => {
-                self.open((me, true), at.before(*outstanding), false);
+                self.open((me, Part::Disk), at.before(*outstanding), false);
             }
-            Fact::PersistEnded { error: Some(_), .. } => self.open((me, true), at, false),
-            Fact::PersistEnded { .. } => self.close((me, true), at),
+            Fact::PersistEnded { error: Some(_), .. } => self.open((me, Part::Disk), at, false),
+            Fact::PersistEnded { .. } => self.close((me, Part::Disk), at),
             // A failed write that no operation waited for has no span of its own.
             Fact::Condition { condition, holds, .. } if *condition == StorageFailed.code() => {
                 match holds {
-                    true => self.open((me, true), at, false),
-                    false => self.close((me, true), at),
+                    true => self.open((me, Part::Disk), at, false),
+                    false => self.close((me, Part::Disk), at),
                 }
             }
             _ => {}
@@ -198,9 +205,9 @@ impl<'h> MemberIncidents<'h> {
             Fact::PeerLost { peer, silent_for, .. } => {
                 let Some(era) = leads() else { return };
                 let from = silent_for.map_or(era.since, |silent| at.before(silent).max(era.since));
-                self.open((peer, false), from, false);
+                self.open((peer, Part::Node), from, false);
             }
-            Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
+            Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, Part::Node), at),
             Fact::Alive(sign) if sign.role == Role::Leader => {
                 let Some(era) = leads() else { return };
                 // A leader does not repeat the lost peers that it reported as a candidate.
@@ -213,14 +220,14 @@ impl<'h> MemberIncidents<'h> {
                     match peer.in_contact {
                         Some(false) => {
                             // A member follows its leader before the leader has its answer.
-                            let last = self.newest.get(&(&peer.node, false));
+                            let last = self.newest.get(&(&peer.node, Part::Node));
                             if let Some(last) = last.map(|place| &mut self.found[*place]) {
                                 last.until
                                     .take_if(|until| at.since(*until) < sign.election_timeout);
                             }
-                            self.open((&peer.node, false), from, false);
+                            self.open((&peer.node, Part::Node), from, false);
                         }
-                        Some(true) if has_answered => self.close((&peer.node, false), at),
+                        Some(true) if has_answered => self.close((&peer.node, Part::Node), at),
                         _ => {}
                     }
                 }
@@ -229,13 +236,13 @@ impl<'h> MemberIncidents<'h> {
         }
     }
 
-    fn is_open(&self, key: (&'h Name, bool)) -> bool {
+    fn is_open(&self, key: (&'h Name, Part)) -> bool {
         self.newest.get(&key).is_some_and(|place| self.found[*place].until.is_none())
     }
 
     /// Begins an incident of a voter, or continues its last. `key` is as in `newest`. `is_apart`
     /// says that the member itself recorded the loss of its leader.
-    fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
+    fn open(&mut self, key: (&'h Name, Part), from: Moment, is_apart: bool) {
         if !self.known.members.voters(from).contains(key.0) {
             return;
         }
@@ -253,7 +260,7 @@ impl<'h> MemberIncidents<'h> {
         self.found.push(Incident { kind: kind(key.0.clone()), from, until: None });
     }
 
-    fn close(&mut self, key: (&'h Name, bool), at: Moment) {
+    fn close(&mut self, key: (&'h Name, Part), at: Moment) {
         if let Some(place) = self.newest.get(&key) {
             self.found[*place].until.get_or_insert(at);
         }
