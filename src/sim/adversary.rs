@@ -76,7 +76,7 @@ struct Adversary {
     cluster: Cluster,
     rng: Rng,
     reactions: Vec<Reaction>,
-    reacted: u32,
+    reaction_count: u32,
     /// The due time and the index of each pending entry of `tasks`.
     queue: BinaryHeap<Reverse<(Time, usize)>>,
     tasks: Vec<Task>,
@@ -92,7 +92,7 @@ struct Adversary {
     drift: i32,
     trusts_refused: bool,
     /// If set, picks a new timing at each start, like an endless rolling change of configuration.
-    retimes: Option<Rng>,
+    timing_rng: Option<Rng>,
     bootstrapped: bool,
     wipes: usize,
     counter: ChainCounter,
@@ -109,14 +109,14 @@ impl Adversary {
         };
         cluster.record_triggers();
 
-        let high = timing.promise.mul_f64([0.002, 0.01, 0.05, 0.15][rng.index(4)]);
+        let delay_max = timing.promise.mul_f64([0.002, 0.01, 0.05, 0.15][rng.index(4)]);
         let sometimes = |rng: &mut Rng, probability: f64, max: f64| {
             if rng.chance(probability) { rng.fraction() * max } else { 0.0 }
         };
         let link = LinkOptions {
             cut: false,
             stalled: false,
-            delay: (high.mul_f64(rng.fraction()), high),
+            delay: (delay_max.mul_f64(rng.fraction()), delay_max),
             loss: sometimes(&mut rng, 0.2, 0.2),
             duplicate: sometimes(&mut rng, 0.2, 0.3),
             tail: sometimes(&mut rng, 0.3, 0.2),
@@ -125,7 +125,7 @@ impl Adversary {
         let promise_min = timing.outlasting(timing.heartbeat + timing.round_trip_max);
         let mut adversary = Adversary {
             reactions: plans::draw(&mut rng),
-            reacted: 0,
+            reaction_count: 0,
             cluster,
             queue: BinaryHeap::new(),
             tasks: Vec::new(),
@@ -136,7 +136,7 @@ impl Adversary {
             shortest: (promise_min + Duration::from_millis(1)).min(timing.promise),
             drift: i32::try_from(drift).unwrap_or(0),
             trusts_refused: rng.chance(0.1),
-            retimes: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
+            timing_rng: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
             bootstrapped: false,
             wipes: 0,
             counter: ChainCounter::new(nodes, timing.promise),
@@ -151,54 +151,55 @@ impl Adversary {
         let promise = self.promise;
         let write = promise.mul_f64([0.002, 0.02, 0.1][self.rng.index(3)]);
         let slow = if self.rng.chance(0.3) { self.rng.fraction() * 0.3 } else { 0.0 };
-        let dies = if self.rng.chance(0.1) { self.rng.fraction() * 0.01 } else { 0.0 };
+        let crash_rate = if self.rng.chance(0.1) { self.rng.fraction() * 0.01 } else { 0.0 };
         let late_replies = if self.rng.chance(0.4) { self.rng.fraction() } else { 0.0 };
         *self.cluster.faults() = FaultOptions {
-            crash_in_step: dies,
+            crash_in_step: crash_rate,
             downtime: (Duration::ZERO, promise),
             late_reply: late_replies,
             ..FaultOptions::default()
         };
-        for at in 0..self.cluster.len() {
+        for host in 0..self.cluster.len() {
             let disk = DiskOptions { slow, slow_max: promise * 2, ..DiskOptions::steady(write) };
-            *self.cluster.disk(at) = DiskOptions { write: (Duration::ZERO, write), ..disk };
+            *self.cluster.disk(host) = DiskOptions { write: (Duration::ZERO, write), ..disk };
             let when =
                 [StartWhen::Exclusive, StartWhen::Exclusive, StartWhen::Elected][self.rng.index(3)];
             let linger = promise.mul_f64([0.0, 0.1, 1.0, 5.0][self.rng.index(4)]);
-            *self.cluster.user(at) = UserOptions {
+            *self.cluster.user(host) = UserOptions {
                 start: (!self.rng.chance(0.2)).then_some(when),
                 start_delay: (Duration::ZERO, promise.mul_f64([0.0, 0.3][self.rng.index(2)])),
                 linger: (linger / 2, linger),
                 length: None,
             };
             let trusts_refused = self.trusts_refused;
-            self.cluster.config(at).trust_connection_refused = trusts_refused;
+            self.cluster.config(host).trust_connection_refused = trusts_refused;
             let reading = Time(1 + self.rng.below(10_000_000_000));
             let ppm = self.extreme_rate();
-            self.cluster.reset_clock(at, reading, ppm);
+            self.cluster.reset_clock(host, reading, ppm);
             for other in 0..self.cluster.len() {
-                *self.cluster.link(at, other) = self.link.clone();
+                *self.cluster.link(host, other) = self.link.clone();
             }
         }
     }
 
     fn run(&mut self) {
-        for at in 0..self.cluster.len() {
-            self.cluster.start(at);
+        for host in 0..self.cluster.len() {
+            self.cluster.start(host);
         }
         // Most seeds first wait for a leader, because bootstrap needs all members at once.
         if self.rng.chance(0.9) {
             let limit = self.promise * 8;
-            let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
+            let has_leader =
+                |cluster: &Cluster| (0..cluster.len()).any(|i| cluster.is_exclusive(i));
             self.cluster
-                .run_until(limit, |cluster| is_led(cluster) || cluster.steps() >= STEPS_MAX);
+                .run_until(limit, |cluster| has_leader(cluster) || cluster.steps() >= STEPS_MAX);
         }
 
         let length = self.promise * (6 + u32::try_from(self.rng.below(14)).unwrap_or(0));
         let end = self.cluster.now() + length;
         self.schedule_task(self.cluster.now(), Task::Random);
         while self.cluster.violation().is_none() && self.cluster.now() < end {
-            let due = self.queue.peek().map_or(end, |Reverse((at, _))| *at).min(end);
+            let due = self.queue.peek().map_or(end, |Reverse((time, _))| *time).min(end);
             self.cluster.run_to(due, STEPS_MAX);
             if self.cluster.steps() >= STEPS_MAX {
                 let now = self.cluster.now();
@@ -220,10 +221,11 @@ impl Adversary {
         self.cluster.take_triggers(&mut events);
         for event in events.drain(..) {
             self.count_chains(event);
-            for at in 0..self.reactions.len() {
-                let reaction = self.reactions[at];
-                let applies = reaction.trigger == event.trigger && self.reacted < REACTIONS_MAX;
-                if applies && self.rng.chance(reaction.probability) {
+            for index in 0..self.reactions.len() {
+                let reaction = self.reactions[index];
+                let fires =
+                    reaction.trigger == event.trigger && self.reaction_count < REACTIONS_MAX;
+                if fires && self.rng.chance(reaction.probability) {
                     self.react(&reaction, event.at);
                 }
             }
@@ -234,13 +236,13 @@ impl Adversary {
     fn react(&mut self, reaction: &Reaction, actor: usize) {
         let now = self.cluster.now();
         let targets = match reaction.target {
-            Target::Others => (0..self.cluster.len()).filter(|at| *at != actor).collect(),
+            Target::Others => (0..self.cluster.len()).filter(|host| *host != actor).collect(),
             one => vec![self.target(one, actor)],
         };
-        for at in targets {
-            self.reacted += 1;
+        for host in targets {
+            self.reaction_count += 1;
             let when = now + self.random_duration(reaction.wait);
-            self.schedule(when, reaction.action, at);
+            self.schedule(when, reaction.action, host);
         }
     }
 
@@ -248,16 +250,16 @@ impl Adversary {
         let nodes = self.cluster.len();
         let other = (actor + 1 + self.rng.index(nodes - 1)) % nodes;
         let leads =
-            |at: &usize| self.cluster.node(*at).is_some_and(|node| node.role() == Role::Leader);
+            |host: &usize| self.cluster.node(*host).is_some_and(|node| node.role() == Role::Leader);
         match target {
             Target::Itself => actor,
             Target::Other | Target::Others => other,
             Target::Leader => {
-                (0..nodes).filter(leads).max_by_key(|at| *at != actor).unwrap_or(other)
+                (0..nodes).filter(leads).max_by_key(|host| *host != actor).unwrap_or(other)
             }
             Target::Follower => {
-                let fits = |at: &usize| *at != actor && !leads(at);
-                (0..nodes).map(|step| (other + step) % nodes).find(fits).unwrap_or(other)
+                let is_follower = |host: &usize| *host != actor && !leads(host);
+                (0..nodes).map(|step| (other + step) % nodes).find(is_follower).unwrap_or(other)
             }
         }
     }
@@ -265,18 +267,18 @@ impl Adversary {
     fn count_chains(&mut self, event: TriggerEvent) {
         let now = self.cluster.now();
         let rival =
-            (0..self.cluster.len()).any(|at| at != event.at && self.cluster.is_exclusive(at));
+            (0..self.cluster.len()).any(|host| host != event.at && self.cluster.is_exclusive(host));
         let works_until = self.cluster.works_until(event.at);
         let must_wait = self.cluster.must_wait(event.at);
         self.counter.record(event, &Context { now, rival, works_until, must_wait });
     }
 
-    fn schedule(&mut self, when: Time, action: Action, at: usize) {
-        self.schedule_task(when, Task::Act(action, at));
+    fn schedule(&mut self, when: Time, action: Action, host: usize) {
+        self.schedule_task(when, Task::Act(action, host));
     }
 
-    fn schedule_start(&mut self, when: Time, at: usize) {
-        self.schedule_task(when, Task::Start(at));
+    fn schedule_start(&mut self, when: Time, host: usize) {
+        self.schedule_task(when, Task::Start(host));
     }
 
     fn schedule_task(&mut self, when: Time, task: Task) {
@@ -286,13 +288,13 @@ impl Adversary {
 
     fn run_due_tasks(&mut self) {
         let now = self.cluster.now();
-        while let Some(Reverse((_, number))) =
-            self.queue.peek().copied().filter(|Reverse((at, _))| *at <= now)
+        while let Some(Reverse((_, index))) =
+            self.queue.peek().copied().filter(|Reverse((time, _))| *time <= now)
         {
             self.queue.pop();
-            match self.tasks[number] {
-                Task::Act(action, at) => self.act(action, at),
-                Task::Start(at) => self.start(at),
+            match self.tasks[index] {
+                Task::Act(action, host) => self.act(action, host),
+                Task::Start(host) => self.start(host),
                 Task::Random => self.act_at_random(),
             }
             if self.cluster.violation().is_some() {
@@ -301,17 +303,17 @@ impl Adversary {
         }
     }
 
-    fn start(&mut self, at: usize) {
+    fn start(&mut self, host: usize) {
         if self.rng.chance(0.2) {
             let reading = Time(1 + self.rng.below(10_000_000_000));
             let ppm = self.extreme_rate();
-            self.cluster.reset_clock(at, reading, ppm);
+            self.cluster.reset_clock(host, reading, ppm);
         }
-        if let Some(rng) = &mut self.retimes {
-            let timing = &mut self.cluster.config(at).timing;
+        if let Some(rng) = &mut self.timing_rng {
+            let timing = &mut self.cluster.config(host).timing;
             *timing = scaled(timing, self.promise * [1, 2, 4][rng.index(3)]);
         }
-        self.cluster.start(at);
+        self.cluster.start(host);
     }
 
     /// Runs a random reaction without its trigger, and schedules the next such call.

@@ -141,7 +141,7 @@ struct Run {
     rng: Rng,
     cut_at: Time,
     /// The node and the term of each leader elected since the cut.
-    led: Vec<(usize, Term)>,
+    elected: Vec<(usize, Term)>,
     /// The current leader, its term, and the time since which it has counted as leader.
     current: Option<(usize, Term, Time)>,
     replaced: usize,
@@ -179,7 +179,7 @@ impl Run {
             election_timeout,
             rng,
             cut_at,
-            led: Vec::new(),
+            elected: Vec::new(),
             current: None,
             replaced: 0,
         }
@@ -191,16 +191,16 @@ impl Run {
             return Outcome { settled: None, changes: 0, replaced: 0, growth: 0, broken };
         }
         self.cut();
-        let before = self.highest_term();
+        let term_before = self.highest_term();
         self.watch();
-        let growth = self.highest_term().0 - before.0;
+        let growth = self.highest_term().0 - term_before.0;
         let broken = self.cluster.violation().map(ToString::to_string);
         let settled = self.current.map(|(.., since)| since.since(self.cut_at));
         let settled = settled.map(|took| took.as_secs_f64() / self.election_timeout.as_secs_f64());
         let in_time = |took: &f64| *took <= f64::from(self.rules.horizon);
         Outcome {
             settled: settled.filter(in_time),
-            changes: self.led.len(),
+            changes: self.elected.len(),
             replaced: self.replaced,
             growth,
             broken,
@@ -219,6 +219,7 @@ impl Run {
             return false;
         }
         self.cluster.input(leader, Input::Campaign);
+        // If another node wins, it is asked to hand over.
         for _ in 0..5 {
             if self.cluster.run_until(election_timeout * 3, |cluster| is_healthy(cluster, leader)) {
                 break;
@@ -227,14 +228,14 @@ impl Run {
             (0..nodes).for_each(|at| self.cluster.input(at, Input::Transfer(Some(to.clone()))));
         }
         // Cut at a random moment between two heartbeats.
-        let sample = self.cluster.config(leader).timing.heartbeat;
-        let pause = self.rng.between((sample, sample * 2));
+        let heartbeat = self.cluster.config(leader).timing.heartbeat;
+        let pause = self.rng.between((heartbeat, heartbeat * 2));
         self.cluster.run_for(pause);
-        is_healthy(&self.cluster, leader) && self.spread_record()
+        is_healthy(&self.cluster, leader) && self.replicate_record()
     }
 
     /// Replicates a new record to the nodes that are not stale. It commits if they are a quorum.
-    fn spread_record(&mut self) -> bool {
+    fn replicate_record(&mut self) -> bool {
         let (leader, stale) = (self.case.leader, self.case.stale);
         let nodes = self.cluster.len();
         if stale == 0 {
@@ -264,22 +265,23 @@ impl Run {
 
     /// Runs until a leader has stayed for the window, or the horizon and the window have passed.
     fn watch(&mut self) {
-        let Run { case, rules, cluster, election_timeout, cut_at, led, current, replaced, .. } =
-            self;
+        let Run {
+            case, rules, cluster, election_timeout, cut_at, elected, current, replaced, ..
+        } = self;
         let (graph, wanted, window) = (case.graph, rules.wanted, *election_timeout * rules.window);
-        let before = leaders(cluster);
+        let old_leaders = leaders(cluster);
         let limit = *election_timeout * rules.horizon + window;
         cluster.run_until(limit, |cluster| {
             for leader in leaders(cluster) {
-                if !before.contains(&leader) && !led.contains(&leader) {
-                    led.push(leader);
+                if !old_leaders.contains(&leader) && !elected.contains(&leader) {
+                    elected.push(leader);
                 }
             }
             let now = cluster.now();
             let found = wanted_leader(cluster, &graph, wanted);
             let old = current.map(|(at, term, _)| (at, term));
             if old != found {
-                *replaced += usize::from(old.is_some_and(|old| !before.contains(&old)));
+                *replaced += usize::from(old.is_some_and(|old| !old_leaders.contains(&old)));
                 *current = found.map(|(at, term)| (at, term, now));
             }
             current.is_some_and(|(.., since)| now.since(since) >= window)
@@ -301,12 +303,12 @@ impl Run {
 fn is_healthy(cluster: &Cluster, leader: usize) -> bool {
     let Some(node) = cluster.node(leader) else { return false };
     let newest = node.hard_state().last();
-    let settled = node.committed().map(|record| record.id) == newest;
+    let is_committed = node.committed().map(|record| record.id) == newest;
     let follows = |at: usize| {
         let led = cluster.node(at).is_some_and(|node| node.leader() == Some(cluster.name(leader)));
         led && cluster.durable(at).and_then(|state| state.last()) == newest
     };
-    settled && cluster.is_exclusive(leader) && (0..cluster.len()).all(follows)
+    is_committed && cluster.is_exclusive(leader) && (0..cluster.len()).all(follows)
 }
 
 fn leaders(cluster: &Cluster) -> Vec<(usize, Term)> {
@@ -317,16 +319,16 @@ fn leaders(cluster: &Cluster) -> Vec<(usize, Term)> {
 }
 
 fn wanted_leader(cluster: &Cluster, graph: &Graph, wanted: Wanted) -> Option<(usize, Term)> {
-    let fits = |at: usize| {
+    let qualifies = |at: usize| {
         let node = cluster.node(at).filter(|node| node.role() == Role::Leader)?;
-        let fits = match wanted {
+        let qualifies = match wanted {
             Wanted::Exclusive => cluster.is_exclusive(at),
             Wanted::Established => {
                 graph.is_quorum_connected(at)
                     && node.lease().is_some_and(|lease| lease.committed_at < Time::NEVER)
             }
         };
-        fits.then(|| (at, node.term()))
+        qualifies.then(|| (at, node.term()))
     };
-    (0..cluster.len()).filter_map(fits).max_by_key(|(_, term)| *term)
+    (0..cluster.len()).filter_map(qualifies).max_by_key(|(_, term)| *term)
 }

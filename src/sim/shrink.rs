@@ -42,10 +42,10 @@ pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let (setting, commands, violation) = swarm::script(seed, bias);
     let violation = violation?;
     let commands_before = commands.len();
-    let best = Candidate { setting, commands: merged(commands) };
-    let mut search = Search { property: violation.property, best, violation, left: runs };
+    let best = Candidate { setting, commands: merge_runs(commands) };
+    let mut search = Search { property: violation.property, best, violation, runs_left: runs };
     search.shrink();
-    let Search { best, violation, left, .. } = search;
+    let Search { best, violation, runs_left, .. } = search;
     let script = print::script(&best.setting, &best.commands);
     let header = format!("# Seed {seed}, bias {}: {violation}.\n", bias.code());
     let property = violation.property;
@@ -56,7 +56,7 @@ pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
         story: with_output.unwrap_or(header + &script),
         commands: script.lines().count(),
         commands_before,
-        runs: runs - left,
+        runs: runs - runs_left,
     })
 }
 
@@ -70,10 +70,10 @@ impl Candidate {
     /// Runs the script. Returns its violation, and the number of commands up to it.
     fn run(&self) -> Option<(Violation, usize)> {
         let mut engine = Engine::new(&self.setting, Detail::Hash).ok()?;
-        for (at, command) in self.commands.iter().enumerate() {
+        for (index, command) in self.commands.iter().enumerate() {
             engine.execute(command);
             if let Some(violation) = engine.cluster.violation() {
-                return Some((violation.clone(), at + 1));
+                return Some((violation.clone(), index + 1));
             }
         }
         None
@@ -85,7 +85,7 @@ struct Search {
     property: &'static str,
     best: Candidate,
     violation: Violation,
-    left: usize,
+    runs_left: usize,
 }
 
 impl Search {
@@ -100,7 +100,7 @@ impl Search {
             self.shorten_times();
             let after =
                 (self.best.commands.len(), self.best.setting.nodes.len(), self.total_time());
-            if after == before || self.left == 0 {
+            if after == before || self.runs_left == 0 {
                 return;
             }
         }
@@ -108,10 +108,10 @@ impl Search {
 
     /// Keeps the candidate if it violates the same rule, and returns whether it does.
     fn accept(&mut self, mut candidate: Candidate) -> bool {
-        if self.left == 0 {
+        if self.runs_left == 0 {
             return false;
         }
-        self.left -= 1;
+        self.runs_left -= 1;
         match candidate.run() {
             Some((violation, len)) if violation.property == self.property => {
                 candidate.commands.truncate(len);
@@ -124,24 +124,24 @@ impl Search {
     }
 
     fn leave_out_commands(&mut self) {
-        let mut part = self.best.commands.len().div_ceil(2);
-        while part > 0 && self.left > 0 {
-            let mut at = 0;
-            while at < self.best.commands.len() {
+        let mut chunk_len = self.best.commands.len().div_ceil(2);
+        while chunk_len > 0 && self.runs_left > 0 {
+            let mut index = 0;
+            while index < self.best.commands.len() {
                 let mut commands = self.best.commands.clone();
-                commands.drain(at..(at + part).min(commands.len()));
-                if !self.accept(Candidate { commands: merged(commands), ..self.best.clone() }) {
-                    at += part;
+                commands.drain(index..(index + chunk_len).min(commands.len()));
+                if !self.accept(Candidate { commands: merge_runs(commands), ..self.best.clone() }) {
+                    index += chunk_len;
                 }
             }
-            part /= 2;
+            chunk_len /= 2;
         }
     }
 
     fn leave_out_nodes(&mut self) {
-        for at in (0..self.best.setting.names().len()).rev() {
+        for index in (0..self.best.setting.names().len()).rev() {
             if let Some((setting, commands)) =
-                without_node(&self.best.setting, &self.best.commands, at)
+                without_node(&self.best.setting, &self.best.commands, index)
             {
                 self.accept(Candidate { setting, commands });
             }
@@ -150,20 +150,20 @@ impl Search {
 
     fn simplify_setting(&mut self) {
         // Keep the heartbeat interval: the absolute limits of `require` were derived from it.
-        let usual = Timing::of(self.best.setting.timing.heartbeat);
-        let simpler: [fn(&mut Setting, &Timing); 5] = [
+        let defaults = Timing::of(self.best.setting.timing.heartbeat);
+        let simplifications: [fn(&mut Setting, &Timing); 5] = [
             |setting, _| setting.priorities.clear(),
             |setting, _| setting.trust_refused = false,
             |setting, _| setting.volatile = false,
-            |setting, usual| setting.timing = usual.clone(),
-            |setting, usual| {
+            |setting, defaults| setting.timing = defaults.clone(),
+            |setting, defaults| {
                 setting.timing =
-                    Timing { promise_max: setting.timing.promise_max, ..usual.clone() };
+                    Timing { promise_max: setting.timing.promise_max, ..defaults.clone() };
             },
         ];
-        for simplify in simpler {
+        for simplify in simplifications {
             let mut setting = self.best.setting.clone();
-            simplify(&mut setting, &usual);
+            simplify(&mut setting, &defaults);
             if setting != self.best.setting {
                 self.accept(Candidate { setting, ..self.best.clone() });
             }
@@ -171,12 +171,13 @@ impl Search {
     }
 
     fn simplify_commands(&mut self) {
-        for at in 0..self.best.commands.len() {
-            for simpler in self.best.commands.get(at).map(simpler).unwrap_or_default() {
+        for index in 0..self.best.commands.len() {
+            for variant in self.best.commands.get(index).map(simpler).unwrap_or_default() {
                 let mut candidate = self.best.clone();
-                candidate.commands[at] = simpler;
+                candidate.commands[index] = variant;
                 self.accept(candidate);
-                if at >= self.best.commands.len() {
+                // `accept` drops the commands after the violation.
+                if index >= self.best.commands.len() {
                     return;
                 }
             }
@@ -185,8 +186,8 @@ impl Search {
 
     /// Shortens each `run`, and rounds it to milliseconds.
     fn shorten_times(&mut self) {
-        for at in 0..self.best.commands.len() {
-            while let Some(Command::Run(length)) = self.best.commands.get(at) {
+        for index in 0..self.best.commands.len() {
+            while let Some(Command::Run(length)) = self.best.commands.get(index) {
                 let millis = |length: Duration| {
                     Duration::from_millis(u64::try_from(length.as_millis()).unwrap_or(0))
                 };
@@ -195,7 +196,7 @@ impl Search {
                 let shorter = tries.into_iter().map(micros).filter(|shorter| *shorter < length);
                 let shortened = shorter.into_iter().any(|shorter| {
                     let mut candidate = self.best.clone();
-                    candidate.commands[at] = Command::Run(shorter);
+                    candidate.commands[index] = Command::Run(shorter);
                     self.accept(candidate)
                 });
                 if !shortened {
@@ -215,11 +216,11 @@ impl Search {
 }
 
 /// Merges consecutive `run` commands, and drops empty ones.
-fn merged(commands: Vec<Command>) -> Vec<Command> {
+fn merge_runs(commands: Vec<Command>) -> Vec<Command> {
     let mut merged: Vec<Command> = Vec::with_capacity(commands.len());
     for command in commands {
         match (merged.last_mut(), command) {
-            (Some(Command::Run(before)), Command::Run(length)) => *before += length,
+            (Some(Command::Run(previous)), Command::Run(length)) => *previous += length,
             (_, Command::Run(length)) if length.is_zero() => {}
             (_, command) => merged.push(command),
         }
@@ -251,14 +252,14 @@ fn simpler(command: &Command) -> Vec<Command> {
             let fewer = fewer.into_iter().filter(|fewer| fewer != options);
             fewer.map(|options| Command::Work(nodes.clone(), options)).collect()
         }
-        Command::Boot(at, _, ppm) => {
+        Command::Boot(host, _, ppm) => {
             vec![
-                Command::Boot(*at, Time(1_000_000_000), 0),
-                Command::Boot(*at, Time(1_000_000_000), *ppm),
+                Command::Boot(*host, Time(1_000_000_000), 0),
+                Command::Boot(*host, Time(1_000_000_000), *ppm),
             ]
         }
         Command::Start(nodes) if nodes.len() > 1 => {
-            nodes.iter().map(|at| Command::Start(vec![*at])).collect()
+            nodes.iter().map(|host| Command::Start(vec![*host])).collect()
         }
         _ => Vec::new(),
     }

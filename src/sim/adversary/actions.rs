@@ -102,7 +102,7 @@ pub(super) enum Target {
 impl Adversary {
     /// Applies `action`. A cut link or a stopped node also gets its repair scheduled, at a random
     /// time that is measured in lease grants.
-    pub(super) fn act(&mut self, action: Action, at: usize) {
+    pub(super) fn act(&mut self, action: Action, host: usize) {
         match action {
             Action::Crash
             | Action::Vanish
@@ -110,7 +110,7 @@ impl Adversary {
             | Action::Pause
             | Action::Wipe
             | Action::SlowDisk => {
-                self.inject_host_fault(action, at);
+                self.inject_host_fault(action, host);
             }
             Action::Isolate
             | Action::IsolateOnly
@@ -118,15 +118,15 @@ impl Adversary {
             | Action::CutInbound
             | Action::CutOutbound
             | Action::CutOneLink => {
-                self.inject_network_fault(action, at);
+                self.inject_network_fault(action, host);
                 self.counter.record_fault(self.cluster.now());
-                let later = self.time_within(3.0);
-                self.schedule(later, Action::Heal, at);
+                let due = self.time_within(3.0);
+                self.schedule(due, Action::Heal, host);
             }
             Action::Heal => self.heal_all(),
-            Action::Delay => self.delay_messages(at),
-            Action::RefuseFalsely => self.refuse_falsely(at),
-            Action::SkewClocks | Action::SkewAgainst => self.skew_clocks(action, at),
+            Action::Delay => self.delay_messages(host),
+            Action::RefuseFalsely => self.refuse_falsely(host),
+            Action::SkewClocks | Action::SkewAgainst => self.skew_clocks(action, host),
             Action::Campaign
             | Action::Resign
             | Action::Transfer
@@ -134,82 +134,82 @@ impl Adversary {
             | Action::AskLong
             | Action::AskShort
             | Action::Heartbeat
-            | Action::Proclaim => self.send_command(action, at),
+            | Action::Proclaim => self.send_command(action, host),
         }
     }
 
     /// Pauses the node, toggles its slow disk, or takes it down and schedules its restart.
-    fn inject_host_fault(&mut self, action: Action, at: usize) {
+    fn inject_host_fault(&mut self, action: Action, host: usize) {
         match action {
             Action::Pause => {
                 let longest = [0.3, 1.0, 3.0][self.rng.index(3)];
                 let length = self.random_duration(longest);
-                return self.cluster.pause(at, length);
+                return self.cluster.pause(host, length);
             }
             Action::SlowDisk => {
-                let options = self.cluster.disk(at);
+                let options = self.cluster.disk(host);
                 let promise = self.promise;
                 // `slow` is the probability that a write is slow.
                 options.slow = if options.slow > 0.0 { 0.0 } else { 0.7 };
                 options.slow_max = promise * 2;
                 return;
             }
-            Action::Wipe => self.wipe(at),
-            Action::Vanish => self.cluster.crash(at, Death::Vanished),
-            _ => self.cluster.crash(at, Death::Killed),
+            Action::Wipe => self.wipe(host),
+            Action::Vanish => self.cluster.crash(host, Death::Vanished),
+            _ => self.cluster.crash(host, Death::Killed),
         }
 
         self.counter.record_fault(self.cluster.now());
         let downtime =
             if action == Action::Restart { Duration::ZERO } else { self.random_duration(1.5) };
-        let later = self.cluster.now() + downtime;
-        self.schedule_start(later, at);
+        let due = self.cluster.now() + downtime;
+        self.schedule_start(due, host);
     }
 
     /// Wipes the disk only after bootstrap, and if a quorum remains to admit a new one (D2, D4).
-    fn wipe(&mut self, at: usize) {
+    fn wipe(&mut self, host: usize) {
         let nodes = self.cluster.len();
-        let admitted = |at: usize| self.cluster.is_admitted(at);
+        let admitted = |host: usize| self.cluster.is_admitted(host);
         self.bootstrapped |= (0..nodes).all(admitted);
-        let lost = (0..nodes).filter(|other| *other != at && !admitted(*other)).count();
+        let lost = (0..nodes).filter(|other| *other != host && !admitted(*other)).count();
         if self.bootstrapped && lost < nodes - majority(nodes) {
-            self.counter.record_wipe(self.cluster.now(), at);
-            self.cluster.wipe(at);
+            self.counter.record_wipe(self.cluster.now(), host);
+            self.cluster.wipe(host);
             self.wipes += 1;
         }
     }
 
-    fn inject_network_fault(&mut self, action: Action, at: usize) {
+    fn inject_network_fault(&mut self, action: Action, host: usize) {
         let nodes = self.cluster.len();
-        let others: Vec<usize> = (0..nodes).filter(|other| *other != at).collect();
+        let others: Vec<usize> = (0..nodes).filter(|other| *other != host).collect();
         if action == Action::IsolateOnly {
             self.heal_all();
         }
         match action {
             Action::Isolate | Action::IsolateOnly => {
                 for other in others {
-                    self.cluster.partition(at, other);
-                    self.cluster.reset(other, at);
+                    self.cluster.partition(host, other);
+                    self.cluster.reset(other, host);
                 }
             }
             Action::IsolatePartly => {
                 // A peer whose connection stays open keeps honoring its lease grant.
                 for other in others {
                     if self.rng.chance(0.6) {
-                        self.cluster.partition(at, other);
-                        self.cluster.reset(other, at);
+                        self.cluster.partition(host, other);
+                        self.cluster.reset(other, host);
                     }
                 }
             }
             Action::CutInbound => {
-                others.iter().for_each(|other| self.cluster.link(*other, at).cut = true);
+                others.iter().for_each(|other| self.cluster.link(*other, host).cut = true);
             }
             Action::CutOutbound => {
-                others.iter().for_each(|other| self.cluster.link(at, *other).cut = true);
+                others.iter().for_each(|other| self.cluster.link(host, *other).cut = true);
             }
             _ => {
                 let other = others[self.rng.index(others.len())];
-                self.cluster.partition(at, other);
+                self.cluster.partition(host, other);
             }
         }
     }
@@ -223,42 +223,42 @@ impl Adversary {
     }
 
     /// Delays the node's messages by up to three times `promise`, until the next heal.
-    fn delay_messages(&mut self, at: usize) {
+    fn delay_messages(&mut self, host: usize) {
         let longest = self.random_duration(3.0);
         for other in 0..self.cluster.len() {
-            for (from, to) in [(at, other), (other, at)] {
+            for (from, to) in [(host, other), (other, host)] {
                 let LinkOptions { delay, .. } = self.cluster.link(from, to);
                 *delay = (delay.0, delay.0.max(longest));
             }
         }
-        let later = self.time_within(2.0);
-        self.schedule(later, Action::Heal, at);
+        let due = self.time_within(2.0);
+        self.schedule(due, Action::Heal, host);
     }
 
-    fn refuse_falsely(&mut self, at: usize) {
+    fn refuse_falsely(&mut self, host: usize) {
         // With `trust_connection_refused` a refusal proves a crash, so a false one is not allowed.
         if self.trusts_refused {
             return;
         }
-        for one in (0..self.cluster.len()).filter(|one| *one != at) {
+        for peer in (0..self.cluster.len()).filter(|peer| *peer != host) {
             if self.rng.chance(0.7) {
-                self.cluster.refuse(one, at);
+                self.cluster.refuse(peer, host);
             }
         }
     }
 
-    fn skew_clocks(&mut self, action: Action, at: usize) {
-        for one in 0..self.cluster.len() {
+    fn skew_clocks(&mut self, action: Action, host: usize) {
+        for peer in 0..self.cluster.len() {
             let ppm = match action {
-                Action::SkewAgainst if one == at => -self.drift,
+                Action::SkewAgainst if peer == host => -self.drift,
                 Action::SkewAgainst => self.drift,
                 _ => self.extreme_rate(),
             };
-            self.cluster.set_rate(one, ppm);
+            self.cluster.set_rate(peer, ppm);
         }
     }
 
-    fn send_command(&mut self, action: Action, at: usize) {
+    fn send_command(&mut self, action: Action, host: usize) {
         let input = match action {
             Action::Campaign => Input::Campaign,
             Action::Resign => Input::Resign,
@@ -268,19 +268,19 @@ impl Adversary {
                 Input::Transfer((to < self.cluster.len()).then(|| self.cluster.name(to).clone()))
             }
             Action::Shutdown => {
-                let later = self.time_within(2.0);
-                self.schedule_start(later, at);
+                let due = self.time_within(2.0);
+                self.schedule_start(due, host);
                 Input::Shutdown
             }
             Action::AskLong | Action::AskShort => {
                 let promise = if action == Action::AskLong { self.longest } else { self.shortest };
-                self.cluster.input(at, Input::AskPromise(promise));
+                self.cluster.input(host, Input::AskPromise(promise));
                 Input::Heartbeat
             }
             Action::Heartbeat => Input::Heartbeat,
             _ => Input::Proclaim(Bytes::from_static(b"x")),
         };
-        self.cluster.input(at, input);
+        self.cluster.input(host, input);
     }
 
     /// A random duration of up to `promises` times the length of a lease grant.

@@ -1,13 +1,11 @@
-//! The faults with which the adversary reacts to events: known ways to break a lease, and random
-//! ones.
+//! The adversary's reactions to events: known ways to break a lease, and random faults.
 
 use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;
 use crate::sim::rng::Rng;
 
-/// A rule of the simulator's fault injector: when the event `trigger` (triggers.rs) occurs on a
-/// node, apply `action` (actions.rs) to `target`, with this probability. `Target::Itself` is that
-/// node.
+/// When `trigger` occurs on a node, the adversary applies `action` to `target` with this
+/// probability. `Target::Itself` is that node.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reaction {
     pub(super) trigger: Trigger,
@@ -38,7 +36,7 @@ const TARGETS: [Target; 5] =
     [Target::Itself, Target::Other, Target::Leader, Target::Follower, Target::Others];
 const WAITS: [f64; 5] = [0.0, 0.05, 0.3, 1.0, 2.0];
 
-/// A known attack. Each row has the fields of a [`Reaction`], in order.
+/// A known attack. Each row is a [`Reaction`]: trigger, action, target, probability and wait.
 type Plan = &'static [(Trigger, Action, Target, f64, f64)];
 
 /// Three leaders within one lease grant: each is isolated once elected, and the other links heal.
@@ -176,12 +174,12 @@ pub(super) fn draw(rng: &mut Rng) -> Vec<Reaction> {
     for _ in 0..rng.below(6) {
         let trigger = TRIGGERS[rng.index(TRIGGERS.len())];
         // This trigger fires at every heartbeat, far more often than the others.
-        let rarity = if trigger == Trigger::PromiseGiven { 0.1 } else { 1.0 };
+        let weight = if trigger == Trigger::PromiseGiven { 0.1 } else { 1.0 };
         drawn.push(Reaction {
             trigger,
             action: ACTIONS[rng.index(ACTIONS.len())],
             target: TARGETS[rng.index(TARGETS.len())],
-            probability: rng.fraction() * rarity,
+            probability: rng.fraction() * weight,
             wait: WAITS[rng.index(WAITS.len())],
         });
     }

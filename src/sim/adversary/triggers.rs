@@ -37,6 +37,7 @@ pub(crate) enum Trigger {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TriggerEvent {
+    /// The node's index.
     pub(crate) at: usize,
     pub(crate) trigger: Trigger,
     /// The length of the lease grant for [`Trigger::PromiseGiven`], otherwise zero.
@@ -113,23 +114,23 @@ pub struct Chains {
     /// Elections while an earlier leader was still exclusive by its own clock: isolated, and alive.
     rivals: u64,
     /// Votes cast while a lease grant to another node was in force.
-    early_grants: u64,
+    early_votes: u64,
     /// Leaders that were exclusive only after the lease of a former one had ended.
     waits: u64,
     /// Leaderships that ended within a tenth of a lease grant.
     quick_resignations: u64,
     /// Restarts while a lease grant of the previous process was in force.
-    restarts_owing: u64,
+    restarts_in_grant: u64,
     /// Transfers followed by a crash or a partition within one lease grant.
     broken_transfers: u64,
     /// Leaders that stepped down with work running.
-    left_working: u64,
+    step_downs_with_work: u64,
     /// Votes of a former leader whose work was still running under its own lease.
-    votes_owing_itself: u64,
+    votes_in_own_lease: u64,
     /// Leaders elected while longer lease grants to earlier leaders were in force.
     short_after_long: u64,
     /// Disks lost while their lease grants were in force.
-    wipes_owing: u64,
+    wipes_in_grant: u64,
 }
 
 impl Chains {
@@ -139,15 +140,15 @@ impl Chains {
         [
             ("three leaders within one promise", self.three_leaders),
             ("elected while another was exclusive", self.rivals),
-            ("early grants", self.early_grants),
+            ("early grants", self.early_votes),
             ("leaders that waited for a former lease", self.waits),
             ("resigned right after the election", self.quick_resignations),
-            ("restarted while a promise held", self.restarts_owing),
+            ("restarted while a promise held", self.restarts_in_grant),
             ("transfers that were interrupted", self.broken_transfers),
-            ("stepped down with work running", self.left_working),
-            ("votes within the voter's own lease", self.votes_owing_itself),
+            ("stepped down with work running", self.step_downs_with_work),
+            ("votes within the voter's own lease", self.votes_in_own_lease),
             ("a short promise after a long one", self.short_after_long),
-            ("disks lost while a promise held", self.wipes_owing),
+            ("disks lost while a promise held", self.wipes_in_grant),
         ]
     }
 
@@ -155,15 +156,15 @@ impl Chains {
     pub fn add(&mut self, other: &Chains) {
         self.three_leaders += other.three_leaders;
         self.rivals += other.rivals;
-        self.early_grants += other.early_grants;
+        self.early_votes += other.early_votes;
         self.waits += other.waits;
         self.quick_resignations += other.quick_resignations;
-        self.restarts_owing += other.restarts_owing;
+        self.restarts_in_grant += other.restarts_in_grant;
         self.broken_transfers += other.broken_transfers;
-        self.left_working += other.left_working;
-        self.votes_owing_itself += other.votes_owing_itself;
+        self.step_downs_with_work += other.step_downs_with_work;
+        self.votes_in_own_lease += other.votes_in_own_lease;
         self.short_after_long += other.short_after_long;
-        self.wipes_owing += other.wipes_owing;
+        self.wipes_in_grant += other.wipes_in_grant;
     }
 }
 
@@ -179,9 +180,9 @@ pub(super) struct ChainCounter {
 struct NodeHistory {
     elected: Option<Time>,
     waits: bool,
-    promised_until: Time,
+    granted_until: Time,
     working_until: Time,
-    handed_over: Option<Time>,
+    transfer_at: Option<Time>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -215,35 +216,35 @@ impl ChainCounter {
                     .elected
                     .iter()
                     .rev()
-                    .take_while(|then| **then + self.promise > now)
+                    .take_while(|time| **time + self.promise > now)
                     .count();
                 chains.three_leaders += u64::from(recent >= 2);
                 chains.rivals += u64::from(context.rival);
                 self.elected.push(now);
                 *node = NodeHistory { elected: Some(now), waits: context.must_wait, ..*node };
                 let longest =
-                    self.nodes.iter().map(|node| node.promised_until).max().unwrap_or_default();
+                    self.nodes.iter().map(|node| node.granted_until).max().unwrap_or_default();
                 chains.short_after_long += u64::from(longest > now + self.promise * 5 / 4);
             }
             Trigger::Exclusive => chains.waits += u64::from(std::mem::take(&mut node.waits)),
             Trigger::PromiseGiven => {
-                node.promised_until = node.promised_until.max(now + event.length);
+                node.granted_until = node.granted_until.max(now + event.length);
             }
             Trigger::VoteGivenEarly => {
-                chains.early_grants += 1;
-                chains.votes_owing_itself += u64::from(node.working_until > now);
+                chains.early_votes += 1;
+                chains.votes_in_own_lease += u64::from(node.working_until > now);
             }
             Trigger::GuardRevoked | Trigger::LeadershipEnded => {
-                let quick = node.elected.take().is_some_and(|then| then + self.promise / 10 > now);
+                let quick = node.elected.take().is_some_and(|time| time + self.promise / 10 > now);
                 chains.quick_resignations += u64::from(quick);
             }
             Trigger::LeadershipEndedWorking => {
-                chains.left_working += 1;
+                chains.step_downs_with_work += 1;
                 node.working_until = context.works_until;
             }
-            Trigger::TransferSent => node.handed_over = Some(now),
+            Trigger::TransferSent => node.transfer_at = Some(now),
             Trigger::Started => {
-                chains.restarts_owing += u64::from(node.promised_until > now);
+                chains.restarts_in_grant += u64::from(node.granted_until > now);
                 node.working_until = Time::ZERO;
             }
             Trigger::Established
@@ -256,14 +257,14 @@ impl ChainCounter {
 
     pub(super) fn record_fault(&mut self, now: Time) {
         let recent =
-            |node: &NodeHistory| node.handed_over.is_some_and(|then| then + self.promise > now);
+            |node: &NodeHistory| node.transfer_at.is_some_and(|time| time + self.promise > now);
         if self.nodes.iter().any(recent) {
             self.chains.broken_transfers += 1;
-            self.nodes.iter_mut().for_each(|node| node.handed_over = None);
+            self.nodes.iter_mut().for_each(|node| node.transfer_at = None);
         }
     }
 
     pub(super) fn record_wipe(&mut self, now: Time, at: usize) {
-        self.chains.wipes_owing += u64::from(self.nodes[at].promised_until > now);
+        self.chains.wipes_in_grant += u64::from(self.nodes[at].granted_until > now);
     }
 }

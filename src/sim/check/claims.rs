@@ -45,8 +45,8 @@ impl Leadership {
     /// The send time of a heartbeat of this term. A duplicated heartbeat may be answered twice,
     /// with a longer grant the second time; both grants count from this time.
     fn sent_at(&self, id: RequestId) -> Option<Time> {
-        let at = self.sent.binary_search_by_key(&id, |(id, _)| *id).ok()?;
-        Some(self.sent[at].1)
+        let index = self.sent.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        Some(self.sent[index].1)
     }
 
     fn record_grant(&mut self, node: &NodeId, end: Time) {
@@ -56,7 +56,7 @@ impl Leadership {
         }
     }
 
-    fn promised(&self, node: &NodeId) -> Time {
+    fn grant_end(&self, node: &NodeId) -> Time {
         self.promised
             .iter()
             .find(|(known, _)| known == node)
@@ -165,8 +165,8 @@ impl Claims {
     /// F1: fencing tokens grow in the order in which leaders become exclusive.
     fn check_order(&self, at: usize, claim: &Claim, begin: Time) -> Result<(), (Time, String)> {
         match self.exclusive_terms.last() {
-            Some((term, who)) if *term > claim.term && !claim.work => {
-                let (name, other) = (&self.names[at], &self.names[*who]);
+            Some((term, previous)) if *term > claim.term && !claim.work => {
+                let (name, other) = (&self.names[at], &self.names[*previous]);
                 Err((
                     begin,
                     format!("{name} becomes exclusive in {}, after {other} in {term}", claim.term),
@@ -190,9 +190,9 @@ impl Claims {
                 let (from, until) = (begin.max(rival.begin), claim.end.min(rival.end).min(to));
                 if from < until {
                     let show = |at: usize, claim: &Claim| {
-                        let what = if claim.work { "works" } else { "is exclusive" };
+                        let activity = if claim.work { "works" } else { "is exclusive" };
                         format!(
-                            "{} {what} in {} from {} until {}",
+                            "{} {activity} in {} from {} until {}",
                             self.names[at], claim.term, claim.begin, claim.end
                         )
                     };
@@ -227,8 +227,8 @@ impl Claims {
                     leadership.sent.push_back((request.id, step.now));
                 }
             }
-            let superfluous = leadership.sent.len().saturating_sub(SENT_MAX);
-            leadership.sent.drain(..superfluous);
+            let excess = leadership.sent.len().saturating_sub(SENT_MAX);
+            leadership.sent.drain(..excess);
         }
 
         check_guard_stays_invalid(step, leadership)?;
@@ -307,7 +307,7 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> CheckResu
     // The leader counts towards the quorum, without a time limit.
     let ends = record.members.iter().filter(|member| member.voter);
     let ends: Vec<Time> = ends
-        .map(|m| if m.node == *own { Time::NEVER } else { leadership.promised(&m.node) })
+        .map(|m| if m.node == *own { Time::NEVER } else { leadership.grant_end(&m.node) })
         .collect();
     let end = reached_by_majority(ends);
     hold!(

@@ -70,22 +70,22 @@ impl Grants {
         }
     }
 
-    /// Resets the state for a new process, and begins its quarantine. `least` is the minimum
-    /// quarantine on an empty disk: the longest grant that the node's configuration permits.
-    pub(crate) fn started(&mut self, now: Time, state: &HardState, least: Duration) {
+    /// Resets the state for a new process, and begins its quarantine. `empty_disk_min` is the
+    /// minimum quarantine on an empty disk: the longest grant that the configuration permits.
+    pub(crate) fn started(&mut self, now: Time, state: &HardState, empty_disk_min: Duration) {
         *self = Grants::new(self.timing.clone());
         self.is_first_start = state.record.is_none();
         // D2: an empty disk may replace one that gave the longest grant.
-        let longest = if self.is_first_start { least } else { Duration::ZERO };
-        self.quarantine_until = now + state.promise_max.max(longest);
+        let minimum = if self.is_first_start { empty_disk_min } else { Duration::ZERO };
+        self.quarantine_until = now + state.promise_max.max(minimum);
     }
 
     /// Returns when all grants to nodes other than `candidate` end, on this node's clock.
     pub(crate) fn granted_until(&self, now: Time, candidate: &Instance) -> Time {
         let all = self.current.iter().chain(&self.earlier);
-        let promises = all.filter(|grant| grant.to != *candidate && !self.is_released(grant));
-        let last = promises.map(|grant| grant.until).max().unwrap_or_default();
-        last.max(self.quarantine_until).max(now)
+        let binding = all.filter(|grant| grant.to != *candidate && !self.is_released(grant));
+        let latest = binding.map(|grant| grant.until).max().unwrap_or_default();
+        latest.max(self.quarantine_until).max(now)
     }
 
     /// The term of an unanswered request.
@@ -176,9 +176,9 @@ impl Grants {
     /// E2: a vote needs the current grant to be expired, released or void after a crash.
     fn check_vote(&self, now: Time, candidate: &Instance, term: Term) -> CheckResult {
         let Some(grant) = &self.current else { return Ok(()) };
-        let free = grant.to == *candidate || grant.until <= now || self.is_released(grant);
+        let may_vote = grant.to == *candidate || grant.until <= now || self.is_released(grant);
         hold!(
-            free || self.lost.contains(&grant.to.node),
+            may_vote || self.lost.contains(&grant.to.node),
             "E2",
             "grants {candidate} {term} at {now}, but its lease grant to {} in {} lasts until {}, with no evidence of a release",
             grant.to,
@@ -213,7 +213,7 @@ impl Grants {
                 self.check_vote(outgoing.now, &call.from, call.term)
             }
             (ReplyBody::Append { promised, .. }, _) if !promised.is_zero() => {
-                self.promise(outgoing, &call, *promised)
+                self.check_grant(outgoing, &call, *promised)
             }
             _ => Ok(()),
         }
@@ -227,11 +227,11 @@ impl Grants {
         remainder: Duration,
     ) -> CheckResult {
         // A former leader whose work still runs must also report the rest of its own lease.
-        let own =
+        let own_lease =
             outgoing.work.filter(|work| work.exclusive).map(|work| work.until.since(outgoing.now));
         // `owed` lengthens that time by the allowed clock drift.
-        let own = outgoing.now + owed(&self.timing, own.unwrap_or_default());
-        let end = self.granted_until(outgoing.now, &call.from).max(own);
+        let own_lease = outgoing.now + owed(&self.timing, own_lease.unwrap_or_default());
+        let end = self.granted_until(outgoing.now, &call.from).max(own_lease);
         hold!(
             outgoing.now + remainder >= end,
             "E2",
@@ -244,19 +244,19 @@ impl Grants {
 
     /// Checks and records a lease grant. E3: it is no longer than requested, and the stored
     /// `promise_max` covers it, so that the quarantine after a restart does too.
-    fn promise(
+    fn check_grant(
         &mut self,
         outgoing: &OutgoingReply<'_>,
         call: &Call,
         promised: Duration,
     ) -> CheckResult {
-        let max = outgoing.durable.map(|state| state.promise_max).unwrap_or_default();
+        let stored_max = outgoing.durable.map(|state| state.promise_max).unwrap_or_default();
         // The grant began when the request arrived, and the reply may have waited for the disk.
-        let rest = (call.received + promised).since(outgoing.now);
+        let remaining = (call.received + promised).since(outgoing.now);
         hold!(
-            promised <= call.promise && rest <= max,
+            promised <= call.promise && remaining <= stored_max,
             "E3",
-            "grants a lease of {promised:?} of {:?}, of which {rest:?} remain, at most {max:?}",
+            "grants a lease of {promised:?} of {:?}, of which {remaining:?} remain, at most {stored_max:?}",
             call.promise
         );
         hold!(

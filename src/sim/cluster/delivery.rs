@@ -13,33 +13,34 @@ use crate::sim::check::OutgoingReply;
 use crate::types::{NodeId, TraceContext};
 use crate::wire::{self, decode_reply, decode_request};
 
-// ---- requests and replies ----
 impl Cluster {
-    pub(super) fn send_request(&mut self, at: usize, mut request: Request) {
-        self.checker.on_request_sent(self.now, at, &request, &self.hosts[at]);
+    pub(super) fn send_request(&mut self, sender: usize, mut request: Request) {
+        self.checker.on_request_sent(self.now, sender, &request, &self.hosts[sender]);
         let Some(to) = self.hosts.iter().position(|host| host.name == request.to) else { return };
-        let deadline = self.timing.election_timeout_min;
-        let host = &mut self.hosts[at];
+        let timeout = self.timing.election_timeout_min;
+        let host = &mut self.hosts[sender];
         let Some(process) = &mut host.process else { return };
         process.outbound.insert(request.id, to);
-        let from = Caller { host: at, start_id: process.start_id, id: request.id };
-        claim_version(&mut request.from, host.version);
+        let from = Caller { host: sender, start_id: process.start_id, id: request.id };
+        override_version(&mut request.from, host.version);
         if let Some(telemetry) = &mut self.telemetry {
-            telemetry.send(at, &host.config.group, &mut request);
+            telemetry.send(sender, &host.config.group, &mut request);
         }
-        self.schedule.push_deadline(self.now + deadline, from);
-        let [first, second] = self.network.arrivals(self.now, at, to);
-        let Some(first) = first else { return };
-        let frame = self.on_the_wire(request, wire::encode_request);
-        if let Some(second) = second {
-            self.schedule.push(second, SimEvent::RequestArrives { to, from, frame: frame.clone() });
+        self.schedule.push_deadline(self.now + timeout, from);
+
+        // A lost message has no arrival time.
+        let [arrival, repeat] = self.network.arrivals(self.now, sender, to);
+        let Some(arrival) = arrival else { return };
+        let frame = self.make_frame(request, wire::encode_request);
+        if let Some(repeat) = repeat {
+            self.schedule.push(repeat, SimEvent::RequestArrives { to, from, frame: frame.clone() });
         }
         if self.replays.chance(self.faults.replay) {
-            let late = self.replays.between((Duration::ZERO, self.faults.replay_max));
+            let lag = self.replays.between((Duration::ZERO, self.faults.replay_max));
             self.schedule
-                .push(first + late, SimEvent::ReplayArrives { to, from, frame: frame.clone() });
+                .push(arrival + lag, SimEvent::ReplayArrives { to, from, frame: frame.clone() });
         }
-        self.schedule.push(first, SimEvent::RequestArrives { to, from, frame });
+        self.schedule.push(arrival, SimEvent::RequestArrives { to, from, frame });
     }
 
     /// Drops the replay if replays were turned off after it was scheduled.
@@ -65,7 +66,7 @@ impl Cluster {
         self.input(to, Input::Request { call, request, context, peer });
     }
 
-    /// Delivers a forged request. No process waits for its reply.
+    /// Delivers a forged request. No process has `StartId(0)`, so none waits for the reply.
     pub(crate) fn inject(&mut self, from: usize, to: usize, request: Request, peer: NodeId) {
         let caller = Caller { host: from, start_id: StartId(0), id: request.id };
         let Some(process) = &mut self.hosts[to].process else { return };
@@ -74,8 +75,8 @@ impl Cluster {
         self.input(to, Input::Request { call, request, context, peer });
     }
 
-    pub(super) fn send_reply(&mut self, at: usize, call: CallId, mut reply: Reply) {
-        let host = &mut self.hosts[at];
+    pub(super) fn send_reply(&mut self, sender: usize, call: CallId, mut reply: Reply) {
+        let host = &mut self.hosts[sender];
         let now = host.local(self.now);
         let Some(process) = &mut host.process else { return };
         let Some(to) = process.calls.remove(&call) else { return };
@@ -83,25 +84,25 @@ impl Cluster {
             true_time: self.now,
             now,
             call,
-            asked: self.checker.asked(at, call),
+            asked: self.checker.asked(sender, call),
             reply: &reply,
             name: &host.name,
             state: process.node.hard_state(),
             durable: host.disk.durable(),
             work: host.user.work.as_ref(),
         };
-        self.checker.on_reply_sent(at, &outgoing);
-        claim_version(&mut reply.from, host.version);
+        self.checker.on_reply_sent(sender, &outgoing);
+        override_version(&mut reply.from, host.version);
         if let Some(telemetry) = &mut self.telemetry {
-            telemetry.answer(at, &host.config.group, &mut reply);
+            telemetry.answer(sender, &host.config.group, &mut reply);
         }
-        let [first, second] = self.network.arrivals(self.now, at, to.host);
-        let Some(first) = first else { return };
-        let frame = self.on_the_wire(reply, wire::encode_reply);
-        if let Some(second) = second {
-            self.schedule.push(second, SimEvent::ReplyArrives { to, frame: frame.clone() });
+        let [arrival, repeat] = self.network.arrivals(self.now, sender, to.host);
+        let Some(arrival) = arrival else { return };
+        let frame = self.make_frame(reply, wire::encode_reply);
+        if let Some(repeat) = repeat {
+            self.schedule.push(repeat, SimEvent::ReplyArrives { to, frame: frame.clone() });
         }
-        self.schedule.push(first, SimEvent::ReplyArrives { to, frame });
+        self.schedule.push(arrival, SimEvent::ReplyArrives { to, frame });
     }
 
     pub(super) fn receive_reply(&mut self, to: Caller, frame: Frame<Reply>) {
@@ -114,8 +115,8 @@ impl Cluster {
     }
 
     /// Forgets calls that the node will not answer. Their callers time out.
-    pub(super) fn drop_calls(&mut self, at: usize, dropped: &[CallId]) {
-        if let Some(process) = &mut self.hosts[at].process {
+    pub(super) fn drop_calls(&mut self, host: usize, dropped: &[CallId]) {
+        if let Some(process) = &mut self.hosts[host].process {
             for call in dropped {
                 process.calls.remove(call);
             }
@@ -144,7 +145,7 @@ impl Cluster {
     /// Encodes every damaged message, and one in eight of the others, with the real codec. Encoding
     /// all would take half of the run time, and `tests/transport/wire.rs` covers the codec. A
     /// damaged message that still decodes is dropped, as the checksum of a link would drop it.
-    fn on_the_wire<T>(&mut self, message: T, encode: impl FnOnce(&T, &mut Vec<u8>)) -> Frame<T> {
+    fn make_frame<T>(&mut self, message: T, encode: impl FnOnce(&T, &mut Vec<u8>)) -> Frame<T> {
         let truncated = self.truncations.chance(self.faults.truncate);
         let corrupted = self.corruptions.chance(self.faults.corrupt);
         if !truncated && !corrupted && self.codec.below(8) != 0 {
@@ -157,8 +158,8 @@ impl Cluster {
         }
         if corrupted && !bytes.is_empty() {
             for _ in 0..=self.corruptions.index(4) {
-                let at = self.corruptions.index(bytes.len());
-                bytes[at] ^= 1 << self.corruptions.index(8);
+                let offset = self.corruptions.index(bytes.len());
+                bytes[offset] ^= 1 << self.corruptions.index(8);
             }
         }
         if (truncated || corrupted)
@@ -170,7 +171,6 @@ impl Cluster {
     }
 }
 
-// ---- connections ----
 impl Cluster {
     /// Closes the connection from host index `from` to `to`, like a TCP reset. No process stops.
     pub fn reset(&mut self, from: usize, to: usize) {
@@ -187,15 +187,15 @@ impl Cluster {
         self.input(from, Input::PeerLost { peer, refused: true });
     }
 
-    /// Closes the connections to the crashed host `at`, on each host that its packets still reach.
-    pub(super) fn end_connections_to(&mut self, at: usize) {
+    /// Closes the connections to the host `dead`, on each host that its packets still reach.
+    pub(super) fn end_connections_to(&mut self, dead: usize) {
         for from in 0..self.hosts.len() {
             let Some(process) = &self.hosts[from].process else { continue };
-            if !*self.network.connected(from, at) || !self.network.passes(at, from) {
+            if !*self.network.connected(from, dead) || !self.network.passes(dead, from) {
                 continue;
             }
-            let delay = self.network.link(at, from).delay.0;
-            let event = SimEvent::ConnectionEnds { from, start_id: process.start_id, to: at };
+            let delay = self.network.link(dead, from).delay.0;
+            let event = SimEvent::ConnectionEnds { from, start_id: process.start_id, to: dead };
             self.schedule.push(self.now + delay, event);
         }
     }
@@ -208,14 +208,13 @@ impl Cluster {
         let peer = self.hosts[to].name.clone();
         let process = self.hosts[from].process.as_ref();
         let open = process.into_iter().flat_map(|process| process.outbound.iter());
-        let lost: Vec<_> = open.filter(|(_, asked)| **asked == to).map(|(id, _)| *id).collect();
+        let lost: Vec<_> = open.filter(|(_, callee)| **callee == to).map(|(id, _)| *id).collect();
         for id in lost {
             self.fail_call(Caller { host: from, start_id, id }, CallError::Closed);
         }
         self.input(from, Input::PeerClosed(peer));
-        let delay = self.network.link(from, to).delay.0 + self.network.link(to, from).delay.0;
-        self.schedule
-            .push(self.now + delay, SimEvent::Connects { from, start_id, to, first: true });
+        let rtt = self.network.link(from, to).delay.0 + self.network.link(to, from).delay.0;
+        self.schedule.push(self.now + rtt, SimEvent::Connects { from, start_id, to, first: true });
     }
 
     /// One attempt to connect; `first` is the immediate one after a connection ended.
@@ -243,7 +242,7 @@ impl Cluster {
     }
 }
 
-fn claim_version(identity: &mut Arc<Identity>, version: Option<u16>) {
+fn override_version(identity: &mut Arc<Identity>, version: Option<u16>) {
     if let Some(version) = version {
         Arc::make_mut(identity).version = version;
     }

@@ -1,8 +1,8 @@
 //! A simulated application. It starts its work when the guard permits it, and ends the work some
 //! time after the guard is revoked.
 //!
-//! The cluster calls `read_guard` after each step, and schedules the returned `Intent`. When a
-//! start is due, it calls `may_start` and then `start`.
+//! The *guard* is its view of the lease. The cluster calls `read_guard` after each step, and
+//! schedules the returned `Intent`. When a start is due, it calls `may_start` and then `start`.
 
 use std::time::Duration;
 
@@ -55,22 +55,22 @@ impl User {
         self.planned = None;
     }
 
-    /// Reads the guard after a step. `led` is the node's term and lease, if it leads.
-    pub(crate) fn read_guard(&mut self, now: Time, led: Option<(Term, &Lease)>) -> Option<Intent> {
+    /// Reads the guard after a step. `held` is the node's term and lease, if it leads.
+    pub(crate) fn read_guard(&mut self, now: Time, held: Option<(Term, &Lease)>) -> Option<Intent> {
         if self.work.is_some() {
-            self.read_guard_while_working(now, led)
+            self.read_guard_while_working(now, held)
         } else {
-            led.and_then(|(term, lease)| self.plan(now, term, lease))
+            held.and_then(|(term, lease)| self.plan_start(now, term, lease))
         }
     }
 
     fn read_guard_while_working(
         &mut self,
         now: Time,
-        led: Option<(Term, &Lease)>,
+        held: Option<(Term, &Lease)>,
     ) -> Option<Intent> {
         let work = self.work.as_mut()?;
-        let lease = led.filter(|(term, _)| *term == work.term).map(|(_, lease)| lease);
+        let lease = held.filter(|(term, _)| *term == work.term).map(|(_, lease)| lease);
         if let Some(lease) = lease {
             // The end can move earlier: after a membership change, other grants form the quorum.
             work.until = lease.end;
@@ -87,14 +87,14 @@ impl User {
     /// Plans the start of work, once the leader's no-op is committed. With `StartWhen::Exclusive`
     /// it also waits for `lease.begin()`, when all former leases have ended. A user without
     /// `options.start` never works.
-    fn plan(&mut self, now: Time, term: Term, lease: &Lease) -> Option<Intent> {
-        let when = self.options.start?;
+    fn plan_start(&mut self, now: Time, term: Term, lease: &Lease) -> Option<Intent> {
+        let mode = self.options.start?;
         if self.planned == Some(term) || lease.revoked || lease.committed_at == Time::NEVER {
             return None;
         }
         self.planned = Some(term);
-        let from = if when == StartWhen::Exclusive { lease.begin() } else { now };
-        Some(Intent::Start(term, from.max(now) + self.rng.between(self.options.start_delay)))
+        let earliest = if mode == StartWhen::Exclusive { lease.begin() } else { now };
+        Some(Intent::Start(term, earliest.max(now) + self.rng.between(self.options.start_delay)))
     }
 
     /// Whether the guard still permits the planned start, which is now due.
@@ -102,10 +102,10 @@ impl User {
         &mut self,
         now: Time,
         planned: Term,
-        led: Option<(Term, &Lease)>,
+        held: Option<(Term, &Lease)>,
     ) -> bool {
         self.planned = None;
-        let Some((term, lease)) = led else { return false };
+        let Some((term, lease)) = held else { return false };
         let permitted = match self.options.start {
             Some(StartWhen::Exclusive) => lease.is_exclusive(now),
             Some(StartWhen::Elected) => {

@@ -14,47 +14,46 @@ use crate::types::{Term, Time};
 impl Cluster {
     /// Shows the node's current lease to its user and to the checker. Schedules the start or the
     /// end of work that the user decides on.
-    pub(super) fn publish_guard(&mut self, at: usize) {
-        let host = &mut self.hosts[at];
+    pub(super) fn publish_guard(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
         let Some(process) = &host.process else { return };
-        let local = host.clock.read(self.now);
-        let led = process.node.lease().map(|lease| (process.node.term(), lease));
+        let local_now = host.clock.read(self.now);
+        let leadership = process.node.lease().map(|lease| (process.node.term(), lease));
         let start_id = process.start_id;
-        match host.user.read_guard(local, led) {
+        match host.user.read_guard(local_now, leadership) {
             Some(Intent::Start(term, when)) => {
                 let when = host.clock.when(when).max(self.now);
-                self.schedule.push(when, SimEvent::WorkStarts(at, start_id, term));
+                self.schedule.push(when, SimEvent::WorkStarts(index, start_id, term));
             }
             Some(Intent::End(when)) => {
                 let term = host.user.work.as_ref().map(|work| work.term).unwrap_or_default();
                 let when = host.clock.when(when).max(self.now);
-                self.schedule.push(when, SimEvent::WorkEnds(at, start_id, term));
+                self.schedule.push(when, SimEvent::WorkEnds(index, start_id, term));
             }
             None => {}
         }
-        self.checker.publish_claims(self.now, at, &self.hosts[at]);
+        self.checker.publish_claims(self.now, index, &self.hosts[index]);
     }
 
-    /// Handles `WorkStarts`, unless the process is gone or paused, or the lease no longer allows
-    /// it.
-    pub(super) fn start_work(&mut self, at: usize, start_id: StartId, term: Term) {
-        let host = &mut self.hosts[at];
-        let local = host.clock.read(self.now);
+    /// Handles `WorkStarts`, unless the process is gone or paused, or the lease now forbids it.
+    pub(super) fn start_work(&mut self, index: usize, start_id: StartId, term: Term) {
+        let host = &mut self.hosts[index];
+        let local_now = host.clock.read(self.now);
         let Some(process) = host.process.as_ref().filter(|process| process.start_id == start_id)
         else {
             return;
         };
-        let led = process.node.lease().map(|lease| (process.node.term(), lease));
+        let leadership = process.node.lease().map(|lease| (process.node.term(), lease));
         let until = process.node.lease().map(|lease| lease.end).unwrap_or_default();
-        if !host.user.may_start(local, term, led) || process.paused.is_some() {
+        if !host.user.may_start(local_now, term, leadership) || process.paused.is_some() {
             return;
         }
 
         let length = host.user.start(term, self.now, until);
-        self.step(at, Input::WorkStarted);
+        self.step(index, Input::WorkStarted);
 
         // The process may have crashed in that step, or the node may not have accepted the work.
-        let host = &mut self.hosts[at];
+        let host = &mut self.hosts[index];
         let Some(process) = host.process.as_ref().filter(|process| process.start_id == start_id)
         else {
             return;
@@ -64,52 +63,52 @@ impl Cluster {
             return;
         }
 
-        self.schedule.push(self.now, SimEvent::WorkWatched(at, start_id));
+        self.schedule.push(self.now, SimEvent::WorkWatched(index, start_id));
         if let Some(length) = length {
-            self.schedule.push(self.now + length, SimEvent::WorkEnds(at, start_id, term));
+            self.schedule.push(self.now + length, SimEvent::WorkEnds(index, start_id, term));
         }
     }
 
     /// Ends the work. If it returned or panicked without being cancelled, the node resigns.
-    pub(super) fn end_work(&mut self, at: usize, start_id: StartId, term: Term) {
-        let host = &self.hosts[at];
+    pub(super) fn end_work(&mut self, index: usize, start_id: StartId, term: Term) {
+        let host = &self.hosts[index];
         let Some(work) =
             host.user.work.as_ref().filter(|work| host.is_running(start_id) && work.term == term)
         else {
             return;
         };
         let resigns = !work.cancelled;
-        self.input(at, Input::WorkEnded);
-        if resigns && self.hosts[at].is_running(start_id) {
-            self.input(at, Input::Resign);
+        self.input(index, Input::WorkEnded);
+        if resigns && self.hosts[index].is_running(start_id) {
+            self.input(index, Input::Resign);
         }
     }
 
     /// Ends the work when its lease ends, as the elector does by dropping its future. If the lease
     /// was renewed, checks again at its new end.
-    pub(super) fn watch_work(&mut self, at: usize, start_id: StartId) {
-        let host = &self.hosts[at];
-        let local = host.local(self.now);
+    pub(super) fn watch_work(&mut self, index: usize, start_id: StartId) {
+        let host = &self.hosts[index];
+        let local_now = host.local(self.now);
         let Some(work) = host.user.work.as_ref().filter(|_| host.is_running(start_id)) else {
             return;
         };
-        if work.until <= local {
-            self.input(at, Input::WorkEnded);
+        if work.until <= local_now {
+            self.input(index, Input::WorkEnded);
         } else {
-            self.schedule.push(host.clock.when(work.until), SimEvent::WorkWatched(at, start_id));
+            self.schedule.push(host.clock.when(work.until), SimEvent::WorkWatched(index, start_id));
         }
     }
 
     /// The latest end of the host's exclusive work, in true time; zero if none runs.
-    pub(crate) fn works_until(&self, at: usize) -> Time {
-        let host = &self.hosts[at];
+    pub(crate) fn works_until(&self, index: usize) -> Time {
+        let host = &self.hosts[index];
         let work = host.user.work.as_ref().filter(|work| work.exclusive);
         work.map(|work| host.clock.when(work.until)).unwrap_or_default()
     }
 
-    /// Whether the node at `at` leads, and waits for the lease of a former leader to end.
-    pub(crate) fn must_wait(&self, at: usize) -> bool {
-        let local = self.hosts[at].local(self.now);
-        self.node(at).and_then(Node::lease).is_some_and(|lease| lease.barrier > local)
+    /// Whether the node at `index` leads, and waits for the lease of a former leader to end.
+    pub(crate) fn must_wait(&self, index: usize) -> bool {
+        let local_now = self.hosts[index].local(self.now);
+        self.node(index).and_then(Node::lease).is_some_and(|lease| lease.barrier > local_now)
     }
 }

@@ -26,13 +26,13 @@ impl Graph {
     /// Returns every graph of `nodes` nodes whose links are all two-way: `2^(n(n-1)/2)` graphs.
     pub fn undirected(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, false);
-        (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
+        (0..1_u64 << pairs.len()).map(move |code| Graph::from_code(nodes, &pairs, code))
     }
 
     /// Returns every graph of `nodes` nodes, one-way links included: `2^(n(n-1))` graphs.
     pub fn directed(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, true);
-        (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
+        (0..1_u64 << pairs.len()).map(move |code| Graph::from_code(nodes, &pairs, code))
     }
 
     /// Groups the graphs of `nodes` nodes that differ only in node numbering, and returns one graph
@@ -47,7 +47,7 @@ impl Graph {
             if seen[code] {
                 continue;
             }
-            let graph = Graph::of(nodes, &pairs, code as u64);
+            let graph = Graph::from_code(nodes, &pairs, code as u64);
             let mut size = 0;
             for permutation in &permutations {
                 let image = graph.renamed(permutation).code(&pairs);
@@ -63,8 +63,8 @@ impl Graph {
     #[must_use]
     pub fn renamings(&self) -> Vec<Graph> {
         let mut graphs = Vec::new();
-        for names in permutations(self.nodes) {
-            let graph = self.renamed(&names);
+        for mapping in permutations(self.nodes) {
+            let graph = self.renamed(&mapping);
             if !graphs.contains(&graph) {
                 graphs.push(graph);
             }
@@ -87,8 +87,8 @@ impl Graph {
     /// Whether the node with index `at` has two-way links to a majority, itself included.
     #[must_use]
     pub fn is_quorum_connected(&self, at: usize) -> bool {
-        let both = |other: &usize| *other == at || (self.has(at, *other) && self.has(*other, at));
-        (0..self.nodes).filter(both).count() >= quorum(self.nodes)
+        let linked = |other: &usize| *other == at || (self.has(at, *other) && self.has(*other, at));
+        (0..self.nodes).filter(linked).count() >= quorum(self.nodes)
     }
 
     /// Whether any node has two-way links to a majority, itself included.
@@ -98,27 +98,27 @@ impl Graph {
     }
 
     /// The graph that has the link `pairs[i]` for each bit `i` that is set in `code`.
-    fn of(nodes: usize, pairs: &[(usize, usize, bool)], code: u64) -> Graph {
+    fn from_code(nodes: usize, pairs: &[(usize, usize, bool)], code: u64) -> Graph {
         let mut graph = Graph::empty(nodes);
-        for (at, (from, to, both)) in pairs.iter().enumerate().filter(|(at, _)| code & 1 << at != 0)
+        for (i, (from, to, two_way)) in pairs.iter().enumerate().filter(|(i, _)| code & 1 << i != 0)
         {
-            debug_assert!(at < 64);
-            graph.links |= bit(*from, *to) | if *both { bit(*to, *from) } else { 0 };
+            debug_assert!(i < 64);
+            graph.links |= bit(*from, *to) | if *two_way { bit(*to, *from) } else { 0 };
         }
         graph
     }
 
-    /// The inverse of `of`.
+    /// The inverse of `from_code`.
     fn code(&self, pairs: &[(usize, usize, bool)]) -> usize {
         let bits = pairs.iter().enumerate().filter(|(_, (from, to, _))| self.has(*from, *to));
-        bits.fold(0, |code, (at, _)| code | 1 << at)
+        bits.fold(0, |code, (i, _)| code | 1 << i)
     }
 
-    fn renamed(&self, names: &[usize]) -> Graph {
+    fn renamed(&self, mapping: &[usize]) -> Graph {
         let mut graph = Graph::empty(self.nodes);
         for from in 0..self.nodes {
             for to in (0..self.nodes).filter(|to| self.has(from, *to)) {
-                graph.links |= bit(names[from], names[to]);
+                graph.links |= bit(mapping[from], mapping[to]);
             }
         }
         graph
@@ -128,7 +128,7 @@ impl Graph {
 /// Lists the links: `a-b` is two-way, and `a->c` one-way.
 impl fmt::Display for Graph {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut gap = "";
+        let mut sep = "";
         for from in 0..self.nodes {
             for to in 0..self.nodes {
                 let arrow = match (self.has(from, to), self.has(to, from)) {
@@ -136,11 +136,11 @@ impl fmt::Display for Graph {
                     (true, false) => "->",
                     _ => continue,
                 };
-                write!(f, "{gap}{}{arrow}{}", name(from), name(to))?;
-                gap = " ";
+                write!(f, "{sep}{}{arrow}{}", name(from), name(to))?;
+                sep = " ";
             }
         }
-        if gap.is_empty() { write!(f, "no links between {} nodes", self.nodes) } else { Ok(()) }
+        if sep.is_empty() { write!(f, "no links between {} nodes", self.nodes) } else { Ok(()) }
     }
 }
 
@@ -159,15 +159,15 @@ fn pairs(nodes: usize, directed: bool) -> Vec<(usize, usize, bool)> {
 fn permutations(nodes: usize) -> Vec<Vec<usize>> {
     let mut all = vec![Vec::new()];
     for next in 0..nodes.min(NODES_MAX) {
-        let longer = |one: &Vec<usize>| {
-            let one = one.clone();
-            (0..=one.len()).map(move |at| {
-                let mut longer = one.clone();
-                longer.insert(at, next);
+        let insert_everywhere = |shorter: &Vec<usize>| {
+            let shorter = shorter.clone();
+            (0..=shorter.len()).map(move |position| {
+                let mut longer = shorter.clone();
+                longer.insert(position, next);
                 longer
             })
         };
-        all = all.iter().flat_map(longer).collect();
+        all = all.iter().flat_map(insert_everywhere).collect();
     }
     all
 }

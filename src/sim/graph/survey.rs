@@ -12,9 +12,9 @@ pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     let mut cases = Vec::new();
     for graph in graphs {
         for leader in 0..graph.nodes() {
-            let others = (0..1_u32 << graph.nodes()).filter(|stale| stale & 1 << leader == 0);
+            let stale_masks = (0..1_u32 << graph.nodes()).filter(|stale| stale & 1 << leader == 0);
             let seed = cases.len() as u64;
-            cases.extend((seed..).zip(others).map(|(seed, stale)| Case {
+            cases.extend((seed..).zip(stale_masks).map(|(seed, stale)| Case {
                 graph: *graph,
                 leader,
                 stale,
@@ -96,13 +96,13 @@ pub fn outcomes(
 ) -> Vec<Outcome> {
     let mut outcomes: Vec<Option<Outcome>> = vec![None; cases.len()];
     let run = |number: u64| {
-        let at = usize::try_from(number).unwrap_or(usize::MAX);
-        cases.get(at).map(|case| (at, run(case)))
+        let index = usize::try_from(number).unwrap_or(usize::MAX);
+        cases.get(index).map(|case| (index, run(case)))
     };
     let mut done = 0;
     run_parallel(0..cases.len() as u64, jobs, &run, &mut |_, result| {
-        if let Some((at, outcome)) = result {
-            outcomes[at] = Some(outcome);
+        if let Some((index, outcome)) = result {
+            outcomes[index] = Some(outcome);
         }
         done += 1;
         progress(done)
@@ -124,13 +124,13 @@ impl Survey {
             failures: Vec::new(),
             failed: 0,
             slowest: None,
-            fingerprint: 0xcbf2_9ce4_8422_2325,
+            fingerprint: 0xcbf2_9ce4_8422_2325, // The FNV-1a offset basis.
         };
         let mut times = Vec::new();
         for (case, outcome) in cases.iter().zip(outcomes) {
             survey.count(case, outcome);
-            let needed = !case.graph.is_quorum_connected(case.leader);
-            times.extend(outcome.settled.filter(|_| needed).map(|took| (took, case)));
+            let must_change = !case.graph.is_quorum_connected(case.leader);
+            times.extend(outcome.settled.filter(|_| must_change).map(|took| (took, case)));
         }
         let slowest = times.iter().max_by(|a, b| a.0.total_cmp(&b.0));
         survey.slowest = slowest.map(|(_, case)| **case);
@@ -144,17 +144,17 @@ impl Survey {
             self.fingerprint = (self.fingerprint ^ word).wrapping_mul(0x0000_0100_0000_01b3);
         }
         let connected = case.graph.has_quorum_connected();
-        let kept = case.graph.is_quorum_connected(case.leader);
+        let should_stay = case.graph.is_quorum_connected(case.leader);
         self.connected += usize::from(connected);
         self.recovered += usize::from(connected && outcome.settled.is_some());
-        self.kept += usize::from(kept && outcome.changes == 0);
+        self.kept += usize::from(should_stay && outcome.changes == 0);
         self.contested += usize::from(outcome.changes > 1);
         let text = match outcome {
             Outcome { broken: Some(text), .. } => text.clone(),
             Outcome { settled: None, .. } if connected => {
                 format!("no leader within {HORIZON} election timeouts")
             }
-            Outcome { changes, .. } if kept && *changes > 0 => {
+            Outcome { changes, .. } if should_stay && *changes > 0 => {
                 "the leader changed although it was quorum-connected".to_owned()
             }
             Outcome { replaced, .. } if *replaced > 0 => {
@@ -180,10 +180,10 @@ impl Spread {
     #[must_use]
     pub fn of(mut times: Vec<f64>) -> Spread {
         times.sort_unstable_by(f64::total_cmp);
-        let at = |share: f64| {
+        let quantile = |share: f64| {
             let index = (times.len() as f64 * share).ceil() as usize;
             times.get(index.saturating_sub(1)).copied().unwrap_or_default()
         };
-        Spread { p50: at(0.5), p99: at(0.99), max: at(1.0) }
+        Spread { p50: quantile(0.5), p99: quantile(0.99), max: quantile(1.0) }
     }
 }

@@ -38,7 +38,7 @@ impl DiskOptions {
 struct Content {
     states: BTreeMap<GroupId, HardState>,
     /// The end time of the last write, and the states before that write.
-    before: Option<(Time, BTreeMap<GroupId, HardState>)>,
+    undo: Option<(Time, BTreeMap<GroupId, HardState>)>,
     /// Whether it stores addresses, which is optional for a `Storage`.
     stores_addresses: bool,
     addresses: Option<String>,
@@ -48,7 +48,7 @@ struct Content {
     locked_until: Time,
     options: DiskOptions,
     rng: Rng,
-    /// Every record of `main` that was ever stored here, repetitions left out.
+    /// Every record of the default group, `main`, that was ever stored here, without repeats.
     records: Vec<Arc<Record>>,
 }
 
@@ -59,7 +59,7 @@ impl Disk {
     pub(super) fn new(rng: Rng, stores_addresses: bool) -> Disk {
         let content = Content {
             states: BTreeMap::new(),
-            before: None,
+            undo: None,
             stores_addresses,
             addresses: None,
             held: false,
@@ -96,17 +96,17 @@ impl Disk {
     pub(super) fn kill(&self, now: Time) {
         let mut content = lock(&self.0);
         (content.held, content.locked_until) = (false, Time::ZERO);
-        if let Some((_, before)) = content.before.take_if(|(until, _)| *until > now)
+        if let Some((_, undo)) = content.undo.take_if(|(write_end, _)| *write_end > now)
             && content.rng.chance(0.5)
         {
-            content.states = before;
+            content.states = undo;
         }
     }
 
     /// Empties the disk. The history in `records` stays, for the checker.
     pub(super) fn replace(&self) {
         let mut content = lock(&self.0);
-        (content.before, content.addresses) = (None, None);
+        (content.undo, content.addresses) = (None, None);
         content.states.clear();
     }
 
@@ -161,9 +161,9 @@ impl Disk {
 }
 
 impl Content {
-    /// Applies a write at once. A kill before `until`, when the write ends, may undo it.
-    fn store(&mut self, until: Time, states: &[(GroupId, HardState)]) {
-        self.before = Some((until, self.states.clone()));
+    /// Applies a write at once. A kill before `write_end`, when the write ends, may undo it.
+    fn store(&mut self, write_end: Time, states: &[(GroupId, HardState)]) {
+        self.undo = Some((write_end, self.states.clone()));
         self.states.extend(states.iter().cloned());
         let main = states.iter().filter(|(group, _)| *group == GroupId::default());
         for record in main.filter_map(|(_, state)| state.record.as_ref()) {
@@ -183,7 +183,7 @@ pub(super) struct OpenDisk {
 impl OpenDisk {
     /// Stalls the calling thread for the duration of a storage call, and returns that duration. The
     /// call itself returns at once: the stall delays what the simulated thread does next.
-    fn take_time(&self) -> Duration {
+    fn simulate_latency(&self) -> Duration {
         let mut content = lock(&self.disk.0);
         let options = content.options.clone();
         let mut takes = content.rng.between(options.takes);
@@ -198,18 +198,18 @@ impl OpenDisk {
     }
 
     fn write(&self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        let until = self.executor.now() + self.take_time();
-        self.may_panic();
+        let write_end = self.executor.now() + self.simulate_latency();
+        self.maybe_panic();
         let mut content = lock(&self.disk.0);
         let fails = content.options.fails;
         if content.rng.chance(fails) {
             return Err(StorageError::Other("the disk failed".into()));
         }
-        content.store(until, states);
+        content.store(write_end, states);
         Ok(())
     }
 
-    fn may_panic(&self) {
+    fn maybe_panic(&self) {
         let mut content = lock(&self.disk.0);
         let panics = content.options.panics;
         let panics = content.rng.chance(panics);
@@ -230,8 +230,8 @@ impl Storage for OpenDisk {
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.take_time();
-        self.may_panic();
+        self.simulate_latency();
+        self.maybe_panic();
         Ok(())
     }
 
@@ -256,7 +256,7 @@ impl Storage for OpenDisk {
 /// A release may hang like any other call; the lock is held for as long.
 impl Drop for OpenDisk {
     fn drop(&mut self) {
-        let takes = self.take_time();
+        let takes = self.simulate_latency();
         let mut content = lock(&self.disk.0);
         (content.held, content.locked_until) = (false, self.executor.now() + takes);
     }

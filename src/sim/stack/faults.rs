@@ -32,13 +32,10 @@ pub(super) enum FaultKind {
     /// All messages to and from the node are lost.
     Isolated,
     /// `count` messages arrive at once: forged ones if `strangers`, otherwise replayed ones.
-    Flood {
-        strangers: bool,
-        count: u32,
-    },
-    /// The leader adds (`Joins`) or removes (`Departs`) the spare node, which starts as a
-    /// non-member.
+    Flood { strangers: bool, count: u32 },
+    /// The leader adds the spare node, which starts as a non-member.
     Joins,
+    /// The leader removes the spare node.
     Departs,
 }
 
@@ -54,18 +51,18 @@ pub(super) struct Fault {
 }
 
 /// Generates one kind of fault. It is on in a `share` of the seeds, where its `probability` per
-/// round is a random value below `most`.
+/// round is a random value below `probability_max`.
 struct Source {
     rng: Rng,
     probability: f64,
 }
 
 impl Source {
-    fn draw(seed: u64, name: &str, share: f64, most: f64) -> Source {
+    fn draw(seed: u64, name: &str, share: f64, probability_max: f64) -> Source {
         // Each source has its own random stream. The label only seeds it, so changing the text
         // would change the faults of every seed.
         let mut rng = Rng::stream(seed, &format!("whim: {name}"));
-        let probability = if rng.chance(share) { rng.fraction() * most } else { 0.0 };
+        let probability = if rng.chance(share) { rng.fraction() * probability_max } else { 0.0 };
         Source { rng, probability }
     }
 
@@ -88,8 +85,8 @@ impl Source {
 /// Returns all faults of a run, and the length of the phase with faults.
 pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>, Duration) {
     let timeout = timing.election_timeout_min;
-    let mut pace = Rng::stream(seed, "whims");
-    let length = timeout * (20 + u32::try_from(pace.below(30)).unwrap_or(0));
+    let mut rounds_rng = Rng::stream(seed, "whims");
+    let length = timeout * (20 + u32::try_from(rounds_rng.below(30)).unwrap_or(0));
     // The values in `Cut` and `Flood` are placeholders, which `add_details` replaces.
     let mut sources = [
         (FaultKind::Driver, Source::draw(seed, "driver", 0.4, 0.5)),
@@ -117,7 +114,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
                 add_details(fault, &mut source.rng, options.members, timing, &mut faults);
             }
         }
-        at += pace.between((timeout / 4, timeout * 3));
+        at += rounds_rng.between((timeout / 4, timeout * 3));
     }
     (faults, length)
 }
@@ -154,8 +151,8 @@ fn add_details(
         }
         FaultKind::Flood { strangers, count } => {
             *strangers = rng.chance(0.5);
-            let most = if rng.chance(0.1) { 6000 } else { 300 };
-            *count = u32::try_from(10 + rng.below(most)).unwrap_or(0);
+            let count_max = if rng.chance(0.1) { 6000 } else { 300 };
+            *count = u32::try_from(10 + rng.below(count_max)).unwrap_or(0);
         }
         _ => {}
     }

@@ -29,22 +29,22 @@ pub fn shrink_operated(seed: u64, runs: usize) -> Option<String> {
 }
 
 fn shrink_plan(seed: u64, plan: Plan, runs: usize) -> Option<String> {
-    let violation = fails(seed, &plan)?;
+    let violation = find_violation(seed, &plan)?;
     let before = plan.faults.len();
-    let mut search = Search { seed, plan, violation, left: runs };
+    let mut search = Search { seed, plan, violation, runs_left: runs };
     loop {
-        let best = search.plan.clone();
+        let previous = search.plan.clone();
         search.drop_faults();
         search.drop_actions();
         search.simplify_options();
-        if search.plan == best || search.left == 0 {
-            let Search { plan, violation, left, .. } = search;
-            return Some(describe(seed, &plan, &violation, before, runs - left));
+        if search.plan == previous || search.runs_left == 0 {
+            let Search { plan, violation, runs_left, .. } = search;
+            return Some(describe(seed, &plan, &violation, before, runs - runs_left));
         }
     }
 }
 
-fn fails(seed: u64, plan: &Plan) -> Option<Violation> {
+fn find_violation(seed: u64, plan: &Plan) -> Option<Violation> {
     let mut simulation = Simulation::new(seed, plan.clone(), Timing::default(), Detail::Hash);
     simulation.simulate();
     let violation = simulation.history.violation();
@@ -56,18 +56,18 @@ struct Search {
     seed: u64,
     plan: Plan,
     violation: Violation,
-    left: usize,
+    runs_left: usize,
 }
 
 impl Search {
     /// Keeps the plan if it violates the same rule, and returns whether it does.
     fn accept(&mut self, plan: Plan) -> bool {
-        if plan == self.plan || self.left == 0 {
+        if plan == self.plan || self.runs_left == 0 {
             return false;
         }
-        self.left -= 1;
-        let Some(violation) =
-            fails(self.seed, &plan).filter(|found| found.property == self.violation.property)
+        self.runs_left -= 1;
+        let Some(violation) = find_violation(self.seed, &plan)
+            .filter(|found| found.property == self.violation.property)
         else {
             return false;
         };
@@ -77,18 +77,18 @@ impl Search {
 
     /// Drops faults by halves, quarters and so on, down to single ones.
     fn drop_faults(&mut self) {
-        let mut size = self.plan.faults.len();
-        while size > 0 {
-            let mut at = 0;
-            while at < self.plan.faults.len() {
+        let mut chunk_len = self.plan.faults.len();
+        while chunk_len > 0 {
+            let mut index = 0;
+            while index < self.plan.faults.len() {
                 let mut plan = self.plan.clone();
-                let end = (at + size).min(plan.faults.len());
-                plan.faults.drain(at..end);
+                let end = (index + chunk_len).min(plan.faults.len());
+                plan.faults.drain(index..end);
                 if !self.accept(plan) {
-                    at = end;
+                    index = end;
                 }
             }
-            size /= 2;
+            chunk_len /= 2;
         }
         // End the phase with faults when the last one ends.
         let last = self.plan.faults.last().map(|fault| fault.at + fault.span).unwrap_or_default();
@@ -97,25 +97,25 @@ impl Search {
 
     fn drop_actions(&mut self) {
         let count = self.plan.schedule.as_ref().map_or(0, |schedule| schedule.steps.len());
-        for at in (0..count).rev() {
+        for index in (0..count).rev() {
             let mut plan = self.plan.clone();
-            plan.schedule.iter_mut().for_each(|schedule| _ = schedule.steps.remove(at));
+            plan.schedule.iter_mut().for_each(|schedule| _ = schedule.steps.remove(index));
             self.accept(plan);
         }
     }
 
     fn simplify_options(&mut self) {
-        for without in Options::WITHOUT {
+        for disable_option in Options::WITHOUT {
             let mut plan = self.plan.clone();
-            without(&mut plan.options);
+            disable_option(&mut plan.options);
             self.accept(plan);
         }
-        for at in 0..self.plan.options.usage.len() {
-            for simpler in Options::SIMPLER {
+        for index in 0..self.plan.options.usage.len() {
+            for simplify in Options::SIMPLER {
                 let mut plan = self.plan.clone();
-                simpler(&mut plan.options.usage[at]);
+                simplify(&mut plan.options.usage[index]);
                 // The operator waits for work, so removing it would cause an unrelated failure.
-                if plan.schedule.is_none() || plan.options.usage[at].work.is_some() {
+                if plan.schedule.is_none() || plan.options.usage[index].work.is_some() {
                     self.accept(plan);
                 }
             }

@@ -26,7 +26,7 @@ pub(crate) struct Engine {
     pub(crate) founders: usize,
     /// The recovery times that the run has measured.
     pub(crate) figures: Figures,
-    /// The number of disks that `lose` has wiped.
+    /// The number of disks that `lose` commands have wiped.
     pub(crate) losses: usize,
     /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,
@@ -58,16 +58,16 @@ impl Engine {
         for (node, priority) in &setting.priorities {
             cluster.config(*node).priority = *priority;
         }
-        for at in 0..cluster.len() {
-            cluster.config(at).trust_connection_refused = setting.trust_refused;
-            cluster.config(at).volatile = setting.volatile;
+        for host in 0..cluster.len() {
+            cluster.config(host).trust_connection_refused = setting.trust_refused;
+            cluster.config(host).volatile = setting.volatile;
         }
-        for machine in &setting.misconfigured {
-            let config = cluster.config(machine.node);
-            if let Some(timing) = &machine.timing {
+        for overrides in &setting.misconfigured {
+            let config = cluster.config(overrides.node);
+            if let Some(timing) = &overrides.timing {
                 config.timing = timing.clone();
             }
-            if let Some(cluster) = &machine.cluster {
+            if let Some(cluster) = &overrides.cluster {
                 config.cluster = ClusterId::new(cluster)?;
             }
         }
@@ -98,26 +98,26 @@ impl Engine {
         self.settled &= !disturbs;
         let cluster = &mut self.cluster;
         match command {
-            Command::Start(nodes) => nodes.iter().for_each(|at| cluster.start(*at)),
-            Command::Kill(nodes, death) => nodes.iter().for_each(|at| cluster.crash(*at, *death)),
-            Command::Wipe(at) => cluster.wipe(*at),
-            Command::Lose(at) => self.lose(*at),
-            Command::Restore(at) => {
-                if let Some(disk) = cluster.restore(*at) {
-                    self.restored.insert(*at, disk);
+            Command::Start(nodes) => nodes.iter().for_each(|host| cluster.start(*host)),
+            Command::Kill(nodes, death) => nodes.iter().for_each(|i| cluster.crash(*i, *death)),
+            Command::Wipe(host) => cluster.wipe(*host),
+            Command::Lose(host) => self.lose_disk(*host),
+            Command::Restore(host) => {
+                if let Some(disk) = cluster.restore(*host) {
+                    self.restored.insert(*host, disk);
                 }
             }
             Command::Retime(timing) => {
-                for at in 0..cluster.len() {
-                    cluster.config(at).timing = timing.clone();
+                for host in 0..cluster.len() {
+                    cluster.config(host).timing = timing.clone();
                 }
             }
-            Command::Pause(at, duration) => cluster.pause(*at, *duration),
-            Command::Input(at, input) => {
+            Command::Pause(host, duration) => cluster.pause(*host, *duration),
+            Command::Input(host, input) => {
                 if matches!(input, Input::Shutdown) {
-                    self.leaving.insert(*at);
+                    self.leaving.insert(*host);
                 }
-                cluster.input(*at, input.clone());
+                cluster.input(*host, input.clone());
             }
             Command::Links(edges, change) => {
                 self.links_changed = cluster.now();
@@ -128,15 +128,15 @@ impl Engine {
             Command::Reset(edges) => edges.iter().for_each(|(from, to)| cluster.reset(*from, *to)),
             Command::Refuse(edges) => edges.iter().for_each(|(from, to)| self.refuse(*from, *to)),
             Command::Disk(nodes, change) => {
-                nodes.iter().for_each(|at| change_disk(cluster.disk(*at), change));
+                nodes.iter().for_each(|host| change_disk(cluster.disk(*host), change));
             }
-            Command::Clock(at, ppm) => cluster.set_rate(*at, *ppm),
-            Command::Boot(at, reading, ppm) => cluster.reset_clock(*at, *reading, *ppm),
+            Command::Clock(host, ppm) => cluster.set_rate(*host, *ppm),
+            Command::Boot(host, reading, ppm) => cluster.reset_clock(*host, *reading, *ppm),
             Command::Work(nodes, options) => {
-                nodes.iter().for_each(|at| *cluster.user(*at) = options.clone());
+                nodes.iter().for_each(|host| *cluster.user(*host) = options.clone());
             }
             Command::Faults(faults) => *cluster.faults() = faults.clone(),
-            Command::Version(at, version) => cluster.set_version(*at, Some(*version)),
+            Command::Version(host, version) => cluster.set_version(*host, Some(*version)),
             Command::Inject(inject) => self.inject(inject),
             Command::Calm => self.calm(),
             Command::Run(duration) => cluster.run_for(*duration),
@@ -151,37 +151,36 @@ impl Engine {
         self.cluster.violation().is_some()
     }
 
-    /// The term that the node at `at` leads.
-    pub(crate) fn leads(&self, at: usize) -> Option<Term> {
-        self.cluster.node(at).filter(|node| node.role() == Role::Leader).map(Node::term)
+    /// The term that the node on `host` leads.
+    pub(crate) fn leads(&self, host: usize) -> Option<Term> {
+        self.cluster.node(host).filter(|node| node.role() == Role::Leader).map(Node::term)
     }
 
     pub(crate) fn leaders(&self) -> Vec<(usize, Term)> {
-        (0..self.cluster.len()).filter_map(|at| self.leads(at).map(|term| (at, term))).collect()
+        (0..self.cluster.len()).filter_map(|i| self.leads(i).map(|term| (i, term))).collect()
     }
 
     /// Whether the node was told to shut down since the last `calm`.
-    pub(crate) fn is_leaving(&self, at: usize) -> bool {
-        self.leaving.contains(&at)
+    pub(crate) fn is_leaving(&self, host: usize) -> bool {
+        self.leaving.contains(&host)
     }
 
     /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
-    fn lose(&mut self, at: usize) {
+    fn lose_disk(&mut self, host: usize) {
         let cluster = &self.cluster;
-        let admitted = |at: usize| cluster.is_admitted(at);
+        let admitted = |host: usize| cluster.is_admitted(host);
         self.bootstrapped |= (0..self.founders).all(admitted);
-        let (own, machines) = (cluster.name(at), 0..cluster.len());
+        let (name, hosts) = (cluster.name(host), 0..cluster.len());
         let tolerates_loss = |voters: &BTreeSet<NodeId>| {
-            let others = machines
+            let others = hosts
                 .clone()
-                .filter(|other| *other != at && voters.contains(cluster.name(*other)));
+                .filter(|other| *other != host && voters.contains(cluster.name(*other)));
             let lost = others.filter(|other| !admitted(*other)).count();
-            !voters.contains(own) || lost < voters.len() - majority(voters.len())
+            !voters.contains(name) || lost < voters.len() - majority(voters.len())
         };
-        // Any record that a process or a disk holds may come into force, so each must keep a
-        // quorum.
+        // Any record in a process or on a disk may come into force, so each must keep a quorum.
         if self.bootstrapped && self.memberships().iter().all(tolerates_loss) {
-            self.cluster.wipe(at);
+            self.cluster.wipe(host);
             self.losses += 1;
         }
     }
@@ -196,14 +195,14 @@ impl Engine {
     /// Ends the faults, and starts every member that is down. Cut and stalled links, clock drift
     /// and misconfiguration remain.
     fn calm(&mut self) {
-        let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
+        let needed: Vec<usize> = (0..self.cluster.len()).filter(|i| self.is_needed(*i)).collect();
         let cluster = &mut self.cluster;
         self.calm_since = Some(cluster.now());
         *cluster.faults() = FaultOptions::default();
         let delay = self.election_timeout.mul_f64(0.03);
-        for at in 0..cluster.len() {
+        for host in 0..cluster.len() {
             for other in 0..cluster.len() {
-                let link = cluster.link(at, other);
+                let link = cluster.link(host, other);
                 let (cut, stalled) = (link.cut, link.stalled);
                 *link = LinkOptions {
                     delay: (delay.mul_f64(0.2), delay),
@@ -212,27 +211,26 @@ impl Engine {
                     ..LinkOptions::steady(delay)
                 };
             }
-            *cluster.disk(at) = DiskOptions::steady(self.election_timeout.mul_f64(0.02));
+            *cluster.disk(host) = DiskOptions::steady(self.election_timeout.mul_f64(0.02));
 
             // Work no longer ends by itself, and stops soon when it is cancelled.
-            let user = cluster.user(at);
+            let user = cluster.user(host);
             user.length = None;
             user.linger = (Duration::ZERO, user.linger.1.min(self.election_timeout / 20));
-            cluster.set_version(at, None);
+            cluster.set_version(host, None);
 
-            if cluster.disk_failed(at) || self.leaving.contains(&at) {
-                cluster.crash(at, Death::Killed);
+            if cluster.disk_failed(host) || self.leaving.contains(&host) {
+                cluster.crash(host, Death::Killed);
             }
-            cluster.resume_now(at);
-            cluster.finish_write_soon(at);
-            if needed.contains(&at) {
-                cluster.start(at);
+            cluster.resume_now(host);
+            cluster.finish_write_soon(host);
+            if needed.contains(&host) {
+                cluster.start(host);
             }
 
-            // Undo any `ask` command, which changes the length of the leases that a leader
-            // requests.
-            let ask = cluster.config(at).timing.promise;
-            cluster.input(at, Input::AskPromise(ask));
+            // Undo any `ask` command, which changes the lease length that a leader requests.
+            let promise = cluster.config(host).timing.promise;
+            cluster.input(host, Input::AskPromise(promise));
         }
         self.leaving.clear();
     }
@@ -271,13 +269,13 @@ impl Engine {
     }
 
     /// The identity of the host's process, or one made up from its disk if it is down.
-    fn identity(&mut self, at: usize) -> Identity {
-        if let Some(node) = self.cluster.node(at) {
+    fn identity(&mut self, host: usize) -> Identity {
+        if let Some(node) = self.cluster.node(host) {
             return Identity::clone(node.identity());
         }
         let unknown = HardState::new(DiskId(1), Duration::ZERO);
-        let state = self.cluster.durable(at).cloned().unwrap_or(unknown);
-        Identity::of(self.cluster.config(at), &state, crate::types::StartId(0))
+        let state = self.cluster.durable(host).cloned().unwrap_or(unknown);
+        Identity::of(self.cluster.config(host), &state, crate::types::StartId(0))
     }
 }
 
@@ -316,9 +314,9 @@ fn set_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>)
             *committed = inject.last;
             if let Some(id) = inject.last.filter(|_| !inject.members.is_empty()) {
                 let parent = RecordId { term: id.term, index: id.index.saturating_sub(1) };
-                let member = |(at, node): (usize, &NodeId)| Member {
+                let member = |(i, node): (usize, &NodeId)| Member {
                     node: node.clone(),
-                    disk: DiskId(1000 + at as u128),
+                    disk: DiskId(1000 + i as u128),
                     voter: true,
                 };
                 let members = inject.members.iter().enumerate().map(member).collect();

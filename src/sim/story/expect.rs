@@ -26,8 +26,8 @@ pub(super) fn evaluate(
 ) -> Result<(), String> {
     let evaluator =
         Evaluator { cluster, events: &cluster.events()[from..], texts: &texts.0[from..] };
-    let (holds, seen) = evaluator.evaluate(&expectation.fact);
-    if holds != expectation.not { Ok(()) } else { Err(seen) }
+    let (holds, actual) = evaluator.evaluate(&expectation.fact);
+    if holds != expectation.not { Ok(()) } else { Err(actual) }
 }
 
 struct Evaluator<'a> {
@@ -45,49 +45,49 @@ impl Evaluator<'_> {
             Fact::Leader(wanted) => {
                 let leader = self.leader();
                 let holds = leader.is_some() && wanted.is_none_or(|wanted| leader == Some(wanted));
-                (holds, format!("leader {}", self.named(leader)))
+                (holds, format!("leader {}", self.name_or_none(leader)))
             }
             Fact::NoLeader => {
-                (self.leader().is_none(), format!("leader {}", self.named(self.leader())))
+                (self.leader().is_none(), format!("leader {}", self.name_or_none(self.leader())))
             }
             Fact::Exclusive(wanted) => {
                 let exclusive = (0..cluster.len())
-                    .find(|at| !cluster.is_paused(*at) && cluster.is_exclusive(*at));
-                (exclusive == *wanted, format!("exclusive {}", self.named(exclusive)))
+                    .find(|index| !cluster.is_paused(*index) && cluster.is_exclusive(*index));
+                (exclusive == *wanted, format!("exclusive {}", self.name_or_none(exclusive)))
             }
             Fact::Term(node, compare) => self.term(*node, *compare),
             Fact::Role(node, role) => {
-                let seen = cluster.node(*node).map(|node| node.role());
+                let actual = cluster.node(*node).map(|node| node.role());
                 (
-                    seen == Some(*role),
-                    seen.map_or("not running".to_owned(), |role| format!("role {}", role.code())),
+                    actual == Some(*role),
+                    actual.map_or("not running".to_owned(), |role| format!("role {}", role.code())),
                 )
             }
             Fact::Follows(node, leader) => {
-                let seen = cluster.node(*node).and_then(|node| node.leader());
-                (seen == Some(cluster.name(*leader)), format!("follows {}", shown(seen)))
+                let actual = cluster.node(*node).and_then(|node| node.leader());
+                (actual == Some(cluster.name(*leader)), format!("follows {}", name_of(actual)))
             }
             // The node has learned of the leader from a peer.
             Fact::Hears(node, leader) => {
-                let seen = cluster
+                let actual = cluster
                     .node(*node)
                     .and_then(|node| node.leader_hint())
                     .map(|leader_hint| leader_hint.leader);
                 (
-                    seen.as_ref() == Some(cluster.name(*leader)),
-                    format!("hears of {}", shown(seen.as_ref())),
+                    actual.as_ref() == Some(cluster.name(*leader)),
+                    format!("hears of {}", name_of(actual.as_ref())),
                 )
             }
-            Fact::Voted(node, whom) => {
-                let seen =
+            Fact::Voted(node, vote) => {
+                let actual =
                     cluster.node(*node).and_then(|node| node.hard_state().voted_for.as_ref());
-                (seen == Some(cluster.name(*whom)), format!("voted for {}", shown(seen)))
+                (actual == Some(cluster.name(*vote)), format!("voted for {}", name_of(actual)))
             }
             // `votes_above` is unset until the node's disk is admitted.
             Fact::Amnesiac(node) => {
-                let seen =
+                let actual =
                     cluster.node(*node).is_some_and(|node| node.hard_state().votes_above.is_none());
-                (seen, format!("{}, disk admitted: {}", self.running(*node), !seen))
+                (actual, format!("{}, disk admitted: {}", self.run_state(*node), !actual))
             }
             Fact::Members(node, wanted) => {
                 let committed = cluster.node(*node).and_then(|node| node.committed());
@@ -95,22 +95,22 @@ impl Evaluator<'_> {
                     .into_iter()
                     .flat_map(|record| &record.members)
                     .filter(|member| member.voter);
-                let seen: Vec<&str> = voters.map(|member| member.node.as_str()).collect();
+                let actual: Vec<&str> = voters.map(|member| member.node.as_str()).collect();
                 let mut wanted: Vec<&str> =
                     wanted.iter().map(|node| cluster.name(*node).as_str()).collect();
                 wanted.sort_unstable();
-                (seen == wanted, format!("members {}", seen.join(" ")))
+                (actual == wanted, format!("members {}", actual.join(" ")))
             }
             Fact::Working(node) => {
                 (cluster.is_working(*node), format!("works: {}", cluster.is_working(*node)))
             }
             Fact::Holds(node, value) => {
                 let committed = cluster.node(*node).and_then(|node| node.committed());
-                let seen = committed
+                let actual = committed
                     .map(|record| String::from_utf8_lossy(&record.proclaimed).into_owned());
                 (
-                    seen.as_deref() == Some(value),
-                    format!("holds {}", seen.unwrap_or("nothing committed".to_owned())),
+                    actual.as_deref() == Some(value),
+                    format!("holds {}", actual.unwrap_or("nothing committed".to_owned())),
                 )
             }
             Fact::Elections(node, compare) => {
@@ -135,14 +135,14 @@ impl Evaluator<'_> {
                     }
                     _ => false,
                 });
-                let seen = if holds { "such a refusal" } else { "no such refusal" };
-                (holds, seen.to_owned())
+                let actual = if holds { "such a refusal" } else { "no such refusal" };
+                (holds, actual.to_owned())
             }
             Fact::Event(event_text) => {
                 let found = self.find(event_text);
                 (
                     found.is_some(),
-                    found.map_or("no such event".to_owned(), |at| self.texts[at].clone()),
+                    found.map_or("no such event".to_owned(), |index| self.texts[index].clone()),
                 )
             }
             Fact::Before(first, second) => self.before(first, second),
@@ -150,17 +150,15 @@ impl Evaluator<'_> {
     }
 
     fn term(&self, node: Option<usize>, compare: Compare) -> (bool, String) {
-        let nodes = (0..self.cluster.len()).filter(|at| node.is_none_or(|node| node == *at));
-        let term = nodes.filter_map(|at| self.cluster.node(at)).map(|node| node.term().0).max();
+        let nodes = (0..self.cluster.len()).filter(|i| node.is_none_or(|node| node == *i));
+        let term = nodes.filter_map(|i| self.cluster.node(i)).map(|node| node.term().0).max();
         (term.is_some_and(|term| compare.holds(term)), format!("term {}", term.unwrap_or_default()))
     }
 
     fn before(&self, first: &EventText, second: &EventText) -> (bool, String) {
         match (self.find(first), self.find(second)) {
-            (Some(one), Some(other)) if one < other => (true, "this order".to_owned()),
-            (Some(one), Some(other)) => {
-                (false, format!("{} before {}", self.texts[other], self.texts[one]))
-            }
+            (Some(i), Some(j)) if i < j => (true, "this order".to_owned()),
+            (Some(i), Some(j)) => (false, format!("{} before {}", self.texts[j], self.texts[i])),
             (None, _) => (false, format!("no event \"{}\"", first.text)),
             (_, None) => (false, format!("no event \"{}\"", second.text)),
         }
@@ -170,41 +168,41 @@ impl Evaluator<'_> {
     fn find(&self, event_text: &EventText) -> Option<usize> {
         let node = event_text.node.map(|node| self.cluster.name(node));
         let mut events = self.events.iter().zip(self.texts);
-        events.position(|(event, shown)| {
-            node.is_none_or(|node| event.who.node == *node) && shown.contains(&event_text.text)
+        events.position(|(event, line)| {
+            node.is_none_or(|node| event.who.node == *node) && line.contains(&event_text.text)
         })
     }
 
     /// The leader with the highest term, among the nodes that are not paused.
     fn leader(&self) -> Option<usize> {
-        let leads = |at: &usize| {
-            !self.cluster.is_paused(*at)
-                && self.cluster.node(*at).is_some_and(|node| node.role() == Role::Leader)
+        let leads = |index: &usize| {
+            !self.cluster.is_paused(*index)
+                && self.cluster.node(*index).is_some_and(|node| node.role() == Role::Leader)
         };
         (0..self.cluster.len())
             .filter(leads)
-            .max_by_key(|at| self.cluster.node(*at).map(|node| node.term()))
+            .max_by_key(|index| self.cluster.node(*index).map(|node| node.term()))
     }
 
-    fn named(&self, node: Option<usize>) -> &str {
+    fn name_or_none(&self, node: Option<usize>) -> &str {
         node.map_or("none", |node| self.cluster.name(node).as_str())
     }
 
-    fn running(&self, node: usize) -> &'static str {
+    fn run_state(&self, node: usize) -> &'static str {
         if self.cluster.node(node).is_some() { "running" } else { "not running" }
     }
 }
 
-fn shown(node: Option<&crate::types::NodeId>) -> &str {
+fn name_of(node: Option<&crate::types::NodeId>) -> &str {
     node.map_or("nobody", |node| node.as_str())
 }
 
 fn count<'a>(
     events: impl Iterator<Item = &'a Event>,
     compare: Compare,
-    what: &str,
-    counts: impl Fn(&EventKind) -> bool,
+    label: &str,
+    is_counted: impl Fn(&EventKind) -> bool,
 ) -> (bool, String) {
-    let seen = events.filter(|event| counts(&event.kind)).count() as u64;
-    (compare.holds(seen), format!("{what} = {seen}"))
+    let actual = events.filter(|event| is_counted(&event.kind)).count() as u64;
+    (compare.holds(actual), format!("{label} = {actual}"))
 }

@@ -28,24 +28,24 @@ pub(crate) trait Keyed: Clone + PartialEq + 'static {
     const KEYS: &'static [Key<Self>];
 }
 
-const fn probability<T>(name: &'static str, of: fn(&mut T) -> &mut f64) -> Key<T> {
-    Key { name, field: Field::Probability(of), only_with: None }
+const fn probability<T>(name: &'static str, get: fn(&mut T) -> &mut f64) -> Key<T> {
+    Key { name, field: Field::Probability(get), only_with: None }
 }
 
 const fn range<T>(
     name: &'static str,
-    of: fn(&mut T) -> &mut (Duration, Duration),
+    get: fn(&mut T) -> &mut (Duration, Duration),
     only_with: Option<fn(&T) -> f64>,
 ) -> Key<T> {
-    Key { name, field: Field::Range(of), only_with }
+    Key { name, field: Field::Range(get), only_with }
 }
 
 const fn time<T>(
     name: &'static str,
-    of: fn(&mut T) -> &mut Duration,
+    get: fn(&mut T) -> &mut Duration,
     only_with: fn(&T) -> f64,
 ) -> Key<T> {
-    Key { name, field: Field::Time(of), only_with: Some(only_with) }
+    Key { name, field: Field::Time(get), only_with: Some(only_with) }
 }
 
 impl Keyed for LinkOptions {
@@ -84,12 +84,12 @@ impl Keyed for FaultOptions {
 /// Variants of `options` with one fault removed, or with one range replaced by its maximum. The
 /// shrinker tries them to find the simplest script that still fails.
 pub(crate) fn simpler<T: Keyed>(options: &T) -> Vec<T> {
-    let without = |key: &Key<T>| {
+    let simplify = |key: &Key<T>| {
         let mut changed = options.clone();
         match key.field {
-            Field::Probability(of) => *of(&mut changed) = 0.0,
-            Field::Range(of) if key.only_with.is_none() => {
-                let (low, high) = of(&mut changed);
+            Field::Probability(get) => *get(&mut changed) = 0.0,
+            Field::Range(get) if key.only_with.is_none() => {
+                let (low, high) = get(&mut changed);
                 *low = *high;
             }
             Field::Range(_) | Field::Time(_) => {}
@@ -99,5 +99,5 @@ pub(crate) fn simpler<T: Keyed>(options: &T) -> Vec<T> {
     // Faults first: they matter more than how long everything takes.
     let (faults, times): (Vec<_>, Vec<_>) =
         T::KEYS.iter().partition(|key| matches!(key.field, Field::Probability(_)));
-    faults.into_iter().chain(times).map(without).filter(|simpler| simpler != options).collect()
+    faults.into_iter().chain(times).map(simplify).filter(|simpler| simpler != options).collect()
 }

@@ -97,10 +97,9 @@ impl Engine {
 
     /// The voter set of every record that a process or a disk holds.
     pub(super) fn memberships(&self) -> BTreeSet<BTreeSet<NodeId>> {
-        let machines = 0..self.cluster.len();
-        let on_disk = machines.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
-        let in_memory =
-            machines.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
+        let hosts = 0..self.cluster.len();
+        let on_disk = hosts.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
+        let in_memory = hosts.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
         let voters = |record: &Arc<Record>| {
             record.members.iter().filter(|m| m.voter).map(|m| m.node.clone()).collect()
         };
@@ -126,11 +125,11 @@ impl Engine {
 
         // Delayed messages must have arrived, and any leader must have had time to step down.
         let now = self.cluster.now();
-        let noticed = self.notices_within(0.04);
+        let step_down_time = self.notices_within(0.04);
         let long_calm = self.calm_since.is_some_and(|since| {
             now.since(since) >= self.election_timeout * STALE_MESSAGE_TIMEOUTS
         });
-        long_calm && now.since(self.links_changed) >= noticed
+        long_calm && now.since(self.links_changed) >= step_down_time
     }
 
     /// V5: the time within which any leader notices the loss of its quorum, plus `margin` election

@@ -51,8 +51,8 @@ impl Engine {
     fn can_elect(&self) -> bool {
         // Bootstrap needs all members. After a lost disk, full connectivity is not enough: the
         // membership may have changed so that too few admitted disks remain.
-        let starting = self.is_fully_connected() && self.losses == 0;
-        starting || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
+        let can_bootstrap = self.is_fully_connected() && self.losses == 0;
+        can_bootstrap || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
 
     /// V1 and V11: an exclusive leader emerges within `limit`, plus five writes on slow disks.
@@ -63,10 +63,10 @@ impl Engine {
         let longest = if applies { limit + write * WRITES_PER_ELECTION } else { limit };
 
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
-        let since = self.cluster.now();
-        let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
-        let found = self.cluster.run_until(longest, is_led);
-        let took = self.cluster.now().since(since);
+        let start = self.cluster.now();
+        let has_leader = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
+        let found = self.cluster.run_until(longest, has_leader);
+        let took = self.cluster.now().since(start);
         if !self.has_violation() {
             self.cluster.run_for(limit.saturating_sub(took));
         }
@@ -87,11 +87,11 @@ impl Engine {
             return;
         }
 
-        let figure = Some(self.in_timeouts(took));
+        let recovery_time = Some(self.in_timeouts(took));
         if property == "V11" {
-            self.figures.healed = self.figures.healed.or(figure);
+            self.figures.healed = self.figures.healed.or(recovery_time);
         } else {
-            self.figures.settled = self.figures.settled.or(figure);
+            self.figures.settled = self.figures.settled.or(recovery_time);
         }
     }
 
@@ -166,9 +166,9 @@ impl Engine {
         let is_voter = |at: usize| {
             let record = self.cluster.node(leader).and_then(Node::committed);
             let held = self.cluster.node(at).and_then(|node| node.hard_state().record.as_deref());
-            let own = self.cluster.name(at);
-            record.is_some_and(|record| votes(record, own))
-                && held.is_some_and(|record| votes(record, own))
+            let own_name = self.cluster.name(at);
+            record.is_some_and(|record| lists_voter(record, own_name))
+                && held.is_some_and(|record| lists_voter(record, own_name))
         };
         let follows_leader = |at: usize| {
             self.cluster.node(at).is_some_and(|n| n.leader() == Some(&name) && n.term() == term)
@@ -179,7 +179,7 @@ impl Engine {
         let nodes = 0..self.cluster.len();
         let asks = |at: usize, other: usize| {
             let held = self.cluster.node(at).and_then(|node| node.hard_state().record.as_deref());
-            held.is_some_and(|record| votes(record, self.cluster.name(other)))
+            held.is_some_and(|record| lists_voter(record, self.cluster.name(other)))
         };
         let reaches_informed = |at: &usize| {
             let informs = |other: &usize| {
@@ -205,13 +205,13 @@ impl Engine {
             return self.cluster.run_for(limit);
         };
 
-        let since = self.cluster.now();
+        let start = self.cluster.now();
         let has_successor = self.cluster.run_until(limit, |cluster| {
             (0..cluster.len()).any(|at| {
                 cluster.node(at).is_some_and(|n| n.term() > term) && cluster.is_exclusive(at)
             })
         });
-        let took = self.cluster.now().since(since);
+        let took = self.cluster.now().since(start);
         if self.has_violation() {
             return;
         }
@@ -239,13 +239,13 @@ impl Engine {
     fn require_resignation(&mut self, limit: Duration) {
         let marked = self.marked.clone().unwrap_or_default();
         let leader = marked.first().copied();
-        let since = self.cluster.now();
-        let gone = |leads: Option<Term>, led: Term| leads != Some(led);
+        let start = self.cluster.now();
+        let ended = |current: Option<Term>, marked_term: Term| current != Some(marked_term);
         let Some((at, term)) = leader else { return self.cluster.run_for(limit) };
         let resigned = self.cluster.run_until(limit, |cluster| {
-            gone(cluster.node(at).filter(|node| node.lease().is_some()).map(Node::term), term)
+            ended(cluster.node(at).filter(|node| node.lease().is_some()).map(Node::term), term)
         });
-        let took = self.cluster.now().since(since);
+        let took = self.cluster.now().since(start);
         if self.has_violation() {
             return;
         }
@@ -264,12 +264,12 @@ impl Engine {
 
     /// V10: the size of each process's state is bounded.
     fn require_bounded_memory(&mut self) {
-        for at in 0..self.cluster.len() {
-            let Some(process) = &self.cluster.hosts[at].process else { continue };
-            let kept = format!("{:?}{:?}{:?}", process.node, process.calls, process.outbound).len();
-            self.figures.kept_max = self.figures.kept_max.max(kept);
-            if kept > STATE_SIZE_MAX {
-                let text = format!("the state of {} has {kept} bytes", self.cluster.name(at));
+        for host in 0..self.cluster.len() {
+            let Some(process) = &self.cluster.hosts[host].process else { continue };
+            let size = format!("{:?}{:?}{:?}", process.node, process.calls, process.outbound).len();
+            self.figures.kept_max = self.figures.kept_max.max(size);
+            if size > STATE_SIZE_MAX {
+                let text = format!("the state of {} has {size} bytes", self.cluster.name(host));
                 self.report("V10", text);
             }
         }
@@ -293,8 +293,8 @@ impl Engine {
         let applies = self.settled && self.is_fully_connected();
         let restored = self.restored.clone();
         let unadmitted_voter = |cluster: &Cluster| {
-            let committed = (0..cluster.len()).filter(|at| cluster.is_exclusive(*at));
-            let record = committed.filter_map(|at| cluster.node(at)?.committed()).next()?;
+            let leaders = (0..cluster.len()).filter(|at| cluster.is_exclusive(*at));
+            let record = leaders.filter_map(|at| cluster.node(at)?.committed()).next()?;
             let unadmitted = |at: &usize| {
                 cluster.durable(*at).is_none_or(|state| {
                     // A restored disk must get a new id first. Admission sets `votes_above`.
@@ -302,7 +302,7 @@ impl Engine {
                     is_backup || state.votes_above.is_none()
                 })
             };
-            (0..cluster.len()).filter(|at| votes(record, cluster.name(*at))).find(unadmitted)
+            (0..cluster.len()).filter(|at| lists_voter(record, cluster.name(*at))).find(unadmitted)
         };
         if !applies
             || self.cluster.run_until(limit, |cluster| unadmitted_voter(cluster).is_none())
@@ -323,25 +323,25 @@ impl Engine {
     /// Describes each node: role, term, record, and for each host `>` if messages reach it or `.`.
     fn roles(&self) -> String {
         let mut text = String::new();
-        for at in 0..self.cluster.len() {
-            let name = self.cluster.name(at);
-            let open: String = (0..self.cluster.len())
-                .map(|to| if self.cluster.network.passes(at, to) { '>' } else { '.' })
+        for host in 0..self.cluster.len() {
+            let name = self.cluster.name(host);
+            let links: String = (0..self.cluster.len())
+                .map(|to| if self.cluster.network.passes(host, to) { '>' } else { '.' })
                 .collect();
-            let shown = match self.cluster.node(at) {
+            let entry = match self.cluster.node(host) {
                 Some(node) => {
                     let last =
                         node.hard_state().last().map(|last| last.to_string()).unwrap_or_default();
-                    format!("{name} {} {} {last} {open}; ", node.role(), node.term())
+                    format!("{name} {} {} {last} {links}; ", node.role(), node.term())
                 }
-                None => format!("{name} down {open}; "),
+                None => format!("{name} down {links}; "),
             };
-            text.push_str(&shown);
+            text.push_str(&entry);
         }
         text
     }
 }
 
-fn votes(record: &Record, node: &NodeId) -> bool {
+fn lists_voter(record: &Record, node: &NodeId) -> bool {
     record.member(node).is_some_and(|member| member.voter)
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn refused(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     Story::parse("s.txt", text).expect_err(text).to_string()
 }
 
@@ -50,7 +50,7 @@ fn a_parse_error_gives_the_position() {
         ),
         ("nodes ä b\nshow ö", "s.txt:2:6", "all, brief, nothing or nodes", "ö"),
     ] {
-        let error = refused(text);
+        let error = parse_error(text);
         assert!(error.starts_with(&format!("{place}: expected {expected}")), "{text:?}: {error}");
         assert!(error.ends_with(&format!("found {found}")), "{text:?}: {error}");
     }
@@ -59,18 +59,18 @@ fn a_parse_error_gives_the_position() {
 /// Found by fuzzing: `heal` makes two edges of each pair, so a short line made a million.
 #[test]
 fn a_story_has_no_more_nodes_than_a_cluster_has_members() {
-    let nodes = |count: usize| (0..count).map(|at| format!(" n{at}")).collect::<String>();
+    let nodes = |count: usize| (0..count).map(|i| format!(" n{i}")).collect::<String>();
     Story::parse("s.txt", &format!("nodes{}\nheal", nodes(64))).expect("as many as there may be");
-    let error = refused(&format!("nodes{}\nheal", nodes(65)));
+    let error = parse_error(&format!("nodes{}\nheal", nodes(65)));
     assert!(error.ends_with("expected at most 64 nodes, found n64"), "{error}");
 }
 
 #[test]
 fn output_in_the_script_is_dropped_and_written_anew() {
-    let told =
+    let result =
         Story::parse("s", "nodes a\n| old\nshow nodes\n| lies\n\n# end\n").expect("parses").tell();
     assert_eq!(
-        told,
+        result,
         Told {
             text: "nodes a\nshow nodes\n| a  not running\n\n# end\n".to_owned(),
             failures: vec![]
@@ -81,27 +81,27 @@ fn output_in_the_script_is_dropped_and_written_anew() {
 #[test]
 fn a_story_with_its_output_reproduces_itself() {
     let script = "nodes a b c\nstart a b c\nrun until leader\nrun 500ms\nshow nodes\n";
-    let told = Story::parse("s", script).expect("parses").tell();
-    assert_eq!(told.failures, []);
-    assert_eq!(Story::parse("s", &told.text).expect("its own output").tell(), told);
+    let result = Story::parse("s", script).expect("parses").tell();
+    assert_eq!(result.failures, []);
+    assert_eq!(Story::parse("s", &result.text).expect("its own output").tell(), result);
 }
 
 #[test]
 fn a_failed_expectation_reports_its_line_and_the_actual_value() {
-    let told =
+    let result =
         Story::parse("s", "nodes a b c\n\n# two of three\nstart a b\nrun 1s\nexpect leader a\n")
             .expect("parses")
             .tell();
     let failure = Failure { line: 6, text: "expected leader a, seen: leader none".to_owned() };
-    assert_eq!(told.failures, [failure]);
+    assert_eq!(result.failures, [failure]);
 }
 
 #[test]
 fn a_run_until_that_times_out_ends_the_story() {
     let script = "nodes a b c\nstart a\nrun until leader within 2s\nexpect term = 99\n";
-    let told = Story::parse("s", script).expect("parses").tell();
-    assert_eq!(told.failures.len(), 1, "{:?}", told.failures);
-    assert_eq!(told.failures[0].text, "not reached within 2s: leader, seen: leader none");
+    let result = Story::parse("s", script).expect("parses").tell();
+    assert_eq!(result.failures.len(), 1, "{:?}", result.failures);
+    assert_eq!(result.failures[0].text, "not reached within 2s: leader, seen: leader none");
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! The chaos phase of a randomized simulation, which injects the seed's enabled faults at random
-//! times.
+//! The chaos phase of a randomized simulation: injects the seed's enabled faults at random times.
 //!
 //! `mix.rs` draws the weights. Each `Action` becomes script commands, which `Swarm`
 //! (`sim/swarm.rs`) executes and records, so that a failing run can be replayed.

@@ -14,18 +14,18 @@ pub(super) fn user(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> Use
     let linger = micros(election_timeout.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
     // A run that stresses leases draws only from the first two choices below: work starts when the
     // leader is exclusive, and does not finish by itself.
-    let starts = if bias.is_about_promises() { 2 } else { 4 };
-    let brief = !bias.is_about_promises() && rng.chance(0.1);
+    let choices = if bias.is_about_promises() { 2 } else { 4 };
+    let finishes = !bias.is_about_promises() && rng.chance(0.1);
     UserOptions {
         start: [
             Some(StartWhen::Exclusive),
             Some(StartWhen::Exclusive),
             Some(StartWhen::Elected),
             None,
-        ][rng.index(starts)],
+        ][rng.index(choices)],
         start_delay: (Duration::ZERO, micros(election_timeout.mul_f64([0.0, 0.5][rng.index(2)]))),
         linger: (Duration::ZERO, linger),
-        length: brief.then_some((Duration::ZERO, election_timeout * [0, 5][rng.index(2)])),
+        length: finishes.then_some((Duration::ZERO, election_timeout * [0, 5][rng.index(2)])),
     }
 }
 
@@ -41,9 +41,6 @@ pub(super) fn reading(rng: &mut Rng) -> Time {
 }
 
 /// All edges from and to one host.
-pub(super) fn edges_of(at: usize, machines: usize) -> Vec<Edge> {
-    (0..machines)
-        .filter(|other| *other != at)
-        .flat_map(|other| [(at, other), (other, at)])
-        .collect()
+pub(super) fn edges_of(at: usize, hosts: usize) -> Vec<Edge> {
+    (0..hosts).filter(|other| *other != at).flat_map(|other| [(at, other), (other, at)]).collect()
 }

@@ -1,5 +1,4 @@
-//! The phases of a randomized simulation, and the liveness rules of `src/properties.md` that each
-//! checks.
+//! The phases of a randomized simulation. Each checks liveness rules of `src/properties.md`.
 //!
 //! Each phase executes commands of the scenario language (`sim/story/command.rs`). A `Require`
 //! command checks a rule, most of them over the given time, and fails with `Violated`.
@@ -28,7 +27,7 @@ impl Swarm {
         self.start_founders(setup)?;
         self.run_chaos()?;
         self.execute(Command::Calm)?;
-        self.freeze()?;
+        self.hold_partition()?;
         if self.chaos.rng.chance(0.3) {
             self.isolate_all()?;
         }
@@ -52,10 +51,10 @@ impl Swarm {
     }
 
     /// Applies a fixed partition in which a node reaches a quorum: a leader must emerge and stay.
-    fn freeze(&mut self) -> Result<(), Violated> {
+    fn hold_partition(&mut self) -> Result<(), Violated> {
         let election_timeout = self.engine.election_timeout;
-        let everything = all_edges(self.engine.cluster.len());
-        self.execute(Command::Links(everything, LinkChange::Open))?;
+        let all_links = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(all_links, LinkChange::Open))?;
         // Draw random sets of cut links until some node keeps two-way links to a quorum.
         // `isolate_all` covers the other case.
         for _ in 0..20 {
@@ -78,11 +77,11 @@ impl Swarm {
     /// Cuts all links: no node may lead (V5), and neither terms (V4) nor memory (V10) may grow.
     fn isolate_all(&mut self) -> Result<(), Violated> {
         let election_timeout = self.engine.election_timeout;
-        let everything = all_edges(self.engine.cluster.len());
-        self.execute(Command::Links(everything, LinkChange::Cut))?;
+        let all_links = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(all_links, LinkChange::Cut))?;
         // The time in which any leader notices the loss of its quorum, plus a small margin.
-        let noticed = self.engine.notices_within(0.05);
-        self.run_for(micros(noticed))?;
+        let step_down_time = self.engine.notices_within(0.05);
+        self.run_for(micros(step_down_time))?;
         self.execute(Command::Require(Require::NoLeader))?;
         self.execute(Command::Require(Require::NoTermGrowth(election_timeout * 5)))?;
         self.execute(Command::Require(Require::MemoryBounded))
@@ -91,8 +90,8 @@ impl Swarm {
     /// Heals all links: a leader must emerge and stay, and every replaced disk must be admitted.
     fn heal(&mut self) -> Result<(), Violated> {
         let election_timeout = self.engine.election_timeout;
-        let everything = all_edges(self.engine.cluster.len());
-        self.execute(Command::Links(everything, LinkChange::Open))?;
+        let all_links = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(all_links, LinkChange::Open))?;
         self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 3)))?;
         self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 12)))?;
         self.execute(Command::Require(Require::DisksAdmitted(election_timeout * 10)))?;

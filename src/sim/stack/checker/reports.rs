@@ -1,5 +1,4 @@
-//! Checks that simulated members report the truth about their readiness, their conditions and the
-//! leader.
+//! Checks that simulated members truthfully report readiness, conditions and the leader.
 
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ struct Member {
     /// The time for which it has not followed an existing leader.
     not_following: Duration,
     /// The time for which it has known a leader.
-    led: Duration,
+    with_leader: Duration,
     /// The time for which it has known no leader.
     leaderless: Duration,
 }
@@ -72,9 +71,9 @@ impl ReportChecker {
             let Some((view, _)) = &status.reported else { continue };
             let knows_leader = view.leader.is_some();
             member.check_readiness(snapshot, at);
-            (member.led, member.leaderless) = match knows_leader {
+            (member.with_leader, member.leaderless) = match knows_leader {
                 _ if !status.unstalled => (Duration::ZERO, Duration::ZERO),
-                true => (member.led + interval, Duration::ZERO),
+                true => (member.with_leader + interval, Duration::ZERO),
                 false => (Duration::ZERO, member.leaderless + interval),
             };
             member.check_reports_condition(snapshot, at, interval);
@@ -126,12 +125,12 @@ impl ReportChecker {
             return;
         }
         self.steady = match (self.steady, leader) {
-            (Some((at, term, lasts)), Some(now)) if (at, term) == now => {
-                Some((at, term, lasts + interval))
+            (Some((at, term, tenure)), Some(current)) if (at, term) == current => {
+                Some((at, term, tenure + interval))
             }
-            (Some((at, term, lasts)), _) if lasts > snapshot.timing.election_timeout_min * 6 => {
+            (Some((at, term, tenure)), _) if tenure > snapshot.timing.election_timeout_min * 6 => {
                 let text = format!(
-                    "member {at} led term {} for {lasts:?}, and is replaced without a fault",
+                    "member {at} led term {} for {tenure:?}, and is replaced without a fault",
                     term.0
                 );
                 snapshot.history.report("V2", text);
@@ -139,7 +138,7 @@ impl ReportChecker {
             }
             // Skip a leader whose guard was revoked before the faults ended, by a hung disk for
             // example: it steps down once its work has drained.
-            (_, now) => now
+            (_, current) => current
                 .filter(|(at, _)| !snapshot.drains(*at))
                 .map(|(at, term)| (at, term, Duration::ZERO)),
         };
@@ -155,7 +154,7 @@ impl ReportChecker {
             return;
         }
         for (at, elector) in snapshot.members.iter().copied().zip(&electors) {
-            if self.members[at].led < snapshot.timing.election_timeout_min * 4 {
+            if self.members[at].with_leader < snapshot.timing.election_timeout_min * 4 {
                 continue;
             }
             let readiness = elector.readiness();
@@ -244,12 +243,12 @@ fn why_unready(
     let has_listed_me = |voter: &NodeId| {
         let disk_of_voter =
             snapshot.names.iter().zip(snapshot.disks).find(|(name, _)| *name == voter);
-        disk_of_voter.is_some_and(|(_, at)| at.knew(me, disk))
+        disk_of_voter.is_some_and(|(_, voter_disk)| voter_disk.knew(me, disk))
     };
-    let (known, needed) = (voters_that(&record, has_listed_me), quorum(record.voters()));
+    let (known, needed) = (count_voters(&record, has_listed_me), quorum(record.voters()));
     // The newest record may be a change of members that is not committed yet.
     let is_listed_by_quorum =
-        |record: &Record| voters_that(record, has_listed_me) >= quorum(record.voters());
+        |record: &Record| count_voters(record, has_listed_me) >= quorum(record.voters());
     let admitted_by_parent = snapshot.disks[at].records().iter().any(|former| {
         former.id == record.parent && former.has_voter(me, disk) && is_listed_by_quorum(former)
     });
@@ -267,13 +266,13 @@ fn why_unready(
     let answered = lock(&snapshot.processes[at].as_ref()?.responders).clone();
     let reached = |voter: &NodeId| voter == me || answered.contains(voter);
     let quorum_reached =
-        known.iter().any(|record| voters_that(record, reached) >= quorum(record.voters()));
+        known.iter().any(|record| count_voters(record, reached) >= quorum(record.voters()));
     (!quorum_reached)
         .then(|| format!("it has reached no quorum since its start: only {answered:?} replied"))
 }
 
-fn voters_that(record: &Record, hold: impl Fn(&NodeId) -> bool) -> usize {
-    record.members.iter().filter(|member| member.voter && hold(&member.node)).count()
+fn count_voters(record: &Record, matches: impl Fn(&NodeId) -> bool) -> usize {
+    record.members.iter().filter(|member| member.voter && matches(&member.node)).count()
 }
 
 /// The serving, unstalled leader with the highest term.

@@ -32,48 +32,49 @@ impl Simulation {
     }
 
     pub(super) fn inject(&mut self, fault: &Fault) {
-        let (at, span) = (self.target(fault), fault.span);
+        let (host, span) = (self.target(fault), fault.span);
         match fault.kind {
-            FaultKind::Driver => self.stall(at, "its driver stands", span, |process| {
+            FaultKind::Driver => self.stall(host, "its driver stands", span, |process| {
                 // A driver without a thread of its own runs on the application's.
                 vec![process.machine.thread_named(DRIVER).unwrap_or(process.machine.user)]
             }),
-            FaultKind::Writer => self.stall(at, "its writer stands", span, |process| {
+            FaultKind::Writer => self.stall(host, "its writer stands", span, |process| {
                 process.machine.thread_named(WRITER).into_iter().collect()
             }),
             FaultKind::User => {
-                self.stall(at, "blocks its runtime", span, |process| vec![process.machine.user]);
+                self.stall(host, "blocks its runtime", span, |process| vec![process.machine.user]);
             }
             FaultKind::Others => {
-                self.stall(at, "its other threads stand", span, |process| process.machine.others());
+                self.stall(host, "its other threads stand", span, |process| {
+                    process.machine.others()
+                });
             }
             FaultKind::Process => {
-                self.stall(at, "is stopped", span, |process| process.machine.lanes());
+                self.stall(host, "is stopped", span, |process| process.machine.lanes());
             }
             FaultKind::Killed => {
-                self.kill(at);
-                self.restart_at[at] = Some(self.executor.now() + span);
+                self.kill(host);
+                self.restart_at[host] = Some(self.executor.now() + span);
             }
-            FaultKind::LosesDisk => self.lose_disk(at, span),
+            FaultKind::LosesDisk => self.lose_disk(host, span),
             FaultKind::Leaves => {
-                self.history.note(&self.names[at], "leaves");
-                self.shut_down(at);
-                self.restart_at[at] = Some(self.executor.now() + span);
+                self.history.note(&self.names[host], "leaves");
+                self.shut_down(host);
+                self.restart_at[host] = Some(self.executor.now() + span);
             }
-            FaultKind::Cut(other) => self.cut(at, other, span),
+            FaultKind::Cut(other) => self.cut(host, other, span),
             FaultKind::Isolated => {
                 for other in 0..self.names.len() {
-                    self.cut(at, other, span);
-                    self.cut(other, at, span);
+                    self.cut(host, other, span);
+                    self.cut(other, host, span);
                 }
             }
-            FaultKind::Flood { strangers, count } => self.flood(at, strangers, count),
+            FaultKind::Flood { strangers, count } => self.flood(host, strangers, count),
             FaultKind::Joins | FaultKind::Departs => self.change(fault.kind == FaultKind::Joins),
         }
     }
 
-    /// Returns the host to hit: the leader if the fault aims at it and there is one, or else the
-    /// planned host.
+    /// Returns the leader if the fault aims at it and there is one, or else the planned host.
     fn target(&self, fault: &Fault) -> usize {
         let leader = if fault.leader { self.leader() } else { None };
         leader.unwrap_or(fault.node)
@@ -87,17 +88,17 @@ impl Simulation {
         self.processes.iter().position(leads)
     }
 
-    /// Stalls the threads that `which` selects, and logs `what`.
+    /// Stalls the threads that `select_lanes` selects, and logs `note`.
     fn stall(
         &self,
-        at: usize,
-        what: &str,
+        host: usize,
+        note: &str,
         span: Duration,
-        which: impl Fn(&Process) -> Vec<LaneId>,
+        select_lanes: impl Fn(&Process) -> Vec<LaneId>,
     ) {
-        let Some(process) = &self.processes[at] else { return };
-        self.history.note(&self.names[at], what);
-        which(process).into_iter().for_each(|lane| self.executor.stall(lane, span));
+        let Some(process) = &self.processes[host] else { return };
+        self.history.note(&self.names[host], note);
+        select_lanes(process).into_iter().for_each(|lane| self.executor.stall(lane, span));
     }
 
     fn cut(&mut self, from: usize, to: usize, span: Duration) {
@@ -110,37 +111,37 @@ impl Simulation {
 
     /// Kills the member and wipes its disk, but only if all members are ready and the others are a
     /// quorum: a new disk cannot vote until they have committed its admission.
-    fn lose_disk(&mut self, at: usize, span: Duration) {
+    fn lose_disk(&mut self, host: usize, span: Duration) {
         let ready = |process: &Option<Process>| {
             let elector = process.as_ref().and_then(Process::elector);
             elector.is_some_and(|elector| elector.readiness().is_ready())
         };
         let members = self.plan.options.members;
-        if at < members && members > 2 && self.processes[..members].iter().all(ready) {
-            self.kill(at);
-            self.history.note(&self.names[at], "loses its disk");
-            self.disks[at].replace();
-            self.restart_at[at] = Some(self.executor.now() + span);
+        if host < members && members > 2 && self.processes[..members].iter().all(ready) {
+            self.kill(host);
+            self.history.note(&self.names[host], "loses its disk");
+            self.disks[host].replace();
+            self.restart_at[host] = Some(self.executor.now() + span);
         }
     }
 
-    /// Delivers up to `count` requests at once: forged if `strangers`, otherwise replayed.
-    fn flood(&self, at: usize, strangers: bool, count: u32) {
+    /// Delivers up to `count` requests at once: either `forged` or replayed ones.
+    fn flood(&self, host: usize, forged: bool, count: u32) {
         let Some((process, elector)) =
-            self.processes[at].as_ref().and_then(|process| Some((process, process.elector()?)))
+            self.processes[host].as_ref().and_then(|process| Some((process, process.elector()?)))
         else {
             return;
         };
-        self.history.note(&self.names[at], "is flooded");
-        if !strangers {
+        self.history.note(&self.names[host], "is flooded");
+        if !forged {
             // Replays include heartbeats, which the readiness check counts as contact by a leader.
-            lock(&self.traffic).contacted.insert(self.names[at].clone());
+            lock(&self.traffic).contacted.insert(self.names[host].clone());
         }
-        let (traffic, name) = (self.traffic.clone(), self.names[at].clone());
+        let (traffic, name) = (self.traffic.clone(), self.names[host].clone());
         let mut rng = Rng::stream(self.seed, &format!("flood at {}", self.executor.now()));
         let body = async move {
             for _ in 0..count {
-                let drawn = flood::message(&lock(&traffic), &name, strangers, &mut rng);
+                let drawn = flood::message(&lock(&traffic), &name, forged, &mut rng);
                 let Some((request, peer)) = drawn else { continue };
                 let mut call = pin!(elector.handle(request, TraceContext::NONE, peer));
                 // Poll once to deliver the request, and drop the call without its reply.
@@ -154,10 +155,9 @@ impl Simulation {
         self.executor.spawn(process.machine.user, Box::pin(body));
     }
 
-    /// Asks the leader to add the spare (initially non-member) node if `joins`, or else to remove
-    /// it.
+    /// Asks the leader to add the spare node (at first no member) if `joins`, or else to remove it.
     fn change(&self, joins: bool) {
-        let leader = self.leader().and_then(|at| self.processes[at].as_ref());
+        let leader = self.leader().and_then(|host| self.processes[host].as_ref());
         if let (Some(leader), Some(spare)) = (leader, self.names.get(self.plan.options.members)) {
             leader.change(spare, joins);
         }
@@ -165,11 +165,11 @@ impl Simulation {
 
     fn end_due_faults(&mut self) {
         let now = self.executor.now();
-        for at in 0..self.names.len() {
-            if self.restart_at[at].take_if(|due| *due <= now).is_some() {
+        for host in 0..self.names.len() {
+            if self.restart_at[host].take_if(|due| *due <= now).is_some() {
                 // A process that is still shutting down is killed.
-                self.kill(at);
-                self.start(at);
+                self.kill(host);
+                self.start(host);
             }
         }
         let (due, cuts): (Vec<_>, Vec<_>) =

@@ -11,7 +11,7 @@ pub(super) struct Tokens<'a> {
     /// The column after the end of the line.
     end: usize,
     tokens: Vec<Token<'a>>,
-    at: usize,
+    cursor: usize,
 }
 
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl<'a> Tokens<'a> {
             line,
             end: text.trim_end().chars().count() + 1,
             tokens: Vec::new(),
-            at: 0,
+            cursor: 0,
         };
         let (mut rest, mut column) = (text, 1);
         loop {
@@ -62,40 +62,40 @@ impl<'a> Tokens<'a> {
     }
 
     pub(super) fn is_at_end(&self) -> bool {
-        self.at >= self.tokens.len()
+        self.cursor >= self.tokens.len()
     }
 
     /// The number of tokens consumed.
     pub(super) fn position(&self) -> usize {
-        self.at
+        self.cursor
     }
 
     /// The text of the tokens consumed since `position`.
     pub(super) fn text_from(&self, position: usize) -> String {
-        let tokens = &self.tokens[position..self.at];
-        let shown = tokens
+        let tokens = &self.tokens[position..self.cursor];
+        let texts = tokens
             .iter()
             .map(|word| if word.quoted { format!("\"{}\"", word.text) } else { word.text.into() });
-        shown.collect::<Vec<_>>().join(" ")
+        texts.collect::<Vec<_>>().join(" ")
     }
 
     /// Whether the next token is `word`, unquoted.
     pub(super) fn is(&self, word: &str) -> bool {
-        self.tokens.get(self.at).is_some_and(|next| next.text == word && !next.quoted)
+        self.tokens.get(self.cursor).is_some_and(|next| next.text == word && !next.quoted)
     }
 
     pub(super) fn next_begins(&self, text: &str) -> bool {
-        self.tokens.get(self.at).is_some_and(|next| next.text.starts_with(text) && !next.quoted)
+        self.tokens.get(self.cursor).is_some_and(|next| next.text.starts_with(text) && !next.quoted)
     }
 
     pub(super) fn next_contains(&self, text: &str) -> bool {
-        self.tokens.get(self.at).is_some_and(|next| next.text.contains(text) && !next.quoted)
+        self.tokens.get(self.cursor).is_some_and(|next| next.text.contains(text) && !next.quoted)
     }
 
     /// Consumes the next token if it is `word`, and returns whether it was.
     pub(super) fn take(&mut self, word: &str) -> bool {
         let found = self.is(word);
-        self.at += usize::from(found);
+        self.cursor += usize::from(found);
         found
     }
 
@@ -104,9 +104,9 @@ impl<'a> Tokens<'a> {
     }
 
     pub(super) fn word(&mut self, expected: &str) -> Parsed<&'a str> {
-        match self.tokens.get(self.at) {
+        match self.tokens.get(self.cursor) {
             Some(word) if !word.quoted => {
-                self.at += 1;
+                self.cursor += 1;
                 Ok(word.text)
             }
             _ => Err(self.expected(expected)),
@@ -114,9 +114,9 @@ impl<'a> Tokens<'a> {
     }
 
     pub(super) fn quoted(&mut self) -> Parsed<&'a str> {
-        match self.tokens.get(self.at) {
+        match self.tokens.get(self.cursor) {
             Some(word) if word.quoted => {
-                self.at += 1;
+                self.cursor += 1;
                 Ok(word.text)
             }
             _ => Err(self.expected("a text in quotation marks")),
@@ -158,7 +158,7 @@ impl<'a> Tokens<'a> {
 
     /// An error at the next token.
     pub(super) fn expected(&self, expected: &str) -> ParseError {
-        match self.tokens.get(self.at) {
+        match self.tokens.get(self.cursor) {
             Some(word) if word.quoted => {
                 self.error(word.column, expected, &format!("\"{}\"", word.text))
             }
@@ -169,7 +169,7 @@ impl<'a> Tokens<'a> {
 
     /// An error at the token that was just consumed.
     pub(super) fn reject_last(&mut self, expected: &str) -> ParseError {
-        self.at = self.at.saturating_sub(1);
+        self.cursor = self.cursor.saturating_sub(1);
         self.expected(expected)
     }
 

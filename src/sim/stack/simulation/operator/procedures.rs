@@ -1,5 +1,4 @@
-//! The simulated operator's actions, step by step as the operations and recovery guides describe
-//! them.
+//! The simulated operator's actions, which follow the operations and recovery guides step by step.
 
 use std::time::Duration;
 
