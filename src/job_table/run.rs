@@ -59,7 +59,7 @@ pub(crate) struct RunDetails {
     pub(crate) victims: Vec<NodeId>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) cancelled: bool,
-    /// `Entry::gave_up` names this run only so that no leader retries it. `gave_up` here counts.
+    /// If set, `Entry::gave_up` only prevents retries, and `gave_up` below has the true value.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) excused: bool,
     #[serde(skip_serializing_if = "is_default")]

@@ -280,8 +280,7 @@ impl Running {
         self.stage = Stage::Stuck { since: now };
     }
 
-    /// Decides the outcome. Returns it with the failure, if it is one. `is_planned`: a planned stop
-    /// has begun.
+    /// Returns the outcome, and the failure if any. `is_planned` says that a planned stop began.
     pub(super) fn judge(&self, ending: Ending, is_planned: bool) -> (End, Option<WorkFailure>) {
         let lease = &self.session.lease;
         let is_continuous = self.start.due.is_none();

@@ -22,7 +22,7 @@ const HEADER_LEN: usize = 256;
 const LARGEST_LIST_LEN: usize = HEADER_LEN + 128 * (64 + ENTRY_LEN);
 /// The bytes reserved for an order's record and its run.
 const ORDER_LEN: usize = 1024;
-/// The finished orders that even a full table keeps, for their senders.
+/// The finished orders that even a full table keeps, so that their senders can read the results.
 const ORDERS_MIN: usize = 4;
 /// The most by which the keys of an entry's added fields exceed the same values in a list.
 const ADDED_KEYS_LEN: usize = 16;
@@ -72,7 +72,7 @@ impl Table {
         PROCLAIMED_LEN_MAX.saturating_sub(self.reserved_len().max(LARGEST_LIST_LEN))
     }
 
-    fn crowds_older_leaders(&self) -> bool {
+    fn added_fields_overflow(&self) -> bool {
         let added = self.jobs.values().map(|entry| {
             let Entry { run, success, lost, paused, ordered, .. } = entry;
             json(&(run, success, lost, paused, ordered)).len() + ADDED_KEYS_LEN
@@ -114,18 +114,18 @@ impl Table {
 
         let value = json(self);
         let fits = value.len() <= PROCLAIMED_LEN_MAX;
-        if value.len() <= self.room_for_added() || (fits && !self.crowds_older_leaders()) {
+        if value.len() <= self.room_for_added() || (fits && !self.added_fields_overflow()) {
             return value.into();
         }
 
-        self.reduce(&HISTORY, |table| table.crowds_older_leaders() || table.is_too_long());
-        if self.crowds_older_leaders() {
+        self.reduce(&HISTORY, |table| table.added_fields_overflow() || table.is_too_long());
+        if self.added_fields_overflow() {
             self.trim_orders(ORDERS_MIN);
         }
 
-        // This leader goes on counting with what its successor will lack.
+        // Drop the rest only from the stored copy, so that this leader keeps the full values.
         let mut stored = self.clone();
-        stored.reduce(&ADDED, Table::crowds_older_leaders);
+        stored.reduce(&ADDED, Table::added_fields_overflow);
         stored.reduce(&OPTIONAL, Table::is_too_long);
         json(&stored).into()
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::schedule::Schedule;
 use crate::job_table::{DueRange, Entry, WallTime};
 
-/// A leader waits out a smaller difference between clocks, and reports a larger one.
+/// The tolerated clock skew. A leader waits out a smaller difference, and reports a larger one.
 pub(super) const FAR: Duration = Duration::from_secs(60);
 /// A shorter gap between two ranges is more likely an outage than a jump of the clock.
 const JUMP_MIN: Duration = Duration::from_secs(600);
@@ -91,23 +91,23 @@ impl Entry {
     /// successor makes up every due time. Returns whether the entry has changed.
     pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime) -> bool {
         let Some(next) = self.next else { return false };
-        let is_confirmed = self.held.is_some_and(|held| now.since(held) < HOLD_INTERVAL);
+        let is_fresh = self.held.is_some_and(|held| now.since(held) < HOLD_INTERVAL);
 
         // A job that is not due yet can miss a run only if two due times fall into the handover.
-        let second = schedule.after(next);
-        let is_at_risk = next <= now || second <= now + HANDOVER_MAX;
-        if !is_at_risk || is_confirmed {
+        let second_due = schedule.after(next);
+        let is_at_risk = next <= now || second_due <= now + HANDOVER_MAX;
+        if !is_at_risk || is_fresh {
             return false;
         }
 
         // A second due time may pass during a slow commit. One that passed long ago, or during the
         // job's last run, shows downtime or an overrun instead.
-        let was_on_time = self.at < Some(second) && now.since(second) <= HANDOVER_MAX;
-        let is_owed = self.is_held(now) || was_on_time;
-        if is_owed {
+        let was_on_time = self.at < Some(second_due) && now.since(second_due) <= HANDOVER_MAX;
+        let must_catch_up = self.is_held(now) || was_on_time;
+        if must_catch_up {
             self.held = Some(now);
         }
-        is_owed
+        must_catch_up
     }
 
     /// Forgets a handover that was followed by downtime.

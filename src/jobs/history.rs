@@ -4,9 +4,9 @@ use super::schedule::Schedule;
 use crate::job_table::{AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime};
 
 const LOSSES_MAX: usize = 10;
-/// A job waits for a victim after this many crashes in a row.
+/// After this many crashes in a row, a job waits for a crashed member (a *victim*) to return.
 pub(super) const VICTIMS_MAX: usize = 2;
-/// Cron times are counted one by one, on a thread that may also renew the lease.
+/// The most cron times to count. That is done one by one, on a thread that may renew the lease.
 const COUNT_MAX: usize = 2000;
 
 impl Entry {
@@ -53,7 +53,7 @@ impl Entry {
         self.run_details().is_some_and(|details| details.cancelled)
     }
 
-    /// Ends the last run for every release, without making it one that gave up.
+    /// Cancels the last run. `gave_up` keeps older releases from retrying it; `given_up` stays.
     pub(super) fn mark_cancelled(&mut self) {
         let given_up = self.given_up();
         self.details_mut().cancelled = true;
@@ -63,8 +63,8 @@ impl Entry {
 
     /// Sets what `given_up` returns, without making the last run unfinished.
     pub(super) fn set_given_up(&mut self, due: Option<WallTime>) {
-        let is_closed_by_it = self.due.is_some() && self.gave_up == self.due;
-        if is_closed_by_it && self.outcome != Some(Outcome::Succeeded) {
+        let closes_last_run = self.due.is_some() && self.gave_up == self.due;
+        if closes_last_run && self.outcome != Some(Outcome::Succeeded) {
             let details = self.details_mut();
             details.excused = true;
             details.gave_up = due;
@@ -107,18 +107,18 @@ impl Entry {
         let loss = self.lost.remove(position);
 
         let first = schedule.after(due).min(loss.due);
-        let later = match due {
+        let later_count = match due {
             _ if due == loss.due => 0,
             _ if due == loss.first => loss.count.saturating_sub(1),
             _ => schedule.count(first, loss.due, COUNT_MAX) + 1,
         };
         if due > loss.first {
             let due = schedule.before(due).max(loss.first);
-            let count = loss.count.saturating_sub(later + 1).max(1);
+            let count = loss.count.saturating_sub(later_count + 1).max(1);
             self.record_loss(Loss { due, count, ..loss.clone() });
         }
-        if later > 0 {
-            self.record_loss(Loss { first, count: later, ..loss.clone() });
+        if later_count > 0 {
+            self.record_loss(Loss { first, count: later_count, ..loss.clone() });
         }
         Some(loss)
     }

@@ -66,7 +66,7 @@ impl Budget {
         (is_in_time && !self.has_expired(ended + backoff)).then_some(backoff)
     }
 
-    /// Whether only `retry_for` keeps the run going, and the next one is due.
+    /// Whether the run has only its `retry_for` time left, and the next run is due, which ends it.
     pub(super) fn has_expired(self, now: WallTime) -> bool {
         !self.has_attempts() && now >= self.next_due
     }
@@ -79,19 +79,20 @@ impl Budget {
     }
 
     fn is_capped(self) -> bool {
-        let has_crashed = self.retry_for.is_some() && self.crashes >= CRASHES_MAX;
+        let at_crash_limit = self.retry_for.is_some() && self.crashes >= CRASHES_MAX;
         match self.attempts {
-            Some(attempts) => has_crashed || self.starts >= attempts,
-            None => has_crashed || self.stops >= PLANNED_STOPS_MAX,
+            Some(attempts) => at_crash_limit || self.starts >= attempts,
+            None => at_crash_limit || self.stops >= PLANNED_STOPS_MAX,
         }
     }
 
     /// Whether the run gets another attempt however late it is, unless it is capped.
     fn has_attempts(self) -> bool {
-        let is_only_capped = self.attempts.is_some() && self.retry_for.is_none();
-        is_only_capped || self.counted() < ATTEMPTS_DEFAULT
+        let has_fixed_count = self.attempts.is_some() && self.retry_for.is_none();
+        has_fixed_count || self.counted() < ATTEMPTS_DEFAULT
     }
 
+    /// The starts that count as attempts: all but those that a planned stop ended.
     fn counted(self) -> u32 {
         self.starts.saturating_sub(self.stops)
     }

@@ -54,16 +54,16 @@ impl Repeated {
     }
 }
 
-/// `the same 840 times in 60s: quorum unreachable`
+/// Formats as `the same outcome 840 times in 60s: quorum unreachable`.
 impl fmt::Display for Repeated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.until.since(self.since).as_secs();
         if self.elections.is_empty() {
             return write!(f, "{} repeated events in {seconds}s", self.events);
         }
-        for (at, (outcome, count)) in self.elections.iter().enumerate() {
-            let before = if at == 0 { "the same outcome " } else { ", " };
-            write!(f, "{before}{count} times in {seconds}s: {}", outcome.words())?;
+        for (index, (outcome, count)) in self.elections.iter().enumerate() {
+            let prefix = if index == 0 { "the same outcome " } else { ", " };
+            write!(f, "{prefix}{count} times in {seconds}s: {}", outcome.words())?;
         }
         Ok(())
     }
@@ -103,6 +103,7 @@ struct EventKey {
     kind: Discriminant<EventKind>,
     peer: Option<NodeId>,
     request: Option<RequestKind>,
+    /// The codes of its role, trigger, ballot, outcome, error or verdict, padded with `""`.
     codes: [&'static str; 2],
 }
 
@@ -116,12 +117,12 @@ impl<C: Copy> RepeatFilter<C> {
     /// Takes an event, and emits all items that are ready. A possible repeat is held back.
     pub(super) fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
         let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
-        let name = (group, node, cluster);
+        let key = (group, node, cluster);
         if event.leader.is_none() {
-            return self.nodes.entry(name).or_insert_with(History::new).observe(event, tag, emit);
+            return self.nodes.entry(key).or_insert_with(History::new).observe(event, tag, emit);
         }
         // While a leader is known, no event counts as a repeat.
-        if let Some(mut node) = self.nodes.remove(&name) {
+        if let Some(mut node) = self.nodes.remove(&key) {
             node.flush(emit);
         }
         emit(Output::Event(event, tag));
@@ -139,18 +140,18 @@ impl<C: Copy> History<C> {
     }
 
     fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
-        let ends = matches!(event.kind, EventKind::ElectionEnded { .. });
+        let ends_election = matches!(event.kind, EventKind::ElectionEnded { .. });
         if self.is_new(event) {
             self.verbose_left = PENDING_MAX;
         }
         if self.verbose_left > 0 {
-            self.verbose_left = if ends { 0 } else { self.verbose_left - 1 };
+            self.verbose_left = if ends_election { 0 } else { self.verbose_left - 1 };
             self.flush(emit);
             return emit(Output::Event(event, tag));
         }
         self.pending.push_back((event.clone(), tag));
-        let kept = if ends { 0 } else { PENDING_MAX };
-        while self.pending.len() > kept {
+        let pending_max = if ends_election { 0 } else { PENDING_MAX };
+        while self.pending.len() > pending_max {
             self.count_oldest(emit);
         }
     }

@@ -61,7 +61,7 @@ impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
     pub fn new(others: S) -> Self {
         HAS_SAMPLER.store(true, Ordering::Relaxed);
 
-        // Any ratio below 1 drops the highest trace id, so even the first span can tell.
+        // Any ratio below 1 drops the highest trace id, so this detects sampling before any span.
         let partial = PartialSampling::default();
         let highest = TraceId::from(u128::MAX);
         let root = Context::new();
@@ -85,20 +85,20 @@ impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
         self
     }
 
-    /// Adds attributes to the other sampler's result for a span that starts with `present`.
+    /// Adds attributes to the other sampler's result for a span that starts with `existing`.
     fn stamp(
         &self,
         mut result: SamplingResult,
         parent: Option<&Context>,
-        present: &[KeyValue],
+        existing: &[KeyValue],
     ) -> SamplingResult {
         self.partial.record(&result);
         if result.decision == SamplingDecision::Drop {
             return result;
         }
 
-        let stamp = parent.and_then(|parent| stamp::sample(parent, present));
-        let partial = self.partial.attribute().filter(|_| stamp.is_some() || has_usage(present));
+        let stamp = parent.and_then(|parent| stamp::sample(parent, existing));
+        let partial = self.partial.attribute().filter(|_| stamp.is_some() || has_usage(existing));
         let mut attributes = stamp.unwrap_or_default();
         attributes.append(&mut result.attributes);
         attributes.extend(partial);
@@ -116,7 +116,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
         attributes: &[KeyValue],
         links: &[Link],
     ) -> SamplingResult {
-        // Besides the probe, this drops the span with invalid ids from `stamp/work.rs`.
+        // Drop the probe of `setup_check.rs`, and the span with invalid ids from `stamp/work.rs`.
         if name == PROBE || trace == TraceId::INVALID {
             let answer = (name == PROBE).then_some((PROBE_ANSWER, "1"));
             let trace_state = TraceState::from_key_value(answer).unwrap_or_default();
@@ -128,10 +128,10 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
         }
 
         if !name.starts_with("raft.") {
-            // A child of that span is a root, but `ParentBased` would see an unsampled parent.
+            // A child of an invalid span is a root, but `ParentBased` sees an unsampled parent.
             let root = parent.filter(|parent| has_invalid_span(parent)).map(|_| Context::new());
-            let asked = root.as_ref().or(parent);
-            let result = self.others.should_sample(asked, trace, name, kind, attributes, links);
+            let cx = root.as_ref().or(parent);
+            let result = self.others.should_sample(cx, trace, name, kind, attributes, links);
             return self.stamp(result, parent, attributes);
         }
 

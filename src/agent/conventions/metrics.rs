@@ -37,9 +37,9 @@ const WAIT_BUCKETS: &[f64] = &[
     300.0, 1800.0, 7200.0,
 ];
 
-const MODEL: &[&str] =
+const MODEL_ATTRIBUTES: &[&str] =
     &["gen_ai.operation.name", "gen_ai.provider.name", "gen_ai.request.model", "error.type"];
-const TOKENS: &[&str] = &[
+const TOKEN_ATTRIBUTES: &[&str] = &[
     "gen_ai.operation.name",
     "gen_ai.provider.name",
     "gen_ai.request.model",
@@ -52,7 +52,7 @@ pub(crate) const INFERENCE: Metric = Metric {
     instrument: Instrument::Histogram,
     unit: "s",
     buckets: REQUEST_BUCKETS,
-    attributes: MODEL,
+    attributes: MODEL_ATTRIBUTES,
     says: "duration of a model call",
 };
 pub(crate) const INPUT_TOKENS: Metric = Metric {
@@ -61,7 +61,7 @@ pub(crate) const INPUT_TOKENS: Metric = Metric {
     instrument: Instrument::Counter,
     unit: "{token}",
     buckets: &[],
-    attributes: TOKENS,
+    attributes: TOKEN_ATTRIBUTES,
     says: "input tokens",
 };
 pub(crate) const OUTPUT_TOKENS: Metric = Metric {

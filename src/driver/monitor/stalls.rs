@@ -29,7 +29,7 @@ impl Stalls {
         node: &Node,
         events: &[Event],
     ) -> Option<impl FnOnce() + Send + use<>> {
-        let mut found = None;
+        let mut lapse = None;
         for event in events {
             match event.kind {
                 EventKind::Paused { duration } => self.resumed = Some((now, duration)),
@@ -37,25 +37,25 @@ impl Stalls {
                 | EventKind::LeadershipEnded {
                     cause: LeadershipEnd::LeaseLapsed | LeadershipEnd::Paused,
                     ..
-                } => found = self.record_lapse(now, node, event.term).or(found),
+                } => lapse = self.record_lapse(now, node, event.term).or(lapse),
                 // A leader shows that a quorum answers again.
                 EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
                     if let Some(silence) = self.silent_since.take().map(|since| now.since(since)) {
-                        let what = format!("no quorum answered for up to {}", rounded(silence));
-                        found = Some((what, silence));
+                        let summary = format!("no quorum answered for up to {}", rounded(silence));
+                        lapse = Some((summary, silence));
                     }
                 }
                 _ => {}
             }
         }
 
-        let (what, stall) = found?;
+        let (summary, stall) = lapse?;
         let who = node.identity().clone();
         let term = self.lapsed.map(|term| term.0);
         Some(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
-                "the lease was lost: {what}; {}", remedy(stall)
+                "the lease was lost: {summary}; {}", remedy(stall)
             );
         })
     }

@@ -37,7 +37,7 @@ struct Distance {
 
 impl Distance {
     /// Returns [`PeerCause::Far`] if both round trips are too long.
-    fn excess(&self) -> Option<PeerCause> {
+    fn far_cause(&self) -> Option<PeerCause> {
         let round_trip = self.round_trips[0].min(self.round_trips[1]);
         let permitted = self.permitted;
         (round_trip > permitted).then_some(PeerCause::Far { round_trip, permitted })
@@ -49,15 +49,15 @@ impl Peer {
     pub(super) fn outcome(&self) -> PeerCause {
         let Some(contact) = &self.contact else { return PeerCause::Untried };
         if contact.cause == PeerCause::Silent
-            && let Some(far) = self.excess()
+            && let Some(far) = self.far_cause()
         {
             return far;
         }
         contact.cause.clone()
     }
 
-    fn excess(&self) -> Option<PeerCause> {
-        self.contact.as_ref()?.distance?.excess()
+    fn far_cause(&self) -> Option<PeerCause> {
+        self.contact.as_ref()?.distance?.far_cause()
     }
 }
 
@@ -112,12 +112,12 @@ impl Peers {
             reach.add_round_trip(round_trip);
         }
 
-        let was_far = peer.excess().is_some();
+        let was_far = peer.far_cause().is_some();
         let Some(contact) = &mut peer.contact else { return };
-        let before = contact.distance.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
-        let distance = Distance { round_trips: [before, round_trip], permitted, measured_at: now };
+        let older = contact.distance.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
+        let distance = Distance { round_trips: [older, round_trip], permitted, measured_at: now };
         contact.distance = Some(distance);
-        self.contact_changed |= distance.excess().is_some() != was_far;
+        self.contact_changed |= distance.far_cause().is_some() != was_far;
     }
 
     pub(crate) fn expire_distances(&mut self, now: Time) {
@@ -134,13 +134,13 @@ impl Peers {
     /// When the next excessive distance expires.
     pub(crate) fn distance_expires_at(&self) -> Time {
         let distances = self.rows.iter().filter_map(|peer| peer.contact.as_ref()?.distance);
-        let far = distances.filter(|distance| distance.excess().is_some());
+        let far = distances.filter(|distance| distance.far_cause().is_some());
         far.map(|distance| distance.measured_at + DISTANCE_TTL).min().unwrap_or(Time::NEVER)
     }
 
     /// Returns the members that are too far away, if the others are not a quorum.
     pub(crate) fn too_far(&self, node: &Node) -> Vec<PeerState> {
-        let if_far = |name| Some(self.state_with(name, self.row(name)?.excess()?));
+        let if_far = |name| Some(self.state_with(name, self.row(name)?.far_cause()?));
         let far: Vec<PeerState> = other_members(node).filter_map(if_far).collect();
 
         let count = other_members(node).count() + 1;

@@ -16,7 +16,7 @@ use crate::types::{NodeId, Time};
 /// For this long after it has resigned, a member is the last choice as successor. This is also the
 /// longest wait before it resigns again.
 const PENALTY: Duration = Duration::from_secs(600);
-/// The growth of that wait. If all members have the fault, leadership must not keep circling.
+/// The factor by which that wait grows, so that a fault on all members causes few elections.
 const BACKOFF_FACTOR: u32 = 4;
 /// After this long without a resignation, the wait is the shortest again.
 const BACKOFF_MEMORY: Duration = Duration::from_secs(3600);
@@ -30,7 +30,7 @@ pub(crate) struct Commits {
     /// The healthy voters that lack the newest record: what each has stored, and since when.
     lagging: Vec<((NodeId, Option<RecordId>), Time)>,
     /// When this member last resigned over a commit, and how long it had waited.
-    resigned: Option<(Time, Duration)>,
+    last_resignation: Option<(Time, Duration)>,
 }
 
 impl Commits {
@@ -72,7 +72,7 @@ impl Commits {
             return false;
         }
 
-        let wait = match self.resigned {
+        let wait = match self.last_resignation {
             Some((at, waited)) if now.since(at) < BACKOFF_MEMORY => {
                 PENALTY.min(waited * BACKOFF_FACTOR).max(node.commit_timeout())
             }
@@ -87,12 +87,12 @@ impl Commits {
             return false;
         }
 
-        self.resigned = Some((now, wait));
+        self.last_resignation = Some((now, wait));
         true
     }
 
     pub(crate) fn has_resigned_recently(&self, now: Time) -> bool {
-        self.resigned.is_some_and(|(at, _)| now.since(at) < PENALTY)
+        self.last_resignation.is_some_and(|(at, _)| now.since(at) < PENALTY)
     }
 
     fn healthy_for(&self, now: Time, period: Duration) -> impl Iterator<Item = &NodeId> {

@@ -57,16 +57,16 @@ pub(crate) struct Maintenance {
     /// The term and the time at which this leader, on standby, last began a transfer.
     pub(crate) handed_over: Option<(Term, Time)>,
     /// When a leader on standby last passed leadership to another such member, and after how long.
-    rotated: Option<(Time, Duration)>,
+    last_rotation: Option<(Time, Duration)>,
     /// The member that last sent this leader a pre-vote or a probe, and in which term.
-    asked_by: Option<(Term, NodeId)>,
+    last_prober: Option<(Term, NodeId)>,
     /// The last term in which this leader learned of another member's failed work.
     pub(crate) failure_seen_in: Option<Term>,
     /// Whether a leader has handed over on request, or to shut down.
     pub(crate) was_moved_by_user: bool,
     failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
-    failed_back: Option<(Time, Duration)>,
+    last_failback: Option<(Time, Duration)>,
 }
 
 impl Maintenance {
@@ -76,12 +76,12 @@ impl Maintenance {
             is_witness,
             is_drained: false,
             handed_over: None,
-            rotated: None,
-            asked_by: None,
+            last_rotation: None,
+            last_prober: None,
             failure_seen_in: None,
             was_moved_by_user: false,
             failback,
-            failed_back: None,
+            last_failback: None,
         }
     }
 
@@ -102,7 +102,7 @@ impl Maintenance {
             && node.lease().is_some()
             && is_member(node, &request.from.node)
         {
-            self.asked_by = Some((node.term(), request.from.node.clone()));
+            self.last_prober = Some((node.term(), request.from.node.clone()));
         }
 
         let Input::Reply(reply) = input else { return };
@@ -141,9 +141,9 @@ impl Maintenance {
         Some(leader.clone())
     }
 
-    /// Returns `asked_by` if a leader on standby should hand over now. Doubles the next wait.
+    /// Returns `last_prober` if a leader on standby should hand over now. Doubles the next wait.
     pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
-        let wait = match self.rotated {
+        let wait = match self.last_rotation {
             Some((at, waited)) if now.since(at) < ROTATION_MEMORY => ROTATION_MAX.min(waited * 2),
             _ => ROTATION_MIN,
         };
@@ -152,8 +152,8 @@ impl Maintenance {
             return None;
         }
 
-        let (_, notifier) = self.asked_by.take_if(|(term, _)| *term == node.term())?;
-        self.rotated = Some((now, wait));
+        let (_, notifier) = self.last_prober.take_if(|(term, _)| *term == node.term())?;
+        self.last_rotation = Some((now, wait));
         Some(notifier)
     }
 
@@ -168,18 +168,18 @@ impl Maintenance {
         let failback = self.failback?;
         let lease = node.lease()?;
 
-        // The highest priority wins, and then the longest streak. An offset that only spreads the
-        // groups is no reason to fail back.
+        // The highest priority wins, and then the longest healthy streak. An offset that only
+        // spreads the groups is no reason to fail back.
         let spread = if failback.is_spread { spread::offset_max(node) } else { 0 };
-        let own = usize::from(node.config().priority) + spread;
+        let own_priority = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)
             .filter_map(|(name, _)| Some((name, peers.streak(now, node, name)?)))
-            .filter(|(_, streak)| usize::from(streak.priority) > own)
+            .filter(|(_, streak)| usize::from(streak.priority) > own_priority)
             .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
             .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
 
         let period = failback.after.max(node.timing().election_timeout_max);
-        let (since, wait) = match self.failed_back {
+        let (since, wait) = match self.last_failback {
             // The last one failed, or leadership came straight back.
             Some((at, waited)) if lease.committed_at.since(at) < waited => {
                 let longest = period.saturating_mul(BACKOFF_MAX);
@@ -191,7 +191,7 @@ impl Maintenance {
             return None;
         }
 
-        self.failed_back = Some((now, wait));
+        self.last_failback = Some((now, wait));
         Some(to.clone())
     }
 }

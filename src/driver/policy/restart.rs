@@ -1,4 +1,4 @@
-//! Decides when a member with stuck work takes its *turn*: it then fails a probe, so that the
+//! Decides when it is the *turn* of a member with stuck work to fail its health probe, so that the
 //! platform restarts it.
 //!
 //! A stalled database gets the work stuck on each member in turn, and a restarted replica may be
@@ -17,10 +17,10 @@ use crate::types::{NodeId, Term, Time};
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The longest wait for a restarted member, which covers a database's failover.
 const RETURN_LIMIT: Duration = Duration::from_secs(300);
-/// The same while no work gets done, and another replica would still serve.
+/// The limit while no member can run the work, and another replica would still serve requests.
 const RETURN_LIMIT_IN_OUTAGE: Duration = Duration::from_secs(30);
 
-/// A member's answer to the question for its state. It travels as JSON.
+/// A member's reply to a state query. It is sent as JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Answer {
     /// A quorum can rely on its vote.
@@ -45,7 +45,7 @@ pub(crate) enum Ability {
     },
 }
 
-/// The stuck member's own part in the decision.
+/// The state and settings of this member, whose work of `term` is stuck.
 #[derive(Debug)]
 pub(crate) struct Own {
     pub(crate) term: Term,
@@ -162,7 +162,7 @@ impl Survey {
         if self.answers.len() + 1 < needed {
             return Err(Wait::NoQuorum);
         }
-        // A quorum that does no work is expendable, unless it alone holds the cluster's state.
+        // The restart breaks the quorum. Allow that only if no work can run and no state is lost.
         if own.is_volatile || self.can_another_work() {
             return Err(Wait::NeededForQuorum);
         }

@@ -73,24 +73,24 @@ impl Machine {
         let slot = &self.slots[job];
         let entry = entry_of(&mut self.table, slot);
 
-        let owed_until = match (lane, reason) {
-            // An ordered run costs the schedule nothing.
+        let catch_up_until = match (lane, reason) {
+            // Due times that passed during a successful ordered run are all made up.
             (Lane::Order, Reason::Succeeded) => Some(now),
             (Lane::Order, _) | (_, Reason::TimedOut) => None,
             _ if entry.held.is_none() => None,
             (_, Reason::Succeeded) if slot.last_duration() < slot.period => Some(now),
             _ => Some(self.took_over.wall),
         };
-        entry.held = (entry.next <= owed_until).then_some(now);
+        entry.held = (entry.next <= catch_up_until).then_some(now);
     }
 
-    /// Schedules the retry after an attempt whose end is counted, or closes its run.
+    /// Schedules the retry of a run, or closes the run. Call it after `count_end`.
     pub(super) fn follow_up(
         &mut self,
         job: usize,
         lane: Lane,
         mut end: End,
-        ran: Option<Duration>,
+        took: Option<Duration>,
         now: Now,
     ) -> Report {
         let order = self.order_of(job, lane);
@@ -99,15 +99,15 @@ impl Machine {
         run.charge(&slot.spec);
 
         let ended = run.at.unwrap_or(now.wall);
-        let is_settled = end.reason == Reason::Succeeded || run.is_cancelled();
-        let backoff = if is_settled || end.is_final {
+        let is_done = end.reason == Reason::Succeeded || run.is_cancelled();
+        let backoff = if is_done || end.is_final {
             None
         } else {
             Budget::of(&slot.spec, run).backoff(end.reason, ended, slot.period)
         };
         run.details_mut().last.retry_at = backoff.map(|backoff| ended + backoff);
 
-        let gave_up = backoff.is_none() && !is_settled;
+        let gave_up = backoff.is_none() && !is_done;
         if gave_up && end.reason == Reason::PlannedStop {
             end.error = Some(describe_planned_stops(run));
             run.error.clone_from(&end.error);
@@ -120,7 +120,7 @@ impl Machine {
                 let left = backoff.saturating_sub(now.wall.since(ended));
                 slot.retry_at[lane as usize] = now.monotonic + left;
             }
-            None if end.reason == Reason::Succeeded => self.close_succeeded(job, lane, ran, ended),
+            None if end.reason == Reason::Succeeded => self.close_succeeded(job, lane, took, ended),
             None => self.close_lost(job, lane, &end),
         }
         report
@@ -147,7 +147,7 @@ impl Machine {
         let (Some(due), Some(schedule)) = (lane.of(entry).due, &slot.spec.schedule) else { return };
         let is_scheduled = lane == Lane::Schedule;
 
-        // The repeat of an old run says nothing about later ones.
+        // An ordered retry of an old run must not replace a newer success.
         if is_scheduled || entry.success.is_none_or(|success| success.due <= due) {
             entry.success = Some(Success { due, term: self.term, at, ran_ms: ran.map(millis) });
         }

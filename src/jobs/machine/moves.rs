@@ -1,5 +1,6 @@
-//! Decides what depends on the other members: when failures move leadership, and when a job that
-//! keeps crashing may try again.
+//! Decides when failing jobs make the leader hand over (a *move*), and when a job that keeps
+//! crashing may try again. A *victim* is a member on which it crashed. A *rare* job has a period of
+//! at least `RARE_PERIOD`.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use crate::jobs::plan::RARE_PERIOD;
 use crate::jobs::policy::{ATTEMPTS_DEFAULT, Budget};
 
 /// A job that is due this soon will show whether the host is at fault.
-const EVIDENCE_WAIT: Duration = Duration::from_secs(10);
+const DUE_SOON: Duration = Duration::from_secs(10);
 /// One failure may be chance, so a rare run is retried in place if it can afford that.
 const FAILURES_BEFORE_MOVE: u32 = 2;
-/// The shortest wait for a victim. For a moment after a crash, its member still looks able.
+/// The shortest wait for a victim to return. Just after its crash, it still looks available.
 const VICTIM_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A reason to give the jobs to another member, with the job that has failed.
@@ -44,7 +45,8 @@ impl Machine {
         for slot in self.slots.iter().filter(|slot| slot.streak.is_some()) {
             let entry = entry_of(&mut self.table, slot);
 
-            // What a deploy has held survives one broken host, but is not carried through an outage.
+            // Due times that a handover delayed are not made up after this many failures, which
+            // suggest an outage rather than one broken host.
             if entry.failures > ATTEMPTS_DEFAULT {
                 entry.held = None;
             }
@@ -60,19 +62,19 @@ impl Machine {
     /// Whether a decision depends on `able_members`.
     pub(in crate::jobs) fn needs_members(&self, now: Now) -> bool {
         self.jobs().any(|(slot, entry)| {
-            let is_suspect = |lane: Lane| has_victims(lane.of(entry));
+            let is_suspect = |lane: Lane| is_crash_looping(lane.of(entry));
             failing_rare_run(slot, entry).is_some()
                 || slot.ready(entry, now).is_some_and(is_suspect)
         })
     }
 
-    /// Whether a job that is ready keeps its attempt for another member, or waits for a victim.
+    /// Whether a ready job waits: to leave its last attempt to another member, or for a victim.
     pub(super) fn waits_for_member(&self, slot: &Slot, lane: Lane, now: Now) -> bool {
         let run = lane.of(&self.table.jobs[&slot.spec.name]);
         let waited = self.idle_for(slot, now).max(now.wall.since(run.at.unwrap_or(now.wall)));
 
         // A third crash in a row could leave the service without any replica.
-        if has_victims(run) {
+        if is_crash_looping(run) {
             let mut victims = run.run_details().into_iter().flat_map(|details| &details.victims);
             let is_back =
                 victims.any(|node| *node == self.node || self.able_members.contains(node));
@@ -83,10 +85,10 @@ impl Machine {
         has_time && self.wants_other_member(slot, now) && is_last_chance(slot, run, now)
     }
 
-    /// Returns the job that failed last, if no job speaks for this host.
+    /// Returns the job that failed last, unless some job suggests that this host is healthy.
     fn all_failing(&self, now: Now) -> Option<usize> {
-        // Count from the newest streak, or a job that is broken for good would make old runs count.
-        let began = self.slots.iter().filter_map(|slot| Some(slot.streak?.since)).max()?;
+        // Use the newest streak: with a permanently broken job, old successes would count too.
+        let failing_since = self.slots.iter().filter_map(|slot| Some(slot.streak?.since)).max()?;
         let is_urgent = self.jobs().any(|(slot, entry)| is_about_to_lose(slot, entry, now));
 
         let may_be_healthy = self.jobs().any(|(slot, entry)| match (slot.started(), slot.streak) {
@@ -95,16 +97,16 @@ impl Machine {
             (Some(_), None) => true,
             (None, Some(_)) => false,
             (None, None) => {
-                let has_run = slot.last_end.is_some_and(|(at, _)| at >= began);
+                let has_run = slot.last_end.is_some_and(|(at, _)| at >= failing_since);
                 let wait = slot.next_start(entry, now).map_or(Duration::MAX, |(_, wait)| wait);
-                has_run || (wait <= EVIDENCE_WAIT && !is_urgent)
+                has_run || (wait <= DUE_SOON && !is_urgent)
             }
         });
         if may_be_healthy {
             return None;
         }
 
-        // While all of them retry, none has to wait for another member.
+        // Only a job that is not running can cause a move.
         let failed = self.slots.iter().enumerate().filter(|(_, slot)| slot.streak.is_some());
         let idle = failed.filter(|(_, slot)| slot.started().is_none());
         idle.max_by_key(|(_, slot)| slot.last_end).map(|(job, _)| job)
@@ -144,7 +146,7 @@ fn is_last_chance(slot: &Slot, run: &Entry, now: Now) -> bool {
     Budget::of(&slot.spec, run).is_last(Reason::Failed, ended, slot.period)
 }
 
-fn has_victims(run: &Entry) -> bool {
+fn is_crash_looping(run: &Entry) -> bool {
     let is_repeated = run.run_details().is_some_and(|it| it.victims.len() >= VICTIMS_MAX);
     is_repeated && run.reason() == Some(Reason::Crashed)
 }

@@ -1,4 +1,4 @@
-//! Applies an operator's orders to the table. A refused order changes nothing.
+//! Applies orders (run, retry, pause, resume, cancel) to the job table. A refusal changes nothing.
 
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ impl Machine {
         })
     }
 
-    /// Returns the due time of the run that the order is about. An error follows the job's name.
+    /// Validates an order, and returns its run's due time. An error completes "job NAME ...".
     fn check(
         &self,
         job: usize,
@@ -98,8 +98,8 @@ impl Machine {
             return Err("gets no order, because the job table is full: resume other jobs, or wait for ordered runs to end".to_owned());
         }
 
-        let waiting = entry.ordered.as_ref().and_then(|run| run.due);
-        match (request.action, &slot.spec.schedule, waiting) {
+        let ordered_due = entry.ordered.as_ref().and_then(|run| run.due);
+        match (request.action, &slot.spec.schedule, ordered_due) {
             (Action::Pause | Action::Resume, ..) => Ok(None),
             (Action::Unknown, ..) => Err("got an order that this release does not know".to_owned()),
             (_, None, _) => Err("is continuous, and has no runs: use pause and resume".to_owned()),
@@ -119,7 +119,7 @@ impl Machine {
         }
     }
 
-    /// Jobs key their writes on the due time, so an extra run must not share it with another.
+    /// Picks a due time for an extra run. It must be unique, since jobs key their writes on it.
     fn unused_due(&self, name: &str, schedule: &Schedule, now: WallTime) -> WallTime {
         let mut due = now;
         while schedule.newest(due) == due
@@ -207,7 +207,7 @@ impl Machine {
             entry.ordered = None;
         }
 
-        // They become the newest, so that the result of a long run is not the next to be trimmed.
+        // Move them to the end, so that the result of a long run is not the next to be trimmed.
         let orders = &mut self.table.orders;
         let waiting =
             orders.extract_if(.., |it| it.is_open() && it.job == slot.spec.name && it.due == due);
@@ -245,10 +245,10 @@ impl Machine {
     }
 }
 
-fn run_to_cancel(entry: &Entry, active: Lane, named: Option<WallTime>) -> Result<WallTime, String> {
+fn run_to_cancel(entry: &Entry, active: Lane, given: Option<WallTime>) -> Result<WallTime, String> {
     let ordered = entry.ordered.as_ref().and_then(|run| run.unfinished());
-    match named {
-        Some(due) if [entry.unfinished(), ordered].contains(&named) => Ok(due),
+    match given {
+        Some(due) if [entry.unfinished(), ordered].contains(&given) => Ok(due),
         Some(due) => {
             Err(format!("has no unfinished run that was due {due}: see `hustings job list`"))
         }

@@ -19,11 +19,11 @@ pub(in crate::jobs) enum Admission {
     All,
     /// The lease is not exclusive yet, or the table is unusable. That is downtime, and holds no job.
     NotReady,
-    /// A move waits for a long run. Continuous jobs and short runs go on.
+    /// A move (a handover that can wait) awaits a long run. Continuous jobs and short runs start.
     Short,
-    /// A move is about to begin.
+    /// A move is about to begin. Only continuous jobs start.
     Continuous,
-    /// A handover waits for runs, for at most `left`.
+    /// A handover waits for runs, for at most `left`. Runs whose timeout fits in that may start.
     Fitting {
         left: Duration,
         may_restart: bool,
@@ -78,9 +78,9 @@ impl Machine {
             self.is_dirty |= entry.skip_paused(schedule, now.wall, self.term);
 
             // A job that causes the handover is behind by its own fault, and is not made up.
-            let is_cause = self.is_moving && slot.streak.is_some();
-            let is_owed = slot.started().is_none() && !is_cause && entry.paused.is_none();
-            if is_owed && !is_admitted && admission != Admission::NotReady {
+            let caused_move = self.is_moving && slot.streak.is_some();
+            let may_hold = slot.started().is_none() && !caused_move && entry.paused.is_none();
+            if may_hold && !is_admitted && admission != Admission::NotReady {
                 self.is_dirty |= entry.hold(schedule, now.wall);
             }
 
@@ -102,7 +102,7 @@ impl Machine {
             Admission::All => true,
             Admission::NotReady | Admission::Continuous => is_continuous,
             Admission::Short => is_continuous || self.is_short(slot),
-            // One that has stopped is not asked to go on: its process is leaving.
+            // A continuous job that ended without failing stays stopped: its process is leaving.
             Admission::Fitting { may_restart, .. } if is_continuous => {
                 may_restart && (slot.streak.is_some() || slot.last_end.is_none())
             }
@@ -136,7 +136,7 @@ impl Machine {
             let Some(started) = slot.started() else { continue };
             let recovery = (slot.last_duration() * 2).clamp(RECOVERY_MIN, RECOVERY_MAX);
 
-            // An attempt that hangs lasts too, until its timeout.
+            // Count only until the last progress, so that a hung attempt is no recovery.
             let worked = started.alive_at.unwrap_or(now.monotonic).since(started.at);
 
             let entry = entry_of(&mut self.table, slot);
@@ -197,8 +197,7 @@ impl Machine {
         let schedule = slot.spec.schedule.as_ref()?;
         let entry = entry_of(&mut self.table, slot);
         let first = entry.next?;
-        let reason =
-            reason_for_missing(entry, schedule.after(first), slot.period, self.took_over.wall);
+        let reason = miss_reason(entry, schedule.after(first), slot.period, self.took_over.wall);
 
         let given_up = entry.given_up();
         let victims = entry.run.take().map(|details| details.victims).unwrap_or_default();
@@ -232,9 +231,7 @@ impl Machine {
         let reason = match entry.unfinished() {
             Some(_) if entry.starts() == 1 && entry.reason().is_none() => Reason::Overrun,
             Some(_) => Reason::Retrying,
-            None => {
-                reason_for_missing(entry, schedule.after(first), slot.period, self.took_over.wall)
-            }
+            None => miss_reason(entry, schedule.after(first), slot.period, self.took_over.wall),
         };
         let missed = Loss::between(first, schedule.before(newest), schedule, reason, self.term);
         entry.missed = entry.missed.saturating_add(missed.count);
@@ -251,8 +248,7 @@ impl Machine {
         }
     }
 
-    /// Records that a committed attempt begins now, so that a slow commit is not taken for its
-    /// duration.
+    /// Resets the start time of a committed attempt, so that its duration excludes the commit.
     pub(in crate::jobs) fn confirm(&mut self, job: usize, now: Now) {
         let slot = &mut self.slots[job];
         if let Phase::Started(started) = &mut slot.phase {
@@ -270,7 +266,7 @@ impl Machine {
 
         let slot = &mut self.slots[job];
         if let Phase::Started(started) = std::mem::replace(&mut slot.phase, Phase::Idle) {
-            // An order may have come since.
+            // Keep any pause or ordered run that has arrived since the proposal.
             let run = started.lane.of_mut(entry_of(&mut self.table, slot));
             *run =
                 Entry { paused: run.paused.take(), ordered: run.ordered.take(), ..started.before };
@@ -279,23 +275,23 @@ impl Machine {
     }
 }
 
-/// Why the job has not started its next run by `overtaken`, the due time after that.
-fn reason_for_missing(
+/// Why the job did not start a run before the following one became due.
+fn miss_reason(
     entry: &Entry,
-    overtaken: WallTime,
+    following_due: WallTime,
     period: Duration,
     took_over: WallTime,
 ) -> Reason {
-    let was_busy = entry.at >= Some(overtaken);
+    let was_busy = entry.at >= Some(following_due);
     let has_failed = entry.run_details().is_some_and(|details| details.first_failure.is_some());
-    let success = entry.success.filter(|success| success.at >= overtaken);
+    let success = entry.success.filter(|success| success.at >= following_due);
     let ran = success.and_then(|success| success.ran_ms).map(Duration::from_millis);
 
     if was_busy && has_failed {
         Reason::Retrying
     } else if ran > Some(period) || (was_busy && entry.is_cancelled()) {
         Reason::Overrun
-    } else if took_over + period >= overtaken {
+    } else if took_over + period >= following_due {
         Reason::Downtime
     } else {
         Reason::Delayed

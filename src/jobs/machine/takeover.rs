@@ -13,8 +13,7 @@ use crate::types::{NodeId, Time};
 
 /// A clock fault is reported for at least this long, so that an alert sees it.
 const CLOCK_FAULT_MIN: Duration = Duration::from_secs(600);
-/// An ordered run that no leader has touched for this long, as after a rollback, would be a
-/// surprise.
+/// An ordered run is dropped if no leader has touched it for this long, as after a rollback.
 const ORDER_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 impl Machine {
@@ -64,7 +63,7 @@ impl Machine {
             if entry.close_running(now) && entry.due.is_some() {
                 self.reports.push(Report::of(name, entry, entry.stored_end()));
             }
-            entry.ordered.take_if(|run| is_outdated(run, now));
+            entry.ordered.take_if(|run| has_expired(run, now));
             if let Some(run) = &mut entry.ordered {
                 run.close_running(now);
             }
@@ -117,7 +116,7 @@ impl Machine {
         }
 
         let is_blocked = entry.unfinished().is_some();
-        entry.ordered.take_if(|run| !is_blocked && is_outdated(run, now.wall));
+        entry.ordered.take_if(|run| !is_blocked && has_expired(run, now.wall));
         let has_order = entry.ordered.is_some();
 
         self.resume_run(job, Lane::Schedule, now);
@@ -168,13 +167,13 @@ impl Machine {
             entry.undo_jump(schedule, due.since(now), now);
             entry.align(schedule, now);
 
-            // The job is paused if its coming due times have all started before.
-            let is_paused = entry.next > Some(schedule.after(now + FAR));
+            // The job is stalled if its coming due times have all started before.
+            let is_stalled = entry.next > Some(schedule.after(now + FAR));
             // If this clock may be the wrong one, let another member try, but only once per fault.
-            let may_be_behind = is_paused || entry.contradicts_several_leaders(now);
+            let may_be_behind = is_stalled || entry.contradicts_several_leaders(now);
             self.should_hand_over |= may_be_behind && !is_known;
 
-            let until = if is_paused { due } else { now + CLOCK_FAULT_MIN };
+            let until = if is_stalled { due } else { now + CLOCK_FAULT_MIN };
             if self.table.clock_fault.as_ref().is_none_or(|fault| fault.until < until) {
                 let job = slot.spec.name.clone();
                 let unknown = serde_json::Map::new();
@@ -222,7 +221,7 @@ impl Entry {
     }
 }
 
-fn is_outdated(ordered: &Entry, now: WallTime) -> bool {
+fn has_expired(ordered: &Entry, now: WallTime) -> bool {
     let is_old = ordered.at.is_some_and(|at| now.since(at) > ORDER_LIFETIME);
     is_old && ordered.outcome != Some(Outcome::Running)
 }

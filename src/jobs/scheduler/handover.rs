@@ -1,4 +1,4 @@
-//! Decides what goes on while leadership is about to pass to another member.
+//! Decides which jobs keep running or start while leadership is about to pass to another member.
 //!
 //! A *handover* has begun, and ends at the drain limit at the latest. A *move* (failback, balancing,
 //! or a try of a failing run elsewhere) can wait, and begins only when no run is in progress.
@@ -123,7 +123,7 @@ impl Scheduler<'_> {
 
     /// Marks the runs in progress if a planned stop has begun, and returns whether one has.
     pub(super) fn record_planned_stop(&mut self) -> bool {
-        // The other runs are not to blame for a stuck one.
+        // A stop because of a stuck attempt counts as planned for the other runs.
         let lease = &self.lead.session.lease;
         let is_for_stuck = lease.stop_cause() == Some(LossCause::WorkStalled)
             && self.running.values().any(|running| running.stuck_since().is_some());

@@ -1,4 +1,4 @@
-//! Seeded deploys, crashes, failures and orders on a consumer, a 2 s job, a nightly and a monthly one.
+//! Tests four jobs under random deploys, crashes, failures and admin commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use crate::job_table::{Action, Loss};
 use crate::observer::order_box::OrderRequest;
 use crate::types::TraceContext;
 
+/// A job is its index here. Job 1 retries for an hour, and job 2 has two attempts per run.
 const NAMES: [&str; 4] = ["frequent", "nightly", "monthly", "consumer"];
 const ACTIONS: [Action; 5] =
     [Action::Run, Action::Retry, Action::Pause, Action::Resume, Action::Cancel];
@@ -43,14 +44,14 @@ impl World {
                 self.leaders.commit();
                 self.elect(Reason::PlannedStop);
             }
-            3..7 => self.order(),
+            3..7 => self.random_order(),
             7 | 8 => self.end_one(Outcome::Succeeded),
             9..13 => self.end_one(Outcome::Failed),
             13 => self.leaders.advance(HOUR * self.random.random_range(1..200)),
             _ => self.start_due(),
         }
         self.leaders.advance(Duration::from_millis(self.random.random_range(1..9000)));
-        self.read_losses();
+        self.check_losses();
     }
 
     fn elect(&mut self, reason: Reason) {
@@ -60,7 +61,8 @@ impl World {
         self.leaders.elect(&self.plan);
     }
 
-    fn order(&mut self) {
+    fn random_order(&mut self) {
+        // Sending the last order again must change nothing.
         if let Some(repeated) = &self.last_order {
             self.leaders.machine.order(repeated, self.leaders.now).unwrap();
             assert_eq!(self.leaders.machine.take_write(), None);
@@ -68,10 +70,10 @@ impl World {
 
         let job = self.random.random_range(0..NAMES.len());
         let action = ACTIONS[self.random.random_range(0..ACTIONS.len())];
-        self.give(job, action);
+        self.send_order(job, action);
     }
 
-    fn give(&mut self, job: usize, action: Action) {
+    fn send_order(&mut self, job: usize, action: Action) {
         let request = OrderRequest {
             id: self.random.random::<u64>().to_string(),
             job: NAMES[job].to_owned(),
@@ -136,8 +138,8 @@ impl World {
         }
     }
 
-    /// Checks that each run which has just ended was entitled to, and has the true reason.
-    fn read_losses(&mut self) {
+    /// Checks that each newly lost run was cancelled or out of attempts, and has the right reason.
+    fn check_losses(&mut self) {
         let ends = [Reason::Failed, Reason::Crashed, Reason::PlannedStop, Reason::Cancelled];
         for (name, loss) in
             self.leaders.machine.losses.drain(..).filter(|it| ends.contains(&it.1.reason))
@@ -161,13 +163,13 @@ impl World {
         }
     }
 
-    /// Ends the faults, and checks that all orders and all rare due times are accounted for.
+    /// Ends the faults. All orders must close, and each nightly or monthly run succeed or be lost.
     fn heal(&mut self) {
-        (0..NAMES.len()).for_each(|job| self.give(job, Action::Resume));
+        (0..NAMES.len()).for_each(|job| self.send_order(job, Action::Resume));
         for _ in 0..8 {
             self.leaders.advance(MINUTE * 6);
             self.start_due();
-            self.read_losses();
+            self.check_losses();
             while !self.running.is_empty() {
                 self.end_one(Outcome::Succeeded);
             }
@@ -181,7 +183,7 @@ impl World {
                 let is_done =
                     self.runs.get(&(job, due)).is_some_and(|it| it.count(Reason::Succeeded) == 1);
                 let was_lost =
-                    self.losses.iter().any(|(of, loss)| *of == job && loss.has(due, schedule));
+                    self.losses.iter().any(|(id, loss)| *id == job && loss.has(due, schedule));
                 let is_lost = self.leaders.committed.jobs[NAMES[job]].loss_of(due).is_some();
                 assert!(if is_done { !is_lost } else { was_lost }, "{} {due}", NAMES[job]);
                 due = schedule.after(due);

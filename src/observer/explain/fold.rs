@@ -26,9 +26,9 @@ const ANSWERS_MAX: usize = 16;
 pub(super) struct GroupHistory {
     /// Each summary with its id, oldest first.
     elections: VecDeque<(u64, ElectionSummary)>,
-    /// The id of the next summary. `own` is the id of this node's newest campaign.
-    next: u64,
-    own: Option<u64>,
+    next_id: u64,
+    /// The id of this node's newest campaign.
+    own_id: Option<u64>,
     /// The write in progress, and its causes.
     write: Option<(WriteId, Vec<PersistCause>)>,
     /// The calls whose votes the newest write made durable, with the duration of that write.
@@ -49,9 +49,9 @@ impl GroupHistory {
             }
             EventKind::PersistEnded { write, took } => self.write_ended(*write, *took),
             EventKind::RequestAnswered { kind, .. } if Ballot::of(*kind).is_some() => {
-                self.answered(event, capacity);
+                self.record_answer(event, capacity);
             }
-            EventKind::LeaderChanged { leader, .. } => self.leader_known(event, leader),
+            EventKind::LeaderChanged { leader, .. } => self.record_leader(event, leader),
             _ => {
                 if let Some((term, campaign)) = self.own_campaign() {
                     update_campaign(campaign, term, event);
@@ -65,11 +65,11 @@ impl GroupHistory {
         while self.elections.len() >= capacity {
             self.elections.pop_front();
         }
-        let number = self.next;
-        self.next += 1;
+        let id = self.next_id;
+        self.next_id += 1;
         self.elections.reserve_exact(1);
-        self.elections.push_back((number, election));
-        number
+        self.elections.push_back((id, election));
+        id
     }
 
     fn campaign_started(&mut self, event: &Event, capacity: usize) {
@@ -95,7 +95,7 @@ impl GroupHistory {
             leadership_ended: None,
         };
 
-        self.own = Some(self.push(
+        self.own_id = Some(self.push(
             new_summary(
                 event,
                 &event.who.node,
@@ -108,8 +108,8 @@ impl GroupHistory {
 
     /// Returns this node's newest campaign and its term, unless it was evicted.
     fn own_campaign(&mut self) -> Option<(&mut Term, &mut Campaign)> {
-        let own = self.own?;
-        let (_, election) = self.elections.iter_mut().rev().find(|(number, _)| *number == own)?;
+        let own_id = self.own_id?;
+        let (_, election) = self.elections.iter_mut().rev().find(|(id, _)| *id == own_id)?;
         match &mut election.perspective {
             Perspective::Candidate(campaign) => Some((&mut election.term, campaign)),
             Perspective::Voter(_) => None,
@@ -145,9 +145,8 @@ impl GroupHistory {
         }
     }
 
-    /// Adds this node's answer to the summary of that candidate and term, which it creates if
-    /// needed.
-    fn answered(&mut self, event: &Event, capacity: usize) {
+    /// Adds this node's answer to the summary of that candidate and term, creating it if needed.
+    fn record_answer(&mut self, event: &Event, capacity: usize) {
         let EventKind::RequestAnswered {
             call,
             id: _,
@@ -164,7 +163,7 @@ impl GroupHistory {
         };
 
         let disk = self.vote_writes.iter().find(|(vote, _)| vote == call);
-        let given = GivenAnswer {
+        let answer = GivenAnswer {
             kind: *kind,
             verdict: verdict.clone(),
             remainder: *remainder,
@@ -175,35 +174,35 @@ impl GroupHistory {
 
         let known = self.elections.iter_mut().rev().find_map(|(_, election)| {
             match &mut election.perspective {
-                Perspective::Voter(asked)
+                Perspective::Voter(as_voter)
                     if election.candidate == *to && election.term == *asked_term =>
                 {
-                    Some(asked)
+                    Some(as_voter)
                 }
                 Perspective::Voter(_) | Perspective::Candidate(_) => None,
             }
         });
-        if let Some(asked) = known {
-            if asked.answers.len() >= ANSWERS_MAX {
-                asked.answers.remove(0);
-                asked.answers_left_out += 1;
+        if let Some(as_voter) = known {
+            if as_voter.answers.len() >= ANSWERS_MAX {
+                as_voter.answers.remove(0);
+                as_voter.answers_left_out += 1;
             }
-            asked.answers.reserve_exact(1);
-            return asked.answers.push(given);
+            as_voter.answers.reserve_exact(1);
+            return as_voter.answers.push(answer);
         }
 
-        let asked = Asked { answers: vec![given], answers_left_out: 0, leader: None };
-        let mut election = new_summary(event, to, *asked_term, Perspective::Voter(asked));
+        let as_voter = Asked { answers: vec![answer], answers_left_out: 0, leader: None };
+        let mut election = new_summary(event, to, *asked_term, Perspective::Voter(as_voter));
         election.started = event.at.before(*processing_time);
         self.push(election, capacity);
     }
 
-    fn leader_known(&mut self, event: &Event, leader: &NodeId) {
+    fn record_leader(&mut self, event: &Event, leader: &NodeId) {
         for (_, election) in &mut self.elections {
-            if let Perspective::Voter(asked) = &mut election.perspective
+            if let Perspective::Voter(as_voter) = &mut election.perspective
                 && election.term == event.term
             {
-                asked.leader.get_or_insert_with(|| (leader.clone(), event.at));
+                as_voter.leader.get_or_insert_with(|| (leader.clone(), event.at));
             }
         }
         if let Some((_, campaign)) = self.own_campaign() {
@@ -254,18 +253,18 @@ fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
         EventKind::RoundStarted { .. } => round_started(campaign, term, event),
         EventKind::RequestSent { id, to, kind, .. } => request_sent(campaign, *id, to, *kind, now),
         EventKind::ReplyReceived { id, verdict, remainder, processing_time, counted, .. } => {
-            if let Some(question) = find_request(campaign, *id) {
-                let (round_trip, verdict) = (now.since(question.sent), verdict.clone());
+            if let Some(request) = find_request(campaign, *id) {
+                let (round_trip, verdict) = (now.since(request.sent), verdict.clone());
                 let (remainder, processing_time, counted) =
                     (*remainder, *processing_time, *counted);
-                question.answer =
+                request.answer =
                     Answered::Reply { verdict, remainder, round_trip, processing_time, counted };
             }
         }
         EventKind::CallFailed { id, error, .. } => {
-            if let Some(question) = find_request(campaign, *id) {
-                question.answer =
-                    Answered::Failed { error: error.clone(), after: now.since(question.sent) };
+            if let Some(request) = find_request(campaign, *id) {
+                request.answer =
+                    Answered::Failed { error: error.clone(), after: now.since(request.sent) };
             }
         }
         EventKind::RoundEnded { .. } => round_ended(campaign, event),
@@ -361,5 +360,5 @@ fn request_sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: Reque
 fn find_request(campaign: &mut Campaign, id: RequestId) -> Option<&mut Question> {
     let establishing = campaign.establishing.iter_mut().map(|e| &mut e.requests);
     let rounds = campaign.rounds.iter_mut().map(|r| &mut r.requests);
-    establishing.chain(rounds).flatten().find(|question| question.id == id)
+    establishing.chain(rounds).flatten().find(|request| request.id == id)
 }

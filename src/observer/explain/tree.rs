@@ -96,9 +96,9 @@ fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
     // A long campaign keeps only its first and last rounds, so the gap is in the middle.
     if campaign.rounds_left_out > 0 {
         let text = format!("{} in between", campaign.rounds_left_out);
-        let at = branches.len() / 2;
+        let middle = branches.len() / 2;
         branches.insert(
-            at,
+            middle,
             Branch { columns: ["rounds left out".into(), String::new(), text], leaves: Vec::new() },
         );
     }
@@ -129,8 +129,8 @@ fn round_branch(node: &NodeId, round: &Round) -> Branch {
         None => format!("open: {needed}"),
     };
 
-    let own = round.own_vote.map(|took| own_write_leaf(node, "own vote on disk", took));
-    let asked = round
+    let own_vote = round.own_vote.map(|took| own_write_leaf(node, "own vote on disk", took));
+    let requests = round
         .requests
         .iter()
         .map(|question| request_leaf(question, "granted", round.decided.is_some()));
@@ -144,7 +144,7 @@ fn round_branch(node: &NodeId, round: &Round) -> Branch {
 
     Branch {
         columns: [format!("{} {}", round.ballot, round.asked_term), millis(round.took()), text],
-        leaves: own.into_iter().chain(asked).chain(adopted).collect(),
+        leaves: own_vote.into_iter().chain(requests).chain(adopted).collect(),
     }
 }
 
@@ -156,14 +156,15 @@ fn establish_branch(node: &NodeId, establishing: &Establishing, campaign: &Campa
         (None, true) => "no-op not committed",
         (None, false) => "open",
     };
-    let own = establishing.own_record.map(|took| own_write_leaf(node, "own record on disk", took));
+    let own_record =
+        establishing.own_record.map(|took| own_write_leaf(node, "own record on disk", took));
     let is_over = establishing.established.is_some() || lost;
-    let asked =
+    let requests =
         establishing.requests.iter().map(|question| request_leaf(question, "accepted", is_over));
     let took = establishing.established.map(|at| at.since(establishing.elected));
     Branch {
         columns: ["establish".into(), millis(took), text.into()],
-        leaves: own.into_iter().chain(asked).collect(),
+        leaves: own_record.into_iter().chain(requests).collect(),
     }
 }
 
@@ -208,28 +209,28 @@ fn leafless(name: &str, took: Option<Duration>, text: String) -> Branch {
     Branch { columns: [name.into(), millis(took), text], leaves: Vec::new() }
 }
 
-fn own_write_leaf(node: &NodeId, what: &str, took: Duration) -> [String; 3] {
-    [node.to_string(), what.into(), Millis(took).to_string()]
+fn own_write_leaf(node: &NodeId, label: &str, took: Duration) -> [String; 3] {
+    [node.to_string(), label.into(), Millis(took).to_string()]
 }
 
 /// Shows a request and its answer. `granted_text` is the word for a yes, and `decided` says that
 /// the phase is over, so that no answer is awaited any more.
-fn request_leaf(question: &Question, granted_text: &str, decided: bool) -> [String; 3] {
-    let to = question.to.to_string();
-    match &question.answer {
+fn request_leaf(request: &Question, granted_text: &str, decided: bool) -> [String; 3] {
+    let to = request.to.to_string();
+    match &request.answer {
         Answered::Open if decided => [to, "no answer".into(), String::new()],
         Answered::Open => [to, "open".into(), String::new()],
         Answered::Reply { verdict, remainder, round_trip, processing_time, counted } => {
-            let mut words = Answer { verdict, remainder: *remainder }.to_string();
+            let mut result = Answer { verdict, remainder: *remainder }.to_string();
             if *verdict == Verdict::Granted {
-                words = words.replacen("granted", granted_text, 1);
+                result = result.replacen("granted", granted_text, 1);
             }
             if *counted == Counted::No {
-                words.push_str(", not counted");
+                result.push_str(", not counted");
             }
             [
                 to,
-                words,
+                result,
                 format!("{} (processed in {})", Millis(*round_trip), Millis(*processing_time)),
             ]
         }
@@ -245,13 +246,13 @@ fn millis(took: Option<Duration>) -> String {
 
 fn draw(f: &mut fmt::Formatter<'_>, branches: &[Branch]) -> fmt::Result {
     let widths = widths(branches.iter().map(|branch| &branch.columns));
-    for (at, branch) in branches.iter().enumerate() {
-        let last = at + 1 == branches.len();
-        row(f, if last { "└─ " } else { "├─ " }, &branch.columns, widths)?;
+    for (index, branch) in branches.iter().enumerate() {
+        let is_last = index + 1 == branches.len();
+        row(f, if is_last { "└─ " } else { "├─ " }, &branch.columns, widths)?;
         let leaf_widths = self::widths(branch.leaves.iter());
-        for (at, leaf) in branch.leaves.iter().enumerate() {
-            let trunk = if last { "   " } else { "│  " };
-            let fork = if at + 1 == branch.leaves.len() { "└─ " } else { "├─ " };
+        for (index, leaf) in branch.leaves.iter().enumerate() {
+            let trunk = if is_last { "   " } else { "│  " };
+            let fork = if index + 1 == branch.leaves.len() { "└─ " } else { "├─ " };
             row(f, &format!("{trunk}{fork}"), leaf, leaf_widths)?;
         }
     }
@@ -267,12 +268,12 @@ fn widths<'a>(rows: impl Iterator<Item = &'a [String; 3]>) -> [usize; 2] {
 
 fn row(
     f: &mut fmt::Formatter<'_>,
-    trunk: &str,
+    prefix: &str,
     columns: &[String; 3],
-    [first, second]: [usize; 2],
+    [name_width, middle_width]: [usize; 2],
 ) -> fmt::Result {
     let [name, middle, end] = columns;
-    let line = format!("{trunk}{name:<first$}  {middle:<second$}  {end}");
+    let line = format!("{prefix}{name:<name_width$}  {middle:<middle_width$}  {end}");
     // An error message may contain line breaks, which would break the tree.
     let line: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     write!(f, "\n{}", line.trim_end())

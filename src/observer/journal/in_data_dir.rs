@@ -67,8 +67,7 @@ impl InDataDir {
 
             let len = len_of(&files.current)?;
             let mut bytes = self.gap_line();
-            // One byte may be needed for a newline, if the file ends in a partly written (torn)
-            // line.
+            // Allow one byte for a newline, in case the file ends in a partly written line.
             let room = shares.plain.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
 

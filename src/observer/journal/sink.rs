@@ -43,8 +43,7 @@ impl RotatingFile {
         Ok((RotatingFile { files, file, shares, archiver: Archiver::default() }, torn))
     }
 
-    /// Moves the previous rotated file into the archive, and makes the current file the rotated
-    /// one.
+    /// Archives the previous rotated file, and makes the current file the rotated one.
     fn rotate(&mut self) -> io::Result<()> {
         let RotatingFile { files, shares, archiver, .. } = self;
         archiver.retire(files, shares.archive, || {

@@ -69,8 +69,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     let mut writer = Writer::new(sink, torn);
     let mut batch = VecDeque::new();
     loop {
-        // Wait for something to do, and take all of it, so that the disk is written without the
-        // lock.
+        // Wait for something to do, and take all of it, to write to the disk without the lock.
         let (flush_number, closed, dropped, snapshots) = {
             let mut state = shared.lock();
             while state.entries.is_empty()

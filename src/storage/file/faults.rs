@@ -61,7 +61,7 @@ struct State {
     name_changes: Vec<BTreeMap<String, usize>>,
     /// The remaining budget until the crash: one per written byte or other operation.
     crash_after: Option<usize>,
-    space: Option<usize>,
+    free_bytes: Option<usize>,
     /// Whether the next sync of a file fails. With `fail_syncs`, every such sync fails.
     fail_sync: bool,
     fail_syncs: bool,
@@ -109,7 +109,7 @@ impl FaultyDisk {
 
     /// Writes fail with `ENOSPC` after that many bytes.
     pub(super) fn fill_up_after(&self, bytes: usize) {
-        self.state.borrow_mut().space = Some(bytes);
+        self.state.borrow_mut().free_bytes = Some(bytes);
     }
 
     /// Fails the next sync. Dirty data may be lost, but the cache still shows it.
@@ -151,12 +151,12 @@ impl FaultyDisk {
 
     /// Simulates a process crash: injected faults end, and the cache keeps its dirty data.
     pub(super) fn kill(&self) {
-        self.repair();
+        self.clear_faults();
     }
 
     /// Simulates a power loss: injected faults end, and the cache is dropped.
     pub(super) fn lose_power(&self, unsynced: Unsynced) {
-        self.repair();
+        self.clear_faults();
         let mut state = self.state.borrow_mut();
         let rng = &mut *self.rng.borrow_mut();
         for inode in &mut state.inodes {
@@ -180,12 +180,12 @@ impl FaultyDisk {
     }
 
     /// Flips bits of one byte, on the disk and in the cache.
-    pub(super) fn flip_bits(&self, name: &str, at: usize, flip: u8) {
+    pub(super) fn flip_bits(&self, name: &str, offset: usize, mask: u8) {
         let mut state = self.state.borrow_mut();
         let inode = state.names[name];
         let inode = &mut state.inodes[inode];
-        inode.durable[at] ^= flip;
-        inode.cached[at] ^= flip;
+        inode.durable[offset] ^= mask;
+        inode.cached[offset] ^= mask;
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
@@ -199,9 +199,9 @@ impl FaultyDisk {
         state.inodes[inode].durable.truncate(len);
     }
 
-    fn repair(&self) {
+    fn clear_faults(&self) {
         let mut state = self.state.borrow_mut();
-        (state.crash_after, state.space, state.fail_sync, state.fail_read_from) =
+        (state.crash_after, state.free_bytes, state.fail_sync, state.fail_read_from) =
             (None, None, false, None);
         state.fail_syncs = false;
     }
@@ -317,12 +317,12 @@ impl BlockFile for FaultyFile {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<usize> {
         let mut len = self.disk.spend(bytes.len())?;
         let mut state = self.disk.state.borrow_mut();
-        if let Some(space) = &mut state.space {
-            if *space == 0 {
+        if let Some(free_bytes) = &mut state.free_bytes {
+            if *free_bytes == 0 {
                 return Err(ErrorKind::StorageFull.into());
             }
-            len = len.min(*space);
-            *space -= len;
+            len = len.min(*free_bytes);
+            *free_bytes -= len;
         }
         if state.short_writes {
             len = len.min(1 + self.disk.rng.borrow_mut().below(100));

@@ -22,7 +22,7 @@ const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Transfer {
     /// The time of the outcome. The span stays open through that instant, to take the link to the
     /// resulting election, or the failed call.
-    ended: Option<Time>,
+    ended_at: Option<Time>,
     /// Whether the election that it caused is known.
     linked: bool,
 }
@@ -36,8 +36,8 @@ impl Transfer {
         cause: TransferCause,
         caller: Option<(&'static str, TraceContext)>,
     ) -> TraceContext {
-        if let Some(before) = trace.open.transfer.take() {
-            trace.tree.end(before, event.at);
+        if let Some(previous) = trace.open.transfer.take() {
+            trace.tree.end(previous, event.at);
         }
 
         let mut plan = trace.plan(event, span::TRANSFER, SpanKind::Internal);
@@ -46,8 +46,8 @@ impl Transfer {
             keys::node("raft.transfer.to", to),
             keys::code("raft.transfer.cause", cause.code()),
         ]);
-        let before = trace.elected_by().map(|(_, election)| (link::PREVIOUS_ELECTION, election));
-        plan.links.extend(before);
+        let previous = trace.elected_by().map(|(_, election)| (link::PREVIOUS_ELECTION, election));
+        plan.links.extend(previous);
         plan.links.extend(caller);
         let key = trace.tree.root(plan);
         trace.open.transfer = Some(key);
@@ -70,7 +70,7 @@ impl Transfer {
         outcome: TransferOutcome,
     ) -> TraceContext {
         let Some(key) = trace.open.transfer else { return trace.add_event(event) };
-        self.ended = Some(event.at);
+        self.ended_at = Some(event.at);
         let log_context = trace.tree.log_context(key);
         trace.tree.set(key, keys::code("raft.transfer.outcome", outcome.code()));
         trace.tree.rename(key, keys::outcome_name(span::TRANSFER, outcome.code()));
@@ -88,12 +88,12 @@ impl Transfer {
         trace.open.transfer.take_if(|key| !tree.is_open(*key));
     }
 
-    /// Ends a transfer whose last instant is over.
+    /// Ends the transfer's span once the clock has moved past the time of its outcome.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
-        if let Some(ended) = self.ended.filter(|ended| *ended != now)
+        if let Some(ended_at) = self.ended_at.filter(|ended_at| *ended_at != now)
             && let Some(key) = trace.open.transfer.take()
         {
-            trace.tree.end(key, ended);
+            trace.tree.end(key, ended_at);
         }
     }
 }
@@ -110,7 +110,7 @@ struct Resigning {
     key: Key,
     since: Time,
     /// The number of `Resign` requests without a reply.
-    waiting: usize,
+    unanswered: usize,
 }
 
 impl Resignation {
@@ -129,7 +129,7 @@ impl Resignation {
     /// Counts an outgoing `Resign`, and returns its parent span.
     pub(super) fn send(&mut self, trace: &mut Trace, event: &Event) -> Key {
         let resigning = self.open(trace, event);
-        resigning.waiting += 1;
+        resigning.unanswered += 1;
         resigning.key
     }
 
@@ -137,24 +137,24 @@ impl Resignation {
         self.current.get_or_insert_with(|| Resigning {
             key: trace.take_transition(event),
             since: event.at,
-            waiting: 0,
+            unanswered: 0,
         })
     }
 
     /// Counts a reply or a failure, and ends the span after the last one.
     pub(super) fn settle_request(&mut self, trace: &mut Trace, at: Time) {
         let Some(resigning) = &mut self.current else { return };
-        resigning.waiting = resigning.waiting.saturating_sub(1);
-        if resigning.waiting == 0 {
+        resigning.unanswered = resigning.unanswered.saturating_sub(1);
+        if resigning.unanswered == 0 {
             trace.tree.end(resigning.key, at);
             self.current = None;
         }
     }
 
-    /// Ends a resignation without receivers, or whose answers do not come.
+    /// Ends the span if no `Resign` was sent, or if the replies have timed out.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let is_over = |resigning: &mut Resigning| {
-            (resigning.waiting == 0 && resigning.since != now)
+            (resigning.unanswered == 0 && resigning.since != now)
                 || now.since(resigning.since) > RESIGN_REPLY_TIMEOUT
         };
         if let Some(Resigning { key, since, .. }) = self.current.take_if(is_over) {

@@ -1,5 +1,5 @@
-//! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap
-//! of more than two intervals.
+//! Records `raft.heartbeat` spans: for sampled rounds of heartbeats, for a new leader's first
+//! round, and for rounds that end a gap of more than two intervals.
 //!
 //! The driver chooses the heartbeats to trace, and reports each stage as a `HeartbeatSample`.
 
@@ -20,6 +20,7 @@ const APPEND: RequestKind = RequestKind::AppendEntries;
 
 #[derive(Debug, Default)]
 pub(super) struct Heartbeats {
+    /// The open span of the current round, the parent of its requests.
     round: Option<Key>,
 }
 
@@ -47,8 +48,8 @@ impl Heartbeats {
                 let offset = clock_offset
                     .map(|offset| KeyValue::new("raft.peer.clock_offset", offset.as_secs_f64()));
                 let verdict = verdict_of(APPEND, verdict);
-                let more = [took].into_iter().chain(offset);
-                if requests.answer(trace, *id, at, verdict, more).is_some() {
+                let attributes = [took].into_iter().chain(offset);
+                if requests.answer(trace, *id, at, verdict, attributes).is_some() {
                     self.end_answered_round(trace, at);
                 }
             }
@@ -60,7 +61,7 @@ impl Heartbeats {
             // On a follower. A valid context means that the leader traces this heartbeat.
             SampleKind::Received { context, ends_gap, .. } => {
                 if context.is_valid() || *ends_gap {
-                    receive(trace, sample);
+                    record_received(trace, sample);
                 }
             }
         }
@@ -76,7 +77,7 @@ impl Heartbeats {
         self.end_round(trace, sample.at);
         let mut plan = plan(trace, sample, span::HEARTBEAT, SpanKind::Internal);
         plan.attributes.push(keys::count("raft.heartbeat.round", number));
-        plan.attributes.extend(gap.map(gap_of));
+        plan.attributes.extend(gap.map(gap_attribute));
         plan.links.extend(trace.elected_by());
         self.round = Some(trace.tree.root(plan));
     }
@@ -102,7 +103,7 @@ impl Heartbeats {
 }
 
 /// Records a received heartbeat as a child of the leader's request span.
-fn receive(trace: &mut Trace, sample: &HeartbeatSample) {
+fn record_received(trace: &mut Trace, sample: &HeartbeatSample) {
     let SampleKind::Received { from, context, verdict, interval, ends_gap, .. } = &sample.kind
     else {
         return;
@@ -111,7 +112,7 @@ fn receive(trace: &mut Trace, sample: &HeartbeatSample) {
     plan.attributes.push(keys::node("raft.peer.id", from));
     plan.attributes.extend(trace.rpc(APPEND));
     plan.attributes.extend(verdict_of(APPEND, verdict));
-    plan.attributes.extend(interval.filter(|_| *ends_gap).map(gap_of));
+    plan.attributes.extend(interval.filter(|_| *ends_gap).map(gap_attribute));
     plan.links.extend(trace.leader_elected_by());
     let key = trace.tree.serve(*context, plan);
     trace.tree.end(key, sample.at);
@@ -123,6 +124,6 @@ fn plan(trace: &Trace, sample: &HeartbeatSample, name: &'static str, kind: SpanK
     plan
 }
 
-fn gap_of(gap: Duration) -> KeyValue {
+fn gap_attribute(gap: Duration) -> KeyValue {
     keys::seconds("raft.heartbeat.gap", gap)
 }

@@ -37,7 +37,7 @@ struct Campaigns {
     refused: BTreeMap<(NodeId, &'static str), u64>,
     unreachable: BTreeSet<NodeId>,
     /// The time of each voter's newest reply, even if it was too late to count.
-    replied: BTreeMap<NodeId, Time>,
+    replied_at: BTreeMap<NodeId, Time>,
 }
 
 /// The wait that ended in the decision to campaign.
@@ -100,7 +100,7 @@ impl Leaderless {
 
     fn may_be_reachable(&self, vote: &Vote, now: Time) -> bool {
         let first_asked = self.detection.as_ref().map(|detection| detection.until);
-        let silent_since = self.campaigns.replied.get(&vote.voter).copied().max(first_asked);
+        let silent_since = self.campaigns.replied_at.get(&vote.voter).copied().max(first_asked);
         match vote.answer {
             VoterAnswer::Failed { .. } => false,
             VoterAnswer::Missing => {
@@ -112,9 +112,9 @@ impl Leaderless {
 
     /// Records a voter that has refused a vote request, or could not be reached.
     pub(super) fn record_reply(&mut self, event: &Event) {
-        let Campaigns { refused, unreachable, replied, .. } = &mut self.campaigns;
+        let Campaigns { refused, unreachable, replied_at, .. } = &mut self.campaigns;
         if let EventKind::ReplyReceived { from, .. } = &event.kind {
-            replied.insert(from.clone(), event.at);
+            replied_at.insert(from.clone(), event.at);
         }
         match &event.kind {
             EventKind::ReplyReceived { from, kind, verdict, counted: Counted::Yes, .. }
@@ -146,8 +146,7 @@ impl Leaderless {
         }
     }
 
-    /// Exports the period from `since` to `event`, which made `leader` known. Returns the span's
-    /// context.
+    /// Exports the period from `since` to `event`, which made `leader` known. Returns its context.
     pub(super) fn end(
         &mut self,
         trace: &mut Trace,

@@ -1,4 +1,4 @@
-//! Records which work each thread is polling, and which it polled recently.
+//! Records which leader work (identified by its `Stamp`) each thread polls, or polled recently.
 //!
 //! `tracing-opentelemetry` starts a span only when it is first entered. So nothing tells the
 //! provider where the root in `spawn(item.instrument(info_span!(parent: None, "item")))` came from,
@@ -29,7 +29,7 @@ struct Poll {
     stamp: Arc<Stamp>,
 }
 
-/// Marks this thread as polling a work, until dropped. Holds the work that was polling this one.
+/// Marks this thread as polling a work, until dropped. Holds the outer work, to restore it.
 pub(super) struct Polling(Option<Arc<Stamp>>);
 
 impl Polling {
@@ -49,12 +49,12 @@ pub(super) fn current() -> Option<Arc<Stamp>> {
 }
 
 pub(super) fn has_polled_work(thread: i64) -> bool {
-    recent(thread).iter().rev().any(|poll| poll.thread == thread)
+    lock_shard(thread).iter().rev().any(|poll| poll.thread == thread)
 }
 
 /// Returns the work that `thread` was polling at `time`.
 pub(super) fn at(thread: i64, time: SystemTime) -> Option<Arc<Stamp>> {
-    let polls = recent(thread);
+    let polls = lock_shard(thread);
     let poll = polls.iter().rfind(|poll| poll.thread == thread && poll.began <= time)?;
     poll.ended.is_none_or(|ended| time < ended).then(|| Arc::clone(&poll.stamp))
 }
@@ -63,7 +63,7 @@ pub(super) fn at(thread: i64, time: SystemTime) -> Option<Arc<Stamp>> {
 fn switch_to(next: Option<Arc<Stamp>>) -> Option<Arc<Stamp>> {
     let thread = THREAD.with(|thread| *thread);
     let now = SystemTime::now();
-    let mut polls = recent(thread);
+    let mut polls = lock_shard(thread);
     if let Some(poll) = polls.iter_mut().rfind(|poll| poll.thread == thread) {
         poll.ended.get_or_insert(now);
     }
@@ -77,11 +77,11 @@ fn switch_to(next: Option<Arc<Stamp>>) -> Option<Arc<Stamp>> {
     CURRENT.replace(next)
 }
 
-fn recent(thread: i64) -> MutexGuard<'static, VecDeque<Poll>> {
+fn lock_shard(thread: i64) -> MutexGuard<'static, VecDeque<Poll>> {
     RECENT[thread as usize % RECENT.len()].lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Parses `ThreadId(7)`, as the layer does: the number has no stable accessor.
+/// Parses `ThreadId(7)`, as `tracing-opentelemetry` does: the number has no stable accessor.
 fn thread_id() -> i64 {
     let text = format!("{:?}", std::thread::current().id());
     text.trim_matches(|it: char| !it.is_ascii_digit()).parse().unwrap_or_default()

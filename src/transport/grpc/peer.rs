@@ -495,8 +495,7 @@ impl Peer {
         }
     }
 
-    /// Tries until the peer is reached. Attempts overlap, so that one that hangs does not delay the
-    /// next.
+    /// Dials until the peer is reached. Attempts overlap, so a hung one does not delay the next.
     async fn dial(self: &Arc<Self>, backoff: &mut Backoff) -> Link {
         let mut attempts = Attempts::default();
         loop {

@@ -8,6 +8,7 @@ use super::super::thinning::recording::{HOUR, LOOPS, MINUTE, Recording, original
 use super::super::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Space};
 use super::*;
 
+/// A size limit at which a journal soon rotates. The archive gets a quarter of it.
 const SMALL: u64 = 256 * 1024;
 
 #[derive(Debug, Clone, Copy)]
@@ -37,7 +38,7 @@ impl Member {
         Member { directory, files, kind, bytes_max, recording: Recording::new(), lines: 0 }
     }
 
-    /// Returns a member that has all three files.
+    /// Returns a member that has a current file, a rotated file and an archive.
     fn with_archive(kind: Kind) -> Member {
         let mut member = Member::new(kind, SMALL);
         member.write(|it| it.idle(HOUR));
@@ -56,7 +57,7 @@ impl Member {
         }
     }
 
-    /// Opens the journal anew, as after a restart, writes the lines, and returns them.
+    /// Opens the journal anew, as after a restart, and writes and returns the lines of `record`.
     fn write(&mut self, record: impl FnOnce(&mut Recording)) -> String {
         record(&mut self.recording);
         let text = std::mem::take(&mut self.recording.text);

@@ -1,8 +1,7 @@
 //! Parses the fields of a journal line that thinning depends on. Other fields, such as durations
 //! and progress, may differ between lines that count as repeats.
 //!
-//! Lines repeat each other if the words that matter have the same hash.
-//!
+//! A line's *kind* is a hash of the words that matter. Lines of one kind repeat each other.
 //! `thinning.rs` decides which lines stay.
 
 use std::borrow::Cow;
@@ -64,7 +63,7 @@ pub(super) struct Line<'a> {
     pub(super) job: Option<Box<Report>>,
 }
 
-/// Each `u32` is a [`key`].
+/// The content of a line. Each `u32` is a hash from [`key`].
 pub(super) enum Body {
     /// The application's status. A busy agent changes it every second, so that counts as no change.
     Status,
@@ -88,9 +87,9 @@ pub(super) enum Body {
 /// A sign of life: the report that a member writes every `interval` nanoseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Sign {
-    /// The term, a key of role and leader, and whether it is exclusive and works.
+    /// The term, a hash of role and leader, `is_exclusive` and `is_working`.
     pub(super) state: (Option<u64>, u32, Option<bool>, Option<bool>),
-    /// The conditions, the lost or slow peers, and why it is idle.
+    /// A hash of the conditions, the lost or slow peers, and the reason for being idle.
     pub(super) health: u32,
     pub(super) has_stalled: bool,
     pub(super) interval: u64,
@@ -222,7 +221,7 @@ impl<'a> Fields<'a> {
         let body = match &report {
             Some(Report::JobAttempt(it)) => Body::Jobs { committed, attempt: Some(attempt(it)) },
             Some(Report::Alive(sign)) => Body::Sign(self.sign(sign)?),
-            // It stays, because a marker must name a process that has run.
+            // Treat it as unknown, which keeps it: a marker must name a process that has run.
             Some(Report::StartFailed(_)) => return None,
             Some(report) => Body::Report { kind: report_kind(report) },
             None if self.jobs_term.is_some() => Body::Jobs { committed, attempt: None },
@@ -259,8 +258,8 @@ impl<'a> Fields<'a> {
         // `peers` has words such as `b=412`. After `=` come codes, or a round trip in microseconds.
         let conditions = sign.conditions.join(" ");
         let mut health = vec![conditions.as_str(), sign.idle.as_deref().unwrap_or_default()];
-        for (peer, known) in sign.peers.iter().filter_map(|word| word.split_once('=')) {
-            for part in known.split(',').filter(|part| *part != "ok") {
+        for (peer, status) in sign.peers.iter().filter_map(|word| word.split_once('=')) {
+            for part in status.split(',').filter(|part| *part != "ok") {
                 match part.parse::<u128>() {
                     Ok(micros) if micros / 1000 < slow_ms => {}
                     Ok(_) => health.extend([peer, "slow"]),

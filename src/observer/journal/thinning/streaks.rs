@@ -12,7 +12,7 @@ use super::{SECOND, key};
 /// The longest pause within a streak. A job that fails every five minutes comes back to one of three
 /// members within this time.
 pub(super) const GAP_MAX: u64 = 20 * 60;
-/// The time at each end of a streak that stays whole.
+/// The time at each end of a streak in which all lines are kept.
 pub(super) const EDGE: u64 = 2 * 60;
 /// The occurrences that stay at the start of a streak, however long they take.
 const FIRST_KEPT: u64 = 10;
@@ -116,8 +116,7 @@ impl Streak {
 }
 
 impl Texts {
-    /// Remembers the hash of a text. Returns `false` if it is known, or exceeds the limit of
-    /// `TEXTS_KEPT`.
+    /// Remembers the hash of a text. Returns `false` if it is known, or exceeds `TEXTS_KEPT`.
     fn add(&mut self, text: u32, now: u64) -> bool {
         let is_full = self.known.len() >= TEXTS_KEPT;
         if self.known.contains(&text) || (is_full && now.abs_diff(self.added_at) < 3600) {

@@ -1,7 +1,7 @@
 //! Decides which lines of one member in one group must stay.
 //!
-//! Lines stay near either end of a streak, and around a break such as a clock step or a missing
-//! sign of life. Times are in nanoseconds.
+//! Lines stay near either end of a streak (a series of lines of one kind), and around a break such
+//! as a clock step or a missing sign of life. Times are in nanoseconds.
 //!
 //! `thinning.rs` calls `add` for each line, then `finish`, and writes the markers.
 
@@ -12,7 +12,7 @@ use super::streaks::{EDGE, StreakId, Streaks};
 use super::{CONTEXT, SECOND, key};
 use crate::reports::Report;
 
-/// The writer reads the clocks again after a step of twice this size. Less is drift.
+/// The smallest clock step; less is drift. The writer rereads the clocks after twice as much.
 const CLOCK_STEP_MIN: u128 = 50_000_000;
 /// The lower bound of `tail_lines` in `finish`, which limits the lines kept at the end of a streak.
 const TAIL_LINES_MIN: usize = 200;
@@ -28,7 +28,7 @@ pub(super) struct Stream {
     vote: Option<(Option<u64>, Option<u32>)>,
     /// The disk and the incarnation of the last line.
     disk: (u32, u64),
-    /// A break has occurred, so the next line is notable.
+    /// A break has occurred, so the next line is *notable*: kept with the lines around it.
     is_interrupted: bool,
 }
 
@@ -89,19 +89,18 @@ impl Stream {
     /// Adds the line with this `number`, and records its kinds in `streaks`.
     pub(super) fn add(&mut self, number: usize, line: &Line<'_>, streaks: &mut Streaks) {
         let mut item = Item::new(number, line);
-        let restart = self.follow(&mut item, line);
+        let restart = self.detect_restart(&mut item, line);
 
-        // Not `||`: `breaks_vote` must record every vote.
-        if self.misses_sign(item.wall) | self.breaks_vote(line) {
+        // Not `||`: `violates_vote_rules` must record every vote.
+        if self.is_sign_late(item.wall) | self.violates_vote_rules(line) {
             self.interrupt();
         }
         item.is_notable = std::mem::take(&mut self.is_interrupted);
 
         for kind in restart.into_iter().chain(self.kind(line, streaks)) {
-            // A line is news if it is early in its streak, or has a new error text.
-            let (streak, is_news) =
+            let (streak, must_keep) =
                 streaks.add(scoped(kind, line), item.wall, line.text.as_deref());
-            item.is_notable |= is_news;
+            item.is_notable |= must_keep;
             item.streaks.push(streak);
             self.ends.insert(streak, (item.wall, number));
         }
@@ -136,7 +135,7 @@ impl Stream {
     }
 
     /// Relates a line to the previous one. Returns the kind of restart between them, if any.
-    fn follow(&mut self, item: &mut Item, line: &Line<'_>) -> Option<u32> {
+    fn detect_restart(&mut self, item: &mut Item, line: &Line<'_>) -> Option<u32> {
         let disk = (key([line.who.disk]), line.who.incarnation);
         let former_disk = std::mem::replace(&mut self.disk, disk);
         let previous = self.items.last()?;
@@ -165,7 +164,7 @@ impl Stream {
     }
 
     /// Whether the next sign of life is more than half an interval late.
-    fn misses_sign(&self, wall: u64) -> bool {
+    fn is_sign_late(&self, wall: u64) -> bool {
         self.sign.is_some_and(|(sign, at)| {
             wall.saturating_sub(at) > sign.interval.saturating_add(sign.interval / 2)
         })
@@ -173,7 +172,7 @@ impl Stream {
 
     /// Whether the term fell, or the vote changed within a term. Both violate safety rules (S4 and
     /// S5), so `hustings check` must see these lines.
-    fn breaks_vote(&mut self, line: &Line<'_>) -> bool {
+    fn violates_vote_rules(&mut self, line: &Line<'_>) -> bool {
         let Body::Event { vote, .. } = line.body else { return false };
         let Some((term, former)) = self.vote.replace((line.term, vote)) else { return false };
         line.term < term || (line.term == term && former.is_some() && vote != former)

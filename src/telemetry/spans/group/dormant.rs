@@ -13,8 +13,7 @@ impl Group {
         // `is_dormant` (`spans/tree.rs`): no span is open, and the last one found no provider.
         // `stays_dormant` first looks for a new provider, so it is used where tracing may begin.
         let is_skipped = match &event.kind {
-            // The log lines about a traced request carry the caller's trace id, even without a
-            // provider.
+            // Log lines of a traced request carry the caller's trace id, even without a provider.
             EventKind::RequestReceived { context, .. } if context.is_valid() => false,
             EventKind::Stopped { .. } => false,
             EventKind::ElectionStarted { .. } => {
