@@ -1,9 +1,9 @@
-//! What `why` says if the evidence begins just before an outage, or ends just after it.
+//! What `why` says if the evidence begins just before an outage.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_of_all_jobs_is_one_incident_wherever_the_evidence_begins_and_ends() {
+async fn successes_before_the_first_sign_of_life_count_as_work() {
     static IS_DOWN: AtomicBool = AtomicBool::new(false);
     fn query() -> Result<(), BoxError> {
         if IS_DOWN.load(Ordering::Relaxed) { Err("no database".into()) } else { Ok(()) }
@@ -25,18 +25,13 @@ async fn an_outage_of_all_jobs_is_one_incident_wherever_the_evidence_begins_and_
 
     IS_DOWN.store(true, Ordering::Relaxed);
     sleep(20 * SECOND).await;
-    IS_DOWN.store(false, Ordering::Relaxed);
 
-    for _ in 0..10 {
-        sleep(3 * SECOND).await;
-        let all = records(&group.journal());
-        let mut evidence = all[skipped..before_outage].to_vec();
-        evidence.retain(|record| !matches!(record.fact, Fact::Alive(_)));
-        evidence.extend_from_slice(&all[before_outage..]);
+    let all = records(&group.journal());
+    let mut evidence = all[skipped..before_outage].to_vec();
+    evidence.retain(|record| !matches!(record.fact, Fact::Alive(_)));
+    evidence.extend_from_slice(&all[before_outage..]);
 
-        let brief = review(&history(evidence).unwrap(), Wanted::Newest).unwrap().brief();
-        assert!(brief.contains("Gap: no work"), "{brief}");
-        assert!(!brief.contains("no success of job consume"), "{brief}");
-        assert!(!brief.contains("from the beginning of the evidence"), "{brief}");
-    }
+    let brief = review(&history(evidence).unwrap(), Wanted::Newest).unwrap().brief();
+    assert!(brief.contains("Gap: no work"), "{brief}");
+    assert!(!brief.contains("from the beginning of the evidence"), "{brief}");
 }

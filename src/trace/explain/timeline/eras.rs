@@ -211,16 +211,16 @@ struct EraBuilders<'h> {
     led: BTreeMap<&'h Name, u64>,
     /// The terms in which a granted vote is recorded.
     voted: BTreeSet<u64>,
-    /// The failed attempts of jobs that precede every sign of a leader. They show no leader by
+    /// The attempts of jobs that precede every sign of a leader. They show no leader by
     /// themselves, because a deposed one may report them in its successor's term.
-    early_failures: Vec<&'h Event>,
+    early_attempts: Vec<&'h Event>,
 }
 
 /// Returns the eras in the order of their terms.
 pub(crate) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let (by_term, present, led, voted) = Default::default();
     let mut builders =
-        EraBuilders { members, by_term, present, led, voted, early_failures: Vec::new() };
+        EraBuilders { members, by_term, present, led, voted, early_attempts: Vec::new() };
     events.iter().filter(|event| event.has_process()).for_each(|event| builders.apply(event));
 
     // Finish the newest first, since an era's successor bounds its end.
@@ -289,10 +289,8 @@ impl<'h> EraBuilders<'h> {
             {
                 Some(me)
             }
-            Fact::JobAttempt(attempt) if self.by_term.is_empty() => {
-                if End::of_failed(attempt).is_some() {
-                    self.early_failures.push(event);
-                }
+            Fact::JobAttempt(_) if self.by_term.is_empty() => {
+                self.early_attempts.push(event);
                 None
             }
             Fact::LeaderKnown { leader } => Some(leader),
@@ -371,13 +369,13 @@ impl<'h> EraBuilders<'h> {
 
     fn builder(&mut self, term: u64, leader: &Name, since: Moment) -> &mut EraBuilder<'h> {
         self.by_term.entry(term).or_insert_with(|| {
-            let mut failures = std::mem::take(&mut self.early_failures);
-            failures.retain(|event| event.node() == leader && event.record.term == Some(term));
+            let mut attempts = std::mem::take(&mut self.early_attempts);
+            attempts.retain(|event| event.node() == leader && event.record.term == Some(term));
 
-            let since = failures.first().map_or(since, |first| since.min(first.at));
+            let since = attempts.first().map_or(since, |first| since.min(first.at));
             let mut era = Era::new(term, leader, since);
-            for failure in failures {
-                era.runs.apply(since, failure.at, &failure.record.fact);
+            for attempt in attempts {
+                era.runs.apply(since, attempt.at, &attempt.record.fact);
             }
             EraBuilder { era, own: since, heard: BTreeMap::new(), lost: BTreeMap::new() }
         })

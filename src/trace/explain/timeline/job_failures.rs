@@ -245,13 +245,9 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
         let mut meanwhile = later.iter().take_while(|(at, _)| *at < failing.until);
 
         // Jobs that share a fault begin to fail, and recover, one after the other. So the success
-        // of a job that fails too counts only far from both ends. A continuous job may have
-        // recovered right after its last failure.
-        let until = match failing.failures.last() {
-            Some((_, last)) if failing.is_continuous => last.until.after(BACKOFF_MAX),
-            _ => failing.until,
-        };
-        let is_midway = |at: Moment| at.since(failing.from).min(until.since(at)) > 2 * BACKOFF_MAX;
+        // of a job that fails too counts only far from both ends.
+        let is_midway =
+            |at: Moment| at.since(failing.from).min(failing.until.since(at)) > 2 * BACKOFF_MAX;
         failing.is_alone = meanwhile.any(|(at, job)| !fails_too(job) || is_midway(*at))
             || failing.saw_progress(progress);
     }

@@ -169,9 +169,7 @@ impl Runs {
                 return run.add_progress(at.before(*lasted), at);
             }
             // The records begin during a run, which a success shows before any sign of life does.
-            Fact::JobAttempt(attempt)
-                if self.known.is_none() && attempt.ending() == JobOutcome::Succeeded =>
-            {
+            Fact::JobAttempt(attempt) if self.known.is_none() && attempt.has_succeeded() => {
                 self.unrecorded.push((known, at));
                 self.open(at, false);
                 self.apply_attempt(at, attempt);
