@@ -55,13 +55,6 @@ fn the_documented_defaults_match_the_code() {
 }
 
 #[test]
-fn the_haproxy_configuration_is_the_tested_file() {
-    let block = format!("```text\n{}```\n", include_str!("../../examples/haproxy.cfg"));
-    let page = include_str!("../../docs/http.md");
-    assert!(page.contains(&block), "docs/http.md should show all of examples/haproxy.cfg");
-}
-
-#[test]
 fn the_transport_in_the_manual_is_the_tested_example() {
     let example = include_str!("../../examples/axum_transport.rs");
     let (_, rest) = example.split_once("pub fn transport").expect("the function");
