@@ -15,8 +15,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tokio::time::Instant;
 
-/// A start whose future is dropped when the driver has reported already leaves no member behind:
-/// its lock is free again.
+/// The `start` future is dropped after the driver has begun to run. The member must stop and
+/// release the lock on its data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_that_is_dropped_leaves_nothing_running() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -24,15 +24,17 @@ async fn a_start_that_is_dropped_leaves_nothing_running() {
     let member = || builder(&network, 1, 0).data_dir(directory.path());
     let recorder = Recorder::default();
     let mut start = Box::pin(member().observer(recorder.clone()).start());
-    let polled =
+    let is_pending =
         std::future::poll_fn(|context| Poll::Ready(start.as_mut().poll(context).is_pending()))
             .await;
-    assert!(polled, "it starts on a thread of its own");
+    assert!(is_pending, "it starts on a thread of its own");
     until("the driver runs", || recorder.saw(|_| true)).await;
+
     drop(start);
-    let again = patiently(member().start()).await.expect("it waits for the one that leaves");
-    patiently(again.campaign()).await.expect("it leads");
-    // One that does not leave is told for what it is.
+    let restarted = patiently(member().start()).await.expect("it waits for the one that leaves");
+    patiently(restarted.campaign()).await.expect("it leads");
+
+    // While a member does hold the directory, a start fails with an error that says so.
     let refused = patiently(member().start()).await.expect_err("it is in use");
     assert!(
         matches!(refused, StartError::Storage(_))
@@ -55,8 +57,8 @@ const CALLS: [&str; 10] = [
     "shutdown",
 ];
 
-async fn call(what: &str, elector: &Elector, lead: &Leadership) {
-    match what {
+async fn call(call_name: &str, elector: &Elector, lead: &Leadership) {
+    match call_name {
         "campaign" => drop(elector.campaign().await),
         "resign" => drop(elector.resign().await),
         "transfer_to" => drop(elector.transfer_to(None).await),
@@ -74,7 +76,7 @@ async fn call(what: &str, elector: &Elector, lead: &Leadership) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_returns_when_the_driver_is_dropped() {
     let mut calls = tokio::task::JoinSet::new();
-    for what in CALLS {
+    for call_name in CALLS {
         calls.spawn(async move {
             let network = MemoryNetwork::new(1);
             let runtime =
@@ -87,19 +89,22 @@ async fn every_call_returns_when_the_driver_is_dropped() {
                 builder(&network, 3, 2).start().await.expect("it starts"),
             ];
             let lead = patiently(elector.campaign()).await.expect("it leads");
-            // So that nothing is answered which needs the others.
+
+            // Keeps the calls that need a quorum pending.
             network.isolate(&node(0), &[node(0), node(1), node(2)]);
-            let mut pending = Box::pin(call(what, &elector, &lead));
+            let mut pending = Box::pin(call(call_name, &elector, &lead));
             let answered =
                 tokio::time::timeout(Duration::from_millis(20), &mut pending).await.is_ok();
+
             runtime.shutdown_background();
             if !answered {
                 patiently(pending).await;
             }
+
             patiently(elector.stopped()).await;
-            patiently(call(what, &elector, &lead)).await;
+            patiently(call(call_name, &elector, &lead)).await;
             let ended = patiently(elector.while_leader(async |_| Ok(()))).await;
-            assert!(matches!(ended, Err(LeadError::Stopped)), "{what}: {ended:?}");
+            assert!(matches!(ended, Err(LeadError::Stopped)), "{call_name}: {ended:?}");
         });
     }
     patiently(calls.join_all()).await;
@@ -109,7 +114,7 @@ async fn every_call_returns_when_the_driver_is_dropped() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_returns_after_a_driver_stall() {
     let mut calls = tokio::task::JoinSet::new();
-    for what in CALLS {
+    for call_name in CALLS {
         calls.spawn(async move {
             let (network, brake) = (MemoryNetwork::new(1), Brake::default());
             let electors = members_with(&network, 3, |at, builder| {
@@ -122,17 +127,20 @@ async fn every_call_returns_after_a_driver_stall() {
             })
             .await;
             let lead = patiently(electors[0].campaign()).await.expect("it leads");
+
             brake.set(true);
             let elector = electors[0].clone();
             let write = tokio::spawn(async move { elector.proclaim("y").await });
             until("the driver stands", || brake.is_blocking()).await;
-            let mut pending = Box::pin(call(what, &electors[0], &lead));
+
+            let mut pending = Box::pin(call(call_name, &electors[0], &lead));
             let answered =
                 tokio::time::timeout(Duration::from_millis(800), &mut pending).await.is_ok();
+
             brake.set(false);
             if !answered {
-                match what {
-                    // The next leadership is another's, while that one contends.
+                match call_name {
+                    // Another member may lead next, so this call need not return.
                     "campaign" => drop(tokio::time::timeout(Duration::from_secs(1), pending).await),
                     _ => patiently(pending).await,
                 }
@@ -143,8 +151,8 @@ async fn every_call_returns_after_a_driver_stall() {
     patiently(calls.join_all()).await;
 }
 
-/// On the caller's runtime, which was blocked beyond the lease: what is asked right after is
-/// answered.
+/// The driver shares the caller's runtime, which is blocked for longer than the lease. A call made
+/// right afterwards must not hang.
 #[test]
 fn calls_after_a_blocked_runtime_lost_the_lease_return_errors() {
     let runtime =
@@ -161,8 +169,10 @@ fn calls_after_a_blocked_runtime_lost_the_lease_return_errors() {
                 electors.push(builder.start().await.expect("it starts"));
             }
             let lead = patiently(electors[0].campaign()).await.expect("it leads");
+
             network.isolate(&node(0), &[node(0), node(1), node(2)]);
             std::thread::sleep(Duration::from_millis(1000));
+
             match transfers {
                 true => {
                     drop(patiently(electors[0].transfer_to(None)).await.expect_err("it is alone"));
@@ -177,8 +187,8 @@ fn calls_after_a_blocked_runtime_lost_the_lease_return_errors() {
     });
 }
 
-/// Gives an order from inside the work, and says what came of it.
-async fn order(call: &str, elector: &Elector, lead: &Leadership) -> &'static str {
+/// Makes the named call from inside the work, and returns its outcome or error code.
+async fn call_from_work(call: &str, elector: &Elector, lead: &Leadership) -> &'static str {
     let transferred = match call {
         "resign" => return elector.resign().await.err().map_or("done", |error| error.code()),
         "shutdown" => {
@@ -202,19 +212,19 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
         ("shutdown", "returned"),
     ] {
         let electors = virtual_time::members(&MemoryNetwork::new(1), 3).await;
-        let (said, mut hears) = tokio::sync::mpsc::unbounded_channel();
+        let (outcome_tx, mut outcome_rx) = tokio::sync::mpsc::unbounded_channel();
         let elector = electors[0].clone();
         let task = tokio::spawn(async move {
             let work = |lead: Leadership| {
-                let (said, inside) = (said.clone(), elector.clone());
+                let (outcome_tx, inside) = (outcome_tx.clone(), elector.clone());
                 async move {
                     loop {
-                        match order(call, &inside, &lead).await {
+                        match call_from_work(call, &inside, &lead).await {
                             // No follower may be waiting to lead yet.
                             "no_successor" | "called_off" => {
                                 tokio::time::sleep(Duration::from_millis(5)).await;
                             }
-                            outcome => break said.send(outcome).unwrap_or_default(),
+                            outcome => break outcome_tx.send(outcome).unwrap_or_default(),
                         }
                     }
                     Ok(())
@@ -222,27 +232,32 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
             };
             elector.while_leader(work).await
         });
+
         if call.ends_with("transfer") {
             until("its work runs", || electors[0].leadership().is_some()).await;
             let successor = electors[1].clone();
             tokio::spawn(async move { successor.campaign().await });
         }
-        assert_eq!(patiently(hears.recv()).await, Some(expected), "{call}");
+
+        assert_eq!(patiently(outcome_rx.recv()).await, Some(expected), "{call}");
         task.abort();
     }
 }
 
-/// A hand-over that is awaited while the leadership is held waits for itself, and no longer than
-/// the drain limit.
+/// A handover waits for the `Leadership` to be dropped. Awaiting it while holding that handle would
+/// deadlock without the drain limit.
 #[tokio::test]
 async fn a_hand_over_awaited_by_the_holder_ends_at_the_drain_limit() {
     let network = MemoryNetwork::new(1);
     let limit = Duration::from_millis(200);
     let electors = virtual_time::members_with(&network, 3, |_, it| it.drain_limit(limit)).await;
     let (_, lead) = first_to_lead(&electors).await;
+
     let began = Instant::now();
     let handed_over = patiently(lead.transfer_to(None)).await;
+
     assert!(handed_over.is_err() && !lead.is_valid());
-    // Two election timeouts beyond it, and a busy machine.
+
+    // Allows for the drain limit, two election timeouts and a busy machine.
     assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
 }

@@ -37,7 +37,7 @@ fn in_memory(network: &MemoryNetwork, group: &str, name: &str) -> ElectorBuilder
     virtual_time::apply(builder).volatile().timing(timing()).transport(transport)
 }
 
-/// As soon as there is one: lines are written on a thread of their own.
+/// Waits for at least one such line, because lines are written on another thread.
 async fn wait_for_lines(group: &str, node: &str, name: &str) -> Vec<Line> {
     until(name, || !logged(group, node, name).is_empty()).await;
     logged(group, node, name)
@@ -55,6 +55,7 @@ async fn lines_need_no_telemetry_and_are_written_once_with_it() {
         [&plain, &traced].iter().all(|elector| elector.view().leader.is_some())
     })
     .await;
+
     for node in ["a", "b"] {
         let started = wait_for_lines("lines", node, "raft.started").await;
         assert_eq!(started.len(), 1, "{started:?}");
@@ -64,13 +65,13 @@ async fn lines_need_no_telemetry_and_are_written_once_with_it() {
             "nobody stands still before the start"
         );
     }
+
     plain.shutdown().await;
     traced.shutdown().await;
     assert_eq!(logged("lines", "a", "raft.stopped").len(), 1);
 }
 
-/// Two of three are gone: one WARN that says what is with each, and no flood of lines while it
-/// lasts.
+/// Two of three members stop. The survivor's warning gives the cause for each of them.
 #[tokio::test]
 async fn an_unreachable_quorum_logs_one_warning_and_few_other_lines() {
     log::start();
@@ -83,9 +84,11 @@ async fn an_unreachable_quorum_logs_one_warning_and_few_other_lines() {
         .await;
     until("one waits for work", || electors.iter().any(|elector| !elector.conditions().is_empty()))
         .await;
+
     for elector in &electors[1..] {
         elector.shutdown().await;
     }
+
     let a = &electors[0];
     let no_quorum =
         || a.conditions().into_iter().find(|condition| condition.kind == ConditionKind::NoQuorum);
@@ -94,56 +97,69 @@ async fn an_unreachable_quorum_logs_one_warning_and_few_other_lines() {
     assert_eq!(condition.peers.len(), 2, "{condition}");
     assert!(condition.peers.iter().all(|peer| peer.cause != PeerCause::Untried), "{condition}");
 
-    // Two campaigns are told in full, and the log may lag behind: a dozen would be seventy lines.
+    // Only two campaigns are logged in full, and their lines may arrive late. A dozen would take
+    // seventy lines.
     let campaigns = || logged("quorum", "a", "raft.election.started").len();
     let (before, lines) = (campaigns(), logged("quorum", "a", "").len());
     until("a dozen more campaigns", || campaigns() > before + 12).await;
     let later = logged("quorum", "a", "").split_off(lines);
-    let loud: Vec<_> = later.iter().filter(|line| line.level <= Level::INFO).collect();
-    assert!(loud.len() <= 18, "{loud:#?}");
-    let told = logged("quorum", "a", "raft.condition");
-    let told: Vec<_> = told.iter().filter(|line| line.field("condition") == "no_quorum").collect();
-    assert_eq!(told.iter().filter(|line| line.field("stage") == "began").count(), 1, "{told:#?}");
-    assert_eq!(told[0].level, Level::WARN);
+    let info_or_above: Vec<_> = later.iter().filter(|line| line.level <= Level::INFO).collect();
+    assert!(info_or_above.len() <= 18, "{info_or_above:#?}");
+
+    let condition_lines = logged("quorum", "a", "raft.condition");
+    let condition_lines: Vec<_> =
+        condition_lines.iter().filter(|line| line.field("condition") == "no_quorum").collect();
+    assert_eq!(
+        condition_lines.iter().filter(|line| line.field("stage") == "began").count(),
+        1,
+        "{condition_lines:#?}"
+    );
+    assert_eq!(condition_lines[0].level, Level::WARN);
     assert!(
-        told[0].field("message").contains("b: ") && told[0].field("message").contains("c: "),
-        "{told:?}"
+        condition_lines[0].field("message").contains("b: ")
+            && condition_lines[0].field("message").contains("c: "),
+        "{condition_lines:?}"
     );
 
-    // One comes back, and that is said, too.
+    // One member returns, and the end of the condition is logged.
     let b = in_memory(&network, "quorum", "b").start().await.expect("it starts");
     until("the condition is over", || no_quorum().is_none()).await;
     until("that is said", || {
-        let told = logged("quorum", "a", "raft.condition");
-        told.iter().any(|line| {
+        let condition_lines = logged("quorum", "a", "raft.condition");
+        condition_lines.iter().any(|line| {
             line.field("stage") == "ended"
                 && line.field("condition") == "no_quorum"
                 && line.level == Level::INFO
         })
     })
     .await;
+
     b.shutdown().await;
     a.shutdown().await;
 }
 
-/// At the first start each member that is missing is named, with its address and the cause.
 #[tokio::test]
 async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
     log::start();
-    let (own, gone) = (ports::free(), ports::free());
+    let (own, closed_address) = (ports::free(), ports::free());
     let directory = tempfile::tempdir().expect("a directory");
     let a = Elector::builder()
         .cluster("conditions")
         .group("waits")
         .node("a")
         .listen(own.clone())
-        .peers([("a", own), ("b", gone.clone()), ("c", "no-such-host.invalid:7300".to_owned())])
+        .peers([
+            ("a", own),
+            ("b", closed_address.clone()),
+            ("c", "no-such-host.invalid:7300".to_owned()),
+        ])
         .insecure()
         .data_dir(directory.path())
         .timing(timing())
         .start()
         .await
         .expect("it starts");
+
     let cause = |name: &str| {
         let waits = a
             .conditions()
@@ -153,18 +169,29 @@ async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
     };
     until("it waits", || cause("b").is_some()).await;
     let b = cause("b").expect("it lasts");
-    assert_eq!((b.address.as_deref(), &b.cause), (Some(gone.as_str()), &PeerCause::Refused));
-    // How long a resolver takes is its own affair: the line that is repeated says it.
+    assert_eq!(
+        (b.address.as_deref(), &b.cause),
+        (Some(closed_address.as_str()), &PeerCause::Refused)
+    );
+
+    // Name resolution can be slow, so the first log line may not have c's cause yet.
     until("the name is known not to resolve", || {
         cause("c").is_some_and(|c| c.cause == PeerCause::Unresolved)
     })
     .await;
-    let told = wait_for_lines("waits", "a", "raft.condition").await;
-    assert_eq!((told[0].level, told[0].field("condition")), (Level::WARN, "waits_for_members"));
-    assert!(
-        told[0].field("message").contains(&format!("b ({gone}): connection refused")),
-        "{told:?}"
+
+    let condition_lines = wait_for_lines("waits", "a", "raft.condition").await;
+    assert_eq!(
+        (condition_lines[0].level, condition_lines[0].field("condition")),
+        (Level::WARN, "waits_for_members")
     );
+    assert!(
+        condition_lines[0]
+            .field("message")
+            .contains(&format!("b ({closed_address}): connection refused")),
+        "{condition_lines:?}"
+    );
+
     a.shutdown().await;
 }
 
@@ -193,6 +220,7 @@ fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
             tables.last_mut().expect("a table").push(code);
         }
     }
+
     let sorted = |codes: Vec<&str>| {
         codes.into_iter().map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
     };
@@ -204,8 +232,8 @@ fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
     assert_eq!(sorted(alarms), sorted(Alarm::ALL.iter().map(|alarm| alarm.code()).collect()));
 }
 
-/// The shutdown that most write first: nobody polls the work that it waits for. It says so, and
-/// what to do.
+/// A common mistake is to await `shutdown` without polling the work that it waits for. That gets a
+/// warning, and a normal drain an info line.
 #[tokio::test]
 async fn a_shutdown_that_waits_for_work_logs_the_reason() {
     log::start();
@@ -219,7 +247,8 @@ async fn a_shutdown_that_waits_for_work_logs_the_reason() {
             std::future::pending()
         }));
         tokio::select! { _ = &mut work => panic!("it has no end"), () = begun.notified() => {} }
-        let said = async {
+
+        let reason_logged = async {
             until("it says why", || {
                 let lines = logged(group, "a", "");
                 let (level, why) = if polls {
@@ -231,8 +260,9 @@ async fn a_shutdown_that_waits_for_work_logs_the_reason() {
             })
             .await;
         };
+
         tokio::select! {
-            () = said => {}
+            () = reason_logged => {}
             () = elector.shutdown() => panic!("it waits for the work"),
             _ = &mut work, if polls => panic!("it has no end"),
         }
@@ -243,17 +273,19 @@ async fn a_shutdown_that_waits_for_work_logs_the_reason() {
 #[tokio::test]
 async fn only_a_drain_that_drops_work_warns() {
     log::start();
-    for (group, job) in [("finishes", 1500), ("overruns", 3_600_000)] {
+    for (group, job_ms) in [("finishes", 1500), ("overruns", 3_600_000)] {
         let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
         let builder = builder.timing(steady()).drain_limit(Duration::from_secs(3));
         let (elector, begun) =
             (builder.start().await.expect("it starts"), tokio::sync::Notify::new());
         let work = async |lead: hustings::elector::Leadership| loop {
             begun.notify_one();
-            tokio::time::sleep(Duration::from_millis(job)).await;
+            tokio::time::sleep(Duration::from_millis(job_ms)).await;
             lead.sleep(Duration::from_secs(60)).await?;
         };
+
         elector.while_leader_until(begun.notified(), work).await.expect("an orderly end");
+
         let lines = logged(group, "a", "");
         let warnings =
             lines.iter().filter(|line| line.level <= Level::WARN).map(|line| line.field("message"));
@@ -267,6 +299,7 @@ async fn only_a_drain_that_drops_work_warns() {
             ),
         }
     }
+
     let is_failure = |line: &Line| line.target == TARGET && line.field("error") == "shutting_down";
     assert!(log::lines(is_failure).is_empty());
 }
@@ -275,18 +308,20 @@ async fn only_a_drain_that_drops_work_warns() {
 #[tokio::test]
 async fn dropping_a_leader_without_shutdown_logs_the_lease_wait() {
     log::start();
-    for leaves in [true, false] {
-        let group = if leaves { "left" } else { "dropped" };
+    for shuts_down in [true, false] {
+        let group = if shuts_down { "left" } else { "dropped" };
         let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
         let elector = builder.start().await.expect("it starts");
         until("it leads", || elector.view().role == Role::Leader).await;
-        if leaves {
+
+        if shuts_down {
             elector.shutdown().await;
         }
         drop(elector);
-        let told = logged(group, "a", "")
+
+        let is_logged = logged(group, "a", "")
             .iter()
             .any(|line| line.field("message").contains("wait for the lease to expire"));
-        assert_eq!(told, !leaves);
+        assert_eq!(is_logged, !shuts_down);
     }
 }

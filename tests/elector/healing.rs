@@ -46,8 +46,8 @@ async fn wait_for_disk_state(leader: &Elector, at: usize, wanted: DiskState) {
     .await;
 }
 
-/// One failed sync on a follower. With another member down its vote is needed, and it is there
-/// again without a restart.
+/// A follower's storage fails and recovers without a restart. Then the leader dies, so that the
+/// follower's vote is needed.
 #[tokio::test]
 async fn a_follower_votes_again_after_its_storage_recovers() {
     for call in [Call::Save, Call::Settle] {
@@ -56,6 +56,7 @@ async fn a_follower_votes_again_after_its_storage_recovers() {
         let leader = cluster.leader().await;
         let [faulty, other] = [(leader + 1) % 3, (leader + 2) % 3];
         let lead = cluster.electors[leader].campaign().await.expect("it leads");
+
         disks.faults[faulty].set(&[call, Call::StartOver], Fault::Fails);
         cluster.electors[leader].proclaim("x").await.expect("the others hold it");
         wait_for_health(&cluster.electors[faulty], Health::StorageFailed).await;
@@ -69,7 +70,7 @@ async fn a_follower_votes_again_after_its_storage_recovers() {
         assert!(disks.faults[faulty].started_over() >= 1, "by starting over, and in no other way");
         wait_for_disk_state(&cluster.electors[leader], faulty, DiskState::Good).await;
 
-        // Two are left, and one of them is the one that failed.
+        // The two survivors include the member whose storage had failed.
         drop(lead);
         cluster.network.kill(&node(leader));
         let next = leader_among(&cluster.electors, &[faulty, other]).await;
@@ -78,26 +79,27 @@ async fn a_follower_votes_again_after_its_storage_recovers() {
     }
 }
 
-/// V9: a leader whose write fails gives way, and follows once its disk is well again.
+/// Rule V9.
 #[tokio::test]
 async fn a_leader_whose_storage_fails_steps_down_and_follows_after_recovery() {
     let disks = Disks::new();
     let cluster = Cluster::start_with(3, |at, builder| disks.attach(at, builder)).await;
     let leader = cluster.leader().await;
     let lead = cluster.electors[leader].campaign().await.expect("it leads");
+
     disks.faults[leader].set(&[Call::Save], Fault::Fails);
     let _ = cluster.electors[leader].proclaim("x").await;
     lead.lost().await;
     drop(lead);
     leader_among(&cluster.electors, &cluster.others(leader)).await;
+
     disks.faults[leader].clear();
     wait_for_health(&cluster.electors[leader], Health::Serving).await;
     let follows = async || (cluster.electors[leader].view().role == Role::Follower).then_some(());
     until_told("it follows", follows).await;
 }
 
-/// A write that hangs for ever holds up no shutdown for longer than the drain limit and the two
-/// seconds after it.
+/// A hung write delays the shutdown by at most the drain limit plus two seconds.
 #[tokio::test]
 async fn a_hung_disk_does_not_hang_the_shutdown() {
     let disks = Disks::new();
@@ -106,10 +108,13 @@ async fn a_hung_disk_does_not_hang_the_shutdown() {
     let leader = cluster.leader().await;
     let faulty = (leader + 1) % 3;
     let lead = cluster.electors[leader].campaign().await.expect("it leads");
+
     disks.faults[faulty].set(&[Call::Save], Fault::Hangs);
     cluster.electors[leader].proclaim("x").await.expect("the others hold it");
+
     tokio::time::timeout(PATIENCE, cluster.electors[faulty].shutdown()).await.expect("it gives up");
     assert_eq!(cluster.electors[faulty].health(), Health::Stopped);
+
     disks.faults[faulty].clear();
     drop(lead);
 }

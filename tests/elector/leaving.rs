@@ -1,5 +1,4 @@
-//! How work and programs end: the others lose nothing by it, and nobody waits for what nobody
-//! polls.
+//! How work and members end: exits, signals, failures, dropped futures and stalled work.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,10 +16,10 @@ use crate::support::electors::{builder, node};
 use crate::support::virtual_time::{self, members, members_with};
 use crate::support::waiting::{patiently, until};
 
-/// Works until it should end, whenever this member leads.
-async fn contend(elector: Elector, works: Arc<AtomicUsize>) {
+/// Runs work whenever this member leads, and counts its starts.
+async fn contend(elector: Elector, starts: Arc<AtomicUsize>) {
     let work = |lead: Leadership| {
-        works.fetch_add(1, Ordering::SeqCst);
+        starts.fetch_add(1, Ordering::SeqCst);
         async move {
             lead.lost().await;
             Ok(())
@@ -29,16 +28,17 @@ async fn contend(elector: Elector, works: Arc<AtomicUsize>) {
     let _ = elector.while_leader(work).await;
 }
 
-/// E4: a `main` that returns right after `while_leader`, and takes the driver with it, has told the
-/// others that it resigned: its successor owes nobody a promise.
+/// E4: `main` returns right after `while_leader`, which drops the driver. The resignation must have
+/// reached the others by then, so that the successor need not wait for the old lease.
 #[test]
 fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
     let network = MemoryNetwork::new(1);
-    // An order that is only given is lost with the process.
+
+    // With this delay, a resignation that was only queued would be lost at the exit.
     network.shape_all(|link| link.delay = Duration::from_millis(15)..Duration::from_millis(20));
-    let others = tokio::runtime::Runtime::new().expect("a runtime");
+    let peer_runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let barriers: Arc<Mutex<Vec<Duration>>> = Arc::default();
-    let electors = others.block_on(async {
+    let electors = peer_runtime.block_on(async {
         let mut electors = Vec::new();
         for at in 1..3 {
             let barriers = barriers.clone();
@@ -53,15 +53,16 @@ fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
         }
         electors
     });
-    let works = Arc::default();
-    let program =
+
+    let starts = Arc::default();
+    let main_runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    program.block_on(async {
+    main_runtime.block_on(async {
         let elector =
             builder(&network, 3, 0).on_current_runtime().start().await.expect("it starts");
         let work = async |_: Leadership| {
             for elector in &electors {
-                others.spawn(contend(elector.clone(), Arc::clone(&works)));
+                peer_runtime.spawn(contend(elector.clone(), Arc::clone(&starts)));
             }
             let follow = || {
                 electors.iter().all(|elector| elector.view().leader == Some(node(0))).then_some(())
@@ -72,15 +73,16 @@ fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
         };
         patiently(elector.while_leader(work)).await.expect("it finishes");
     });
-    drop(program);
+
+    drop(main_runtime);
     network.kill(&node(0));
-    others.block_on(until("another works", || works.load(Ordering::SeqCst) > 0));
+
+    peer_runtime.block_on(until("another works", || starts.load(Ordering::SeqCst) > 0));
     let barriers = barriers.lock().expect("unpoisoned").clone();
     assert_eq!(barriers.first(), Some(&Duration::ZERO), "{barriers:?}");
 }
 
-/// Work that is told to stop is polled until it has ended, and the member leaves: `Ok`, however the
-/// work ended.
+/// After the signal, the work is polled to its end. The result is `Ok` even if the work fails then.
 #[tokio::test]
 async fn a_signal_ends_the_work_and_then_the_member() {
     for fails in [false, true] {
@@ -97,29 +99,32 @@ async fn a_signal_ends_the_work_and_then_the_member() {
                 if fails { Err("it was disturbed".into()) } else { Ok(()) }
             }
         };
+
         patiently(electors[0].while_leader_until(begun.notified(), work))
             .await
             .expect("a clean end");
+
         assert!(cleaned.load(Ordering::SeqCst), "nobody polled the work");
         assert_eq!(electors[0].health(), Health::Stopped);
-        let works = Arc::default();
-        tokio::spawn(contend(electors[1].clone(), Arc::clone(&works)));
-        until("another works", || works.load(Ordering::SeqCst) > 0).await;
+
+        let starts = Arc::default();
+        tokio::spawn(contend(electors[1].clone(), Arc::clone(&starts)));
+        until("another works", || starts.load(Ordering::SeqCst) > 0).await;
     }
 }
 
-/// One that does not lead leaves at the signal, too.
 #[tokio::test]
 async fn a_signal_ends_a_member_that_does_not_lead() {
     let network = MemoryNetwork::new(1);
     let alone = virtual_time::builder(&network, 3, 0).start().await.expect("it starts");
     let work = |_: Leadership| async { panic!("nobody elects it") };
+
     patiently(alone.while_leader_until(async {}, work)).await.expect("a clean end");
     assert_eq!(alone.health(), Health::Stopped);
 }
 
-/// Work that fails begins again, on whichever member; what gives up does not, and what finishes is
-/// finished.
+/// Failed work is retried on any member. Success or `GiveUp` ends that member's
+/// `while_leader_until`.
 #[tokio::test]
 async fn failed_work_begins_again_unless_it_gives_up() {
     let network = MemoryNetwork::new(1);
@@ -143,11 +148,13 @@ async fn failed_work_begins_again_unless_it_gives_up() {
             elector.while_leader_until(std::future::pending::<()>(), work).await
         });
     }
+
     patiently(members.join_next())
         .await
         .expect("three")
         .expect("no panic")
         .expect("the sixth run finishes");
+
     let given_up = patiently(members.join_next())
         .await
         .expect("two")
@@ -157,19 +164,20 @@ async fn failed_work_begins_again_unless_it_gives_up() {
         matches!(&given_up, LeadError::Work(why) if why.to_string().contains("schema")),
         "{given_up}"
     );
+
     until("the last one has left", || {
         (electors.iter().filter(|elector| elector.health() == Health::Stopped).count() == 2)
             .then_some(())
     })
     .await;
-    // It may have been elected with the last vote of the one that left.
+
+    // The remaining member may lead briefly, elected by a member that then left.
     until("one of three is no quorum", || {
         electors.iter().all(|elector| elector.view().role != Role::Leader).then_some(())
     })
     .await;
 }
 
-/// A shutdown elsewhere is a clean end as well.
 #[tokio::test]
 async fn a_shutdown_from_another_handle_ends_while_leader_until_cleanly() {
     let network = MemoryNetwork::new(1);
@@ -182,19 +190,21 @@ async fn a_shutdown_from_another_handle_ends_while_leader_until_cleanly() {
             Ok(())
         }
     };
+
     patiently(elector.while_leader_until(std::future::pending::<()>(), work))
         .await
         .expect("a clean end");
 }
 
-/// A guard on its way to a campaign that is dropped costs no leadership: nobody held it, and the
-/// next one who asks gets it.
+/// A `Leadership` that was sent to a dropped `campaign` was never held. The member does not resign,
+/// and the next `campaign` gets the same term.
 #[tokio::test]
 async fn a_campaign_that_is_dropped_keeps_the_leadership() {
     let network = MemoryNetwork::new(1);
     let elector = members(&network, 1).await.remove(0);
     let first = patiently(elector.campaign()).await.expect("it leads").fence();
-    // Polled once, and dropped when the guard has come, which nobody took.
+
+    // Polls once to register the call, and never takes its result.
     let mut dropped = Box::pin(elector.campaign());
     std::future::poll_fn(|context| {
         let _ = dropped.as_mut().poll(context);
@@ -203,9 +213,11 @@ async fn a_campaign_that_is_dropped_keeps_the_leadership() {
     .await;
     let leads_again = || Some(elector.view()).filter(|view| view.works && view.term > first.term());
     let term = until("it works for whoever waits", leads_again).await.term;
+
     drop(dropped);
     until("nobody works", || !elector.view().works).await;
     assert_eq!((elector.view().role, elector.view().term), (Role::Leader, term));
+
     let next = patiently(elector.campaign()).await.expect("it leads");
     assert!(next.fence().term() == term && next.is_valid());
 }
@@ -221,21 +233,23 @@ async fn a_member_that_was_dropped_can_be_started_again_at_once() {
     }
 }
 
-/// A program that this process has just begun holds for a moment what it has inherited.
+/// A child process that was just forked briefly holds the lock that it inherited.
 #[cfg(unix)]
 #[tokio::test]
 async fn a_start_waits_for_a_briefly_held_directory_lock() {
     let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));
     let held = std::fs::File::create(directory.path().join("lock")).expect("a file");
     held.lock().expect("nobody has it");
+
     let mut member = Box::pin(builder(&network, 1, 0).data_dir(directory.path()).start());
-    let once = std::future::poll_fn(|context| Poll::Ready(member.as_mut().poll(context)));
-    assert!(once.await.is_pending(), "it looks again");
+    let first_poll = std::future::poll_fn(|context| Poll::Ready(member.as_mut().poll(context)));
+    assert!(first_poll.await.is_pending(), "it looks again");
+
     drop(held);
     patiently(member).await.expect("nobody has it any more");
 }
 
-/// Work that says nothing is told, and is no longer once it says something; its leadership lasts.
+/// The `WorkStalled` condition ends when the work calls `alive`.
 #[tokio::test]
 async fn work_without_progress_is_reported_and_keeps_its_leadership() {
     let network = MemoryNetwork::new(1);
@@ -245,6 +259,7 @@ async fn work_without_progress_is_reported_and_keeps_its_leadership() {
             .await
             .remove(0);
     let lead = patiently(elector.campaign()).await.expect("it leads");
+
     until("it is stalled", || elector.readiness().working == "stalled").await;
     until("the condition is told", || {
         elector
@@ -257,6 +272,7 @@ async fn work_without_progress_is_reported_and_keeps_its_leadership() {
     let state = elector.collective_state().await.expect("it runs");
     let age = state.member(&node(0)).and_then(|member| member.work_age).expect("it works");
     assert!(age >= limit && elector.readiness().is_ready() && lead.is_valid());
+
     until("it is well", || {
         lead.alive();
         (elector.readiness().working == "yes" && elector.conditions().is_empty()).then_some(())
@@ -265,7 +281,7 @@ async fn work_without_progress_is_reported_and_keeps_its_leadership() {
     assert!(lead.is_valid());
 }
 
-/// Where the user wants it, work that hangs costs its member the leadership, and another works.
+/// With `OnStall::HandOver`, hung work loses its leadership and starts again in a later term.
 #[tokio::test]
 async fn stalled_work_is_handed_over_if_configured() {
     let network = MemoryNetwork::new(1);
@@ -275,6 +291,7 @@ async fn stalled_work_is_handed_over_if_configured() {
             .drain_limit(Duration::from_millis(100))
     })
     .await;
+
     let leads: Arc<Mutex<Vec<Leadership>>> = Arc::default();
     for elector in electors {
         let leads = leads.clone();
@@ -286,6 +303,7 @@ async fn stalled_work_is_handed_over_if_configured() {
             elector.while_leader(work).await
         });
     }
+
     let second =
         until("work begins again", || leads.lock().expect("unpoisoned").get(1).cloned()).await;
     let first = leads.lock().expect("unpoisoned")[0].clone();

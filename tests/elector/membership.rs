@@ -1,5 +1,5 @@
-//! Members come and go in a running cluster, over real sockets and real disks: no test of a single
-//! rule, but that a user can do it.
+//! End-to-end tests of adding and removing members in a running cluster, over real sockets and
+//! disks. The individual rules are tested in `tests/protocol/rules/membership.rs`.
 #![cfg(feature = "grpc")]
 
 use std::ops::Deref;
@@ -37,23 +37,29 @@ struct Machine {
     name: &'static str,
     address: String,
     disk: PathBuf,
-    place: fn(ElectorBuilder) -> ElectorBuilder,
+    configure: fn(ElectorBuilder) -> ElectorBuilder,
 }
 
 impl Machine {
     fn new(name: &'static str, root: &std::path::Path) -> Machine {
-        Machine { name, address: ports::free(), disk: root.join(name), place: |builder| builder }
+        Machine {
+            name,
+            address: ports::free(),
+            disk: root.join(name),
+            configure: |builder| builder,
+        }
     }
 
-    async fn start(&self, list: &[&Machine], joins: bool) -> Member {
+    async fn start(&self, peers: &[&Machine], joins: bool) -> Member {
         let exclusive = Arc::new(AtomicBool::new(false));
         let seen = exclusive.clone();
-        // Calm: these are builds and machines under load.
-        let builder = (self.place)(Elector::builder())
+
+        // The timing is generous, because tests run on loaded machines.
+        let builder = (self.configure)(Elector::builder())
             .cluster("membership")
             .node(self.name)
             .listen(self.address.clone())
-            .peers(list.iter().map(|machine| (machine.name, machine.address.clone())))
+            .peers(peers.iter().map(|machine| (machine.name, machine.address.clone())))
             .timing(Timing::of(Duration::from_millis(100)))
             .data_dir(&self.disk)
             .observer(move |event: &Event| match event.kind {
@@ -66,21 +72,21 @@ impl Machine {
     }
 }
 
-/// Waits until one of them leads alone, and all of them know it.
+/// Waits until one of `members` is the exclusive leader and all of them know it.
 async fn leader<'a>(members: &[&'a Member]) -> &'a Member {
     until("one leads alone, and all know it", || {
-        let alone = |member: &&&Member| {
+        let is_exclusive = |member: &&&Member| {
             member.view().role == Role::Leader && member.exclusive.load(Ordering::SeqCst)
         };
-        let leads = members.iter().find(alone)?;
-        let leader = leads.view().leader;
-        members.iter().all(|member| member.view().leader == leader).then_some(*leads)
+        let leading = members.iter().find(is_exclusive)?;
+        let leader = leading.view().leader;
+        members.iter().all(|member| member.view().leader == leader).then_some(*leading)
     })
     .await
 }
 
-/// Orders a change of whoever leads alone, again where leadership was lost over it.
-async fn change(members: &[&Member], add: Option<&Machine>, remove: Option<&str>) {
+/// Adds or removes a member through the current leader. Retries on errors such as a leader change.
+async fn change_members(members: &[&Member], add: Option<&Machine>, remove: Option<&str>) {
     let end = Instant::now() + PATIENCE;
     loop {
         let leader = leader(members).await;
@@ -102,80 +108,90 @@ async fn change(members: &[&Member], add: Option<&Machine>, remove: Option<&str>
     }
 }
 
-/// Three electors, a fourth is added, the leader dies, the four elect: the two who stayed reach the
-/// newcomer although it is on neither's list. Then one is removed.
+/// A fourth member joins, and the leader stops. The remaining two founders must reach the newcomer,
+/// although it is in neither's peer list. Then the stopped member is removed.
 #[tokio::test]
 async fn an_added_member_counts_for_the_quorum_and_a_stopped_one_is_removed() {
     let root = tempfile::tempdir().expect("a directory");
     let [a, b, c, d] = ["a", "b", "c", "d"].map(|name| Machine::new(name, root.path()));
-    let list = [&a, &b, &c];
+    let peers = [&a, &b, &c];
     let mut electors = Vec::new();
-    for machine in list {
-        electors.push(machine.start(&list, false).await);
+    for machine in peers {
+        electors.push(machine.start(&peers, false).await);
     }
-    let three: Vec<&Member> = electors.iter().collect();
-    leader(&three).await;
+    let founders: Vec<&Member> = electors.iter().collect();
+    leader(&founders).await;
+
+    // A follower cannot add a member.
     let follower =
-        three.iter().find(|elector| elector.view().role != Role::Leader).expect("a follower");
+        founders.iter().find(|elector| elector.view().role != Role::Leader).expect("a follower");
     let refused = follower.add_member(node("d"), d.address.clone()).await;
     assert!(matches!(&refused, Err(MembershipError::NotLeader { leader: Some(_) })), "{refused:?}");
 
     let newcomer = d.start(&[&a, &b, &c, &d], true).await;
-    change(&three, Some(&d), None).await;
-    let old = leader(&three).await;
-    assert_eq!(voters(old), ["a", "b", "c", "d"]);
-    let own = old.view().leader.expect("it leads");
-    let oneself = old.remove_member(own.clone()).await;
-    assert_eq!(oneself, Err(MembershipError::Refused(MembershipRefused::IsLeader)));
-    let nowhere = old.add_member(node("e"), "nowhere").await;
-    assert!(matches!(nowhere, Err(MembershipError::Address(_))), "{nowhere:?}");
+    change_members(&founders, Some(&d), None).await;
+    let old_leader = leader(&founders).await;
+    assert_eq!(voters(old_leader), ["a", "b", "c", "d"]);
+
+    // The leader refuses to remove itself, and to add an invalid address.
+    let old_id = old_leader.view().leader.expect("it leads");
+    let self_removal = old_leader.remove_member(old_id.clone()).await;
+    assert_eq!(self_removal, Err(MembershipError::Refused(MembershipRefused::IsLeader)));
+    let bad_address = old_leader.add_member(node("e"), "nowhere").await;
+    assert!(matches!(bad_address, Err(MembershipError::Address(_))), "{bad_address:?}");
 
     // Four members need three: without the newcomer the other two could not elect.
     let stays = |elector: &&Member| elector.view().role != Role::Leader;
-    let rest: Vec<&Member> = three.iter().copied().filter(stays).chain([&newcomer]).collect();
-    assert_eq!(rest.len(), 3);
-    old.shutdown().await;
-    // One of the list leads and is heard by the newcomer: it was told where that is.
+    let survivors: Vec<&Member> =
+        founders.iter().copied().filter(stays).chain([&newcomer]).collect();
+    assert_eq!(survivors.len(), 3);
+    old_leader.shutdown().await;
+
+    // Makes a founder lead, to show that it has learned the newcomer's address.
     let end = Instant::now() + PATIENCE;
-    let mut new = leader(&rest).await;
-    while new.view().leader == Some(node("d")) {
+    let mut new_leader = leader(&survivors).await;
+    while new_leader.view().leader == Some(node("d")) {
         assert!(Instant::now() < end, "d does not hand over");
-        let to = ["a", "b", "c"].map(node).into_iter().find(|name| *name != own);
-        let _ = new.transfer_to(to).await;
-        new = leader(&rest).await;
+        let to = ["a", "b", "c"].map(node).into_iter().find(|name| *name != old_id);
+        let _ = new_leader.transfer_to(to).await;
+        new_leader = leader(&survivors).await;
     }
-    for elector in &rest {
+    for elector in &survivors {
         until("all know the members", || voters(elector).len() == 4).await;
     }
 
-    change(&rest, None, Some(own.as_str())).await;
-    let new = leader(&rest).await;
-    assert_eq!(voters(new).len(), 3);
-    assert!(!voters(new).contains(&own.to_string()));
-    for elector in rest {
+    change_members(&survivors, None, Some(old_id.as_str())).await;
+    let new_leader = leader(&survivors).await;
+    assert_eq!(voters(new_leader).len(), 3);
+    assert!(!voters(new_leader).contains(&old_id.to_string()));
+
+    for elector in survivors {
         elector.shutdown().await;
     }
 }
 
-/// What was refused or timed out has changed nothing that counts.
+/// The failed attempt leaves the voters unchanged, and a retry succeeds once the member is up.
 #[tokio::test]
 async fn an_unreachable_member_is_not_added() {
     let root = tempfile::tempdir().expect("a directory");
     let [a, b] = ["a", "b"]
-        .map(|name| Machine { place: virtual_time::apply, ..Machine::new(name, root.path()) });
+        .map(|name| Machine { configure: virtual_time::apply, ..Machine::new(name, root.path()) });
     let elector = a.start(&[&a], false).await;
     let alone = [&elector];
     leader(&alone).await;
+
     let outcome = elector.add_member(node("b"), b.address.clone()).await;
     let error = outcome.expect_err("nobody is there");
-    let said =
+    let expected =
         format!("the new member did not catch up in time: b ({}): connection refused", b.address);
-    assert!(error.to_string().starts_with(&said), "{error}");
+    assert!(error.to_string().starts_with(&expected), "{error}");
     assert_eq!(voters(&elector), ["a"]);
+
     let newcomer = b.start(&[&a, &b], true).await;
-    change(&alone, Some(&b), None).await;
+    change_members(&alone, Some(&b), None).await;
     assert_eq!(voters(&elector), ["a", "b"]);
     until("the newcomer knows", || voters(&newcomer).len() == 2).await;
+
     elector.shutdown().await;
     newcomer.shutdown().await;
 }

@@ -27,12 +27,12 @@ use crate::support::ports;
 use crate::support::waiting::{patiently, until};
 use crate::support::{process, virtual_time};
 
-/// More requests than may wait for a driver that stands still.
+/// More requests than can be queued for a blocked driver.
 const LANE_LEN: usize = 4096;
-/// For how long a leader must bear with it.
+/// The number of heartbeat intervals for which a leader must keep its lease.
 const HEARTBEATS: u32 = 15;
 
-/// Accepts requests from unauthenticated senders, in real time.
+/// Starts three members that accept unauthenticated requests, in real time.
 async fn start(change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder) -> Vec<Elector> {
     start_on(&MemoryNetwork::new(1), change).await
 }
@@ -44,7 +44,7 @@ async fn start_on(
     members_with(network, 3, |at, builder| change(at, builder.timing(calm()).insecure())).await
 }
 
-/// The leader keeps its leadership for that many heartbeats.
+/// Asserts that the leadership lasts for `HEARTBEATS` intervals, and that no member's term changes.
 async fn assert_keeps_lease(lead: &Leadership, electors: &[Elector]) {
     let lost = tokio::time::timeout(calm().heartbeat * HEARTBEATS, lead.lost()).await;
     let lags: Vec<_> = electors.iter().map(Elector::lag).collect();
@@ -55,7 +55,7 @@ async fn assert_keeps_lease(lead: &Leadership, electors: &[Elector]) {
     }
 }
 
-/// A thread of its own that keeps many requests under way to each of some electors.
+/// A thread that keeps many requests in flight to each target, until it is dropped.
 struct Flood {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
@@ -63,13 +63,13 @@ struct Flood {
 }
 
 impl Flood {
-    fn begin(targets: Vec<(Elector, Request)>, width: usize) -> Flood {
+    fn begin(targets: Vec<(Elector, Request)>, concurrency: usize) -> Flood {
         let (stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (stopped, counted) = (stop.clone(), served.clone());
         let body = async move {
             let mut tasks = tokio::task::JoinSet::new();
             for (elector, request) in targets {
-                for _ in 0..width {
+                for _ in 0..concurrency {
                     let (elector, request) = (elector.clone(), request.clone());
                     let (stopped, counted) = (stopped.clone(), counted.clone());
                     tasks.spawn(async move {
@@ -83,6 +83,7 @@ impl Flood {
             }
             while tasks.join_next().await.is_some() {}
         };
+
         let thread = std::thread::spawn(move || {
             tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -93,7 +94,8 @@ impl Flood {
         Flood { stop, served, thread: Some(thread) }
     }
 
-    /// The leader keeps its lease, at least until that many requests have been served.
+    /// Asserts that the leader keeps its lease until more than `requests` requests have been
+    /// served.
     async fn assert_lease_survives(&self, requests: u64, lead: &Leadership, electors: &[Elector]) {
         assert_keeps_lease(lead, electors).await;
         until("a flood", || self.served.load(Ordering::Relaxed) > requests).await;
@@ -108,8 +110,8 @@ impl Drop for Flood {
     }
 }
 
-/// Asks, and says what came back at once; `None` if it waits. Whoever asked has gone then.
-fn ask(elector: &Elector, request: Request) -> Option<Result<Reply, HandleError>> {
+/// Polls a request once and drops it. Returns the immediate answer, or `None` if it was queued.
+fn poll_request(elector: &Elector, request: Request) -> Option<Result<Reply, HandleError>> {
     let asking = std::pin::pin!(elector.handle(request, TraceContext::NONE, None));
     match asking.poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(answer) => Some(answer),
@@ -127,33 +129,39 @@ async fn one_name_cannot_fill_the_queue() {
         _ => builder,
     })
     .await;
+
     brake.set(true);
     until("it stands still", || brake.is_blocking()).await;
-    let turned_away =
-        (0..2 * LANE_LEN).filter_map(|_| ask(&electors[0], request("test", "n1", 0))).count();
+
+    let turned_away = (0..2 * LANE_LEN)
+        .filter_map(|_| poll_request(&electors[0], request("test", "n1", 0)))
+        .count();
     assert!(turned_away > LANE_LEN);
-    assert_eq!(ask(&electors[0], request("test", "n2", 0)), None, "it waits to be heard");
+    assert_eq!(poll_request(&electors[0], request("test", "n2", 0)), None, "it waits to be heard");
+
     brake.set(false);
 }
 
-/// Requests of another cluster, or to another node, are refused before the core sees them: but for
-/// a few, which it tells of.
+/// Covers requests of another cluster and for another node. A few do reach the core, so that it
+/// raises an alarm.
 #[tokio::test]
 async fn foreign_requests_are_refused_before_they_reach_the_core() {
     const MANY: u64 = 2000;
     for (cluster, to) in [("other", 0), ("test", 2)] {
-        let watches: [Recorder; 3] = Default::default();
+        let recorders: [Recorder; 3] = Default::default();
         let electors =
-            start(|at, builder| virtual_time::apply(builder).observer(watches[at].clone())).await;
+            start(|at, builder| virtual_time::apply(builder).observer(recorders[at].clone())).await;
+
         for _ in 0..MANY {
             let reply =
                 patiently(electors[0].handle(request(cluster, "n1", to), TraceContext::NONE, None))
                     .await;
             assert_eq!(reply.expect("an answer").verdict, Verdict::Refused(Reason::WrongCluster));
         }
-        until("an alarm", || watches[0].saw(|kind| matches!(kind, EventKind::Alarmed { .. })))
+
+        until("an alarm", || recorders[0].saw(|kind| matches!(kind, EventKind::Alarmed { .. })))
             .await;
-        let refused = watches[0].gauges().driver_gauges().turned_away();
+        let refused = recorders[0].gauges().driver_gauges().turned_away();
         assert!((MANY * 9 / 10..MANY).contains(&refused), "{refused}");
     }
 }
@@ -161,23 +169,27 @@ async fn foreign_requests_are_refused_before_they_reach_the_core() {
 /// The requests claim to come from another cluster, from an unknown node and from a member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_flood_at_the_leader_does_not_end_its_lease() {
-    for (cluster, name, width) in
+    for (cluster, name, concurrency) in
         [("other", "x", 64), ("test", "x", 1024), ("test", "member", 1024)]
     {
         let electors = start(|_, builder| builder).await;
         let (leader, lead) = first_to_lead(&electors).await;
         let name = if name == "member" { node((leader + 1) % 3).to_string() } else { name.into() };
-        let flood =
-            Flood::begin(vec![(electors[leader].clone(), request(cluster, &name, leader))], width);
+
+        let flood = Flood::begin(
+            vec![(electors[leader].clone(), request(cluster, &name, leader))],
+            concurrency,
+        );
         flood.assert_lease_survives(1000, &lead, &electors).await;
     }
 }
 
-/// More than every inbox holds, at those whom the leader needs.
+/// The flood exceeds the capacity of both followers' inboxes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_flood_at_the_followers_does_not_end_the_lease() {
     let electors = start(|_, builder| builder).await;
     let (leader, lead) = first_to_lead(&electors).await;
+
     let followers = (0..3).filter(|at| *at != leader);
     let flood = followers.map(|at| (electors[at].clone(), request("other", "x", at))).collect();
     let flood = Flood::begin(flood, 6000);
@@ -198,12 +210,13 @@ async fn start_on_ports() -> (Vec<Elector>, Vec<String>) {
     (electors, addresses)
 }
 
-/// Keeps as many requests under way on each of some connections as there may be.
+/// Keeps the maximum number of requests in flight on several connections to each target.
 #[cfg(feature = "grpc")]
 async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, served: Arc<AtomicU64>) {
     use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
     const CONNECTIONS: usize = 4;
     const STREAMS: usize = 256;
+
     let mut tasks = tokio::task::JoinSet::new();
     for (target, address) in targets.iter().cycle().take(CONNECTIONS * targets.len()) {
         let transport = Arc::new(GrpcTransport::new(GrpcConfig {
@@ -214,6 +227,7 @@ async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, serve
             backoff_max: Duration::from_secs(1),
         }));
         transport.start(contract::inbox().0).await.expect("it listens");
+
         for _ in 0..STREAMS {
             let (transport, stop, served) = (transport.clone(), stop.clone(), served.clone());
             let asked = request("other", "x", *target);
@@ -222,12 +236,13 @@ async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, serve
                     let asked = asked.clone();
                     let answer =
                         transport.call(asked, TraceContext::NONE, Duration::from_secs(1)).await;
-                    // Most hear that there are too many of them, or nothing in time.
-                    let has_asked = match &answer {
+
+                    // Most calls are refused for overload, or time out. Both count as served.
+                    let reached_peer = match &answer {
                         Err(CallError::Unreachable(why)) => why.starts_with("the peer says"),
                         _ => true,
                     };
-                    served.fetch_add(u64::from(has_asked), Ordering::Relaxed);
+                    served.fetch_add(u64::from(reached_peer), Ordering::Relaxed);
                     if answer.is_err() {
                         // The tests beside this one need a processor, too.
                         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -239,14 +254,15 @@ async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, serve
     while tasks.join_next().await.is_some() {}
 }
 
-/// Through the port: at the leader, and at those whom it needs. What its messages wait for, one
-/// after the other, are the tasks of strangers on the same thread.
+/// Floods the leader's port, and then the followers'. The members' messages share a thread with the
+/// tasks that serve the flood.
 #[cfg(feature = "grpc")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_grpc_flood_does_not_end_the_lease() {
     for at_the_leader in [true, false] {
         let (electors, addresses) = start_on_ports().await;
         let (leader, lead) = first_to_lead(&electors).await;
+
         let targets = addresses.into_iter().enumerate();
         let targets = targets.filter(|(at, _)| (*at == leader) == at_the_leader).collect();
         let (stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
@@ -259,6 +275,7 @@ async fn a_grpc_flood_does_not_end_the_lease() {
                 .block_on(flood);
         });
         let flood = Flood { stop, served, thread: Some(thread) };
+
         flood.assert_lease_survives(1000, &lead, &electors).await;
     }
 }
@@ -273,30 +290,33 @@ impl Propagator for Recorder {
     }
 }
 
-/// Every observer stands still, for longer than any lease; what is proclaimed meanwhile is
-/// committed, and shown later.
+/// All observers block for longer than a lease. Values still commit, and the events arrive later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blocked_observers_do_not_end_the_lease_and_miss_no_event() {
     let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.telemetry(slow[at].clone())).await;
     let (leader, lead) = first_to_lead(&electors).await;
+
     for slow in &slow {
         slow.brake.set(true);
     }
     patiently(electors[leader].proclaim("x")).await.expect("it leads");
     until("they stand still", || slow[leader].brake.is_blocking()).await;
+
     assert_keeps_lease(&lead, &electors).await;
     patiently(electors[leader].proclaim("y")).await.expect("it leads");
     let missed = slow[leader].gauges().driver_gauges().observers().contexts_missed();
     assert!(missed > 0, "requests that an event announced left without their contexts");
+
     let seen = slow[leader].events().len();
     for slow in &slow {
         slow.brake.set(false);
     }
-    // A failed election of the one that is told to, and the end: all of it is there once it has
-    // stopped.
+
+    // Once the members have stopped, the observers must have every event.
     drop(lead);
     stop(&electors).await;
+
     for slow in &slow {
         assert!(
             slow.saw(|kind| matches!(kind, EventKind::Stopped { .. })),
@@ -312,18 +332,19 @@ async fn blocked_observers_do_not_end_the_lease_and_miss_no_event() {
     assert!(slow[leader].events().len() > seen);
 }
 
-/// An observer that never comes back: the shutdown gives it a moment, and goes.
+/// The shutdown waits only briefly for its observers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blocked_observer_does_not_hang_the_shutdown() {
     let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.observer(slow[at].clone())).await;
+
     slow[0].brake.set(true);
     patiently(electors[0].shutdown()).await;
     assert_eq!(electors[0].health(), Health::Stopped);
     slow[0].brake.set(false);
 }
 
-/// A propagator that blocks: votes leave without a context, and one is elected.
+/// Vote requests are then sent without a trace context.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blocked_propagator_does_not_prevent_an_election() {
     #[derive(Clone)]
@@ -341,15 +362,17 @@ async fn a_blocked_propagator_does_not_prevent_an_election() {
             TraceContext::NONE
         }
     }
+
     let brake = Brake::default();
     brake.set(true);
     let electors = start(|_, builder| builder.telemetry(Hung(brake.clone()))).await;
+
     let (_, lead) = first_to_lead(&electors).await;
     assert!(lead.is_valid());
     brake.set(false);
 }
 
-/// A transport of a user that panics wherever it can once the cluster stands.
+/// A custom transport that panics in every method except `start`, for certain peers and addresses.
 struct PanickingTransport(MemoryTransport, Arc<AtomicUsize>);
 
 impl Transport for PanickingTransport {
@@ -383,13 +406,13 @@ impl Transport for PanickingTransport {
     }
 }
 
-/// Has panics of drivers say one line. The first backtrace of a process reads its symbols, and takes
-/// the thread that panics longer than a lease lasts.
+/// Limits a driver's panic to its message. The first backtrace of a process loads its symbols,
+/// which blocks the panicking thread for longer than a lease.
 fn suppress_driver_backtraces() {
-    let usual = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match std::thread::current().name() {
         Some("hustings") => drop(writeln!(std::io::stderr(), "{panic}")),
-        _ => usual(panic),
+        _ => default_hook(panic),
     }));
 }
 
@@ -398,6 +421,7 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
     if process::passed_in_child() {
         return;
     }
+
     suppress_driver_backtraces();
     let network = MemoryNetwork::new(1);
     let forgotten = Arc::new(AtomicUsize::new(0));
@@ -410,6 +434,7 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
     })
     .await;
     let (leader, lead) = first_to_lead(&electors).await;
+
     let newcomer = NodeId::new("d").expect("a name");
     let refused = patiently(electors[leader].add_member(newcomer.clone(), "bad:1")).await;
     assert!(
@@ -417,11 +442,13 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
         "{refused:?}"
     );
     assert!(lead.is_valid());
-    // Its calls panic, it is given up, and then forgotten.
+
+    // The calls to d panic, so the addition times out, and the driver calls `forget`.
     let timed_out = patiently(electors[leader].add_member(newcomer, "good:1")).await;
     assert!(matches!(timed_out, Err(MembershipError::TimedOut(_))), "{timed_out:?}");
     until("it is forgotten", || forgotten.load(Ordering::SeqCst) > 0).await;
     assert_keeps_lease(&lead, &electors).await;
+
     drop(lead);
     for elector in &electors {
         patiently(elector.shutdown()).await;
@@ -429,19 +456,20 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
     }
 }
 
-/// A panic of the user's transport on the driver's loop costs the leader nothing.
+/// `Transport::reach` runs on the driver's event loop.
 #[tokio::test]
 async fn a_panic_in_reach_refuses_the_address_and_keeps_the_leadership() {
     let disk = tempfile::tempdir().expect("a directory");
     let transport = PanickingTransport(MemoryNetwork::new(1).transport(&node(0)), Arc::default());
     let elector = virtual_time::single(|it| it.data_dir(disk.path()).transport(transport)).await;
     let lead = patiently(elector.campaign()).await.expect("it leads");
+
     let added = patiently(elector.add_member(NodeId::new("d").expect("a name"), "d:1")).await;
     assert_eq!(added.expect_err("it panicked").code(), "address");
     assert!(lead.is_valid() && elector.health().is_serving());
 }
 
-/// E10: neither leaves the guard's margins room: the work would end though nothing is wrong.
+/// E10: with either timing, the guard would lapse in a healthy cluster.
 #[test]
 fn a_lease_that_its_margins_use_up_is_refused() {
     let tight = Timing {
@@ -449,6 +477,7 @@ fn a_lease_that_its_margins_use_up_is_refused() {
         round_trip_max: Duration::ZERO,
         ..Timing::default()
     };
+
     for timing in [Timing::of(Duration::from_millis(1)), tight] {
         let config = Config::new(ClusterId::new("test").expect("a name"), node(0), vec![node(0)]);
         let refused = Config { timing, ..config }.validate().expect_err("no room");

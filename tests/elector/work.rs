@@ -1,5 +1,5 @@
-//! Work ends with its lease, whatever becomes of the driver; and a leadership ends with its work,
-//! whatever is kept of it.
+//! Work ends with its lease even if the driver is blocked or gone, and a leadership ends with its
+//! work even if clones of its handle remain.
 
 use std::future::{Future, poll_fn};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,15 +19,16 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{Term, Time};
 use tokio::time::Instant;
 
-/// The member and time of each act of the work's child tasks. Some tasks end when their token is
-/// cancelled, and others when the work is dropped.
+/// A log of the ticks of the work's two child tasks, as (member index, time). One task ticks until
+/// its token is cancelled, and the other until the work is dropped.
 #[derive(Clone, Default)]
 struct Activity {
-    until_told: Arc<Mutex<Vec<(usize, Time)>>>,
+    until_cancelled: Arc<Mutex<Vec<(usize, Time)>>>,
     until_dropped: Arc<Mutex<Vec<(usize, Time)>>>,
 }
 
 impl Activity {
+    /// Returns the index of the first member that ran the work.
     fn first(&self) -> Option<usize> {
         self.until_dropped.lock().expect("unpoisoned").first().map(|(at, _)| *at)
     }
@@ -41,11 +42,11 @@ impl Activity {
             .map(|(_, time)| *time)
     }
 
-    /// The newest act of `old`, of those that should have ended with its token and of those that
-    /// should have with its drop.
-    fn newest(&self, old: usize) -> (Time, Time) {
-        let newest = |acts: &Mutex<Vec<(usize, Time)>>| {
-            acts.lock()
+    /// Returns the last tick of each of `old`'s tasks: the cancellable one, then the other.
+    fn last_ticks(&self, old: usize) -> (Time, Time) {
+        let last_ticks = |ticks: &Mutex<Vec<(usize, Time)>>| {
+            ticks
+                .lock()
                 .expect("unpoisoned")
                 .iter()
                 .filter(|(at, _)| *at == old)
@@ -53,17 +54,21 @@ impl Activity {
                 .max()
         };
         (
-            newest(&self.until_told).unwrap_or(Time::ZERO),
-            newest(&self.until_dropped).unwrap_or(Time::ZERO),
+            last_ticks(&self.until_cancelled).unwrap_or(Time::ZERO),
+            last_ticks(&self.until_dropped).unwrap_or(Time::ZERO),
         )
     }
 
-    async fn act(self, at: usize, lead: Leadership) {
+    async fn tick_while_leading(self, at: usize, lead: Leadership) {
         let mut children = tokio::task::JoinSet::new();
-        let (token, acts) = (lead.token(), self.clone());
+        let (token, activity) = (lead.token(), self.clone());
         children.spawn(async move {
             while !token.is_cancelled() {
-                acts.until_told.lock().expect("unpoisoned").push((at, hustings::clock::now()));
+                activity
+                    .until_cancelled
+                    .lock()
+                    .expect("unpoisoned")
+                    .push((at, hustings::clock::now()));
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });
@@ -76,14 +81,14 @@ impl Activity {
         while children.join_next().await.is_some() {}
     }
 
-    fn contend(&self, electors: &[Elector]) -> Vec<tokio::task::JoinHandle<bool>> {
+    fn spawn_work_on(&self, electors: &[Elector]) -> Vec<tokio::task::JoinHandle<bool>> {
         let work = |(at, elector): (usize, &Elector)| {
-            let (elector, acts) = (elector.clone(), self.clone());
+            let (elector, activity) = (elector.clone(), self.clone());
             tokio::spawn(async move {
                 let work = |lead| {
-                    let acts = acts.clone();
+                    let activity = activity.clone();
                     async move {
-                        acts.act(at, lead).await;
+                        activity.tick_while_leading(at, lead).await;
                         Ok(())
                     }
                 };
@@ -93,15 +98,16 @@ impl Activity {
         electors.iter().enumerate().map(work).collect()
     }
 
-    async fn ended_before_the_successor_began(&self, old: usize) {
+    async fn assert_ended_before_successor(&self, old: usize) {
         let successor = until("somebody takes over", || self.successor_began(old)).await;
         // Gives any work that is still running time to act.
         tokio::time::sleep(Duration::from_millis(50)).await;
-        let (told, dropped) = self.newest(old);
+
+        let (cancelled, dropped) = self.last_ticks(old);
         assert!(
-            told < successor,
+            cancelled < successor,
             "its token was not cancelled: acts go on {:?} too long",
-            told.since(successor)
+            cancelled.since(successor)
         );
         assert!(
             dropped < successor,
@@ -111,7 +117,7 @@ impl Activity {
     }
 }
 
-/// Drivers that each have a brake.
+/// Gives each member a transport that blocks its driver while its brake is set.
 fn braked(
     network: &MemoryNetwork,
     brakes: &[Brake; 3],
@@ -119,40 +125,46 @@ fn braked(
     |at, builder| builder.transport(Braked(network.transport(&node(at)), brakes[at].clone()))
 }
 
-/// E13: a driver that stands still.
+/// Rule E13 of `src/properties.md`, for a blocked driver.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn work_ends_with_its_lease_while_the_driver_is_blocked() {
     let brakes: [Brake; 3] = Default::default();
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, braked(&network, &brakes)).await;
-    let acts = Activity::default();
-    let works = acts.contend(&electors);
-    let old = until("somebody works", || acts.first()).await;
+    let activity = Activity::default();
+    let works = activity.spawn_work_on(&electors);
+    let old = until("somebody works", || activity.first()).await;
+
     brakes[old].set(true);
     let elector = electors[old].clone();
     let write = tokio::spawn(async move { elector.proclaim("x").await });
-    acts.ended_before_the_successor_began(old).await;
+
+    activity.assert_ended_before_successor(old).await;
     assert!(brakes[old].is_blocking(), "the driver did not stand");
+
     brakes[old].set(false);
     let _ = patiently(write).await;
     works.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
-/// A call on a runtime that was blocked while its member came to lead and lost it again returns
-/// leadership, and not what was lost on its way.
+/// The member gains and loses a leadership while `campaign` is not polled. The call must return the
+/// next leadership.
 #[tokio::test]
 async fn a_campaign_does_not_return_a_leadership_that_was_already_lost() {
     let network = MemoryNetwork::new(1);
     let electors = virtual_time::members(&network, 3).await;
-    let mut waits = Box::pin(electors[0].campaign());
-    let once = poll_fn(|context| Poll::Ready(waits.as_mut().poll(context).is_pending()));
-    assert!(once.await, "nobody leads yet");
+    let mut campaign = Box::pin(electors[0].campaign());
+    let first_poll_is_pending =
+        poll_fn(|context| Poll::Ready(campaign.as_mut().poll(context).is_pending()));
+    assert!(first_poll_is_pending.await, "nobody leads yet");
+
     let view =
         until("work could begin", || Some(electors[0].view()).filter(|view| view.works)).await;
     network.isolate(&node(0), &[node(1), node(2)]);
     until("it leads no more", || electors[0].view().role != Role::Leader).await;
     network.heal_all();
-    let lead = patiently(waits).await.expect("it leads again");
+
+    let lead = patiently(campaign).await.expect("it leads again");
     assert!(lead.fence().get() > view.term.0, "{} was lost", view.term.0);
 }
 
@@ -168,9 +180,11 @@ async fn work_ends_with_its_lease_when_the_driver_is_dropped() {
         let started = runtime.spawn(builder.start()).await.expect("no panic");
         electors.push(started.expect("an elector starts"));
     }
-    let acts = Activity::default();
-    let works = acts.contend(&electors);
-    let old = until("somebody works", || acts.first()).await;
+
+    let activity = Activity::default();
+    let works = activity.spawn_work_on(&electors);
+    let old = until("somebody works", || activity.first()).await;
+
     for (at, runtime) in runtimes.into_iter().enumerate() {
         match at == old {
             true => runtime.shutdown_background(),
@@ -178,47 +192,51 @@ async fn work_ends_with_its_lease_when_the_driver_is_dropped() {
             false => std::mem::forget(runtime),
         }
     }
-    acts.ended_before_the_successor_began(old).await;
+
+    activity.assert_ended_before_successor(old).await;
     until("while_leader returns", || works[old].is_finished()).await;
     works.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
 #[cfg(feature = "grpc")]
-/// E13: a member that stops for good because a newer start of its disk is about.
+/// E13: a member that stops permanently because a newer incarnation of its disk is running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn work_ends_with_its_lease_when_a_copy_of_the_disk_starts() {
     let dirs: Vec<_> = (0..4).map(|_| tempfile::tempdir().expect("a directory")).collect();
-    let places: Vec<_> = (0..4).map(|_| ports::free()).collect();
+    let addresses: Vec<_> = (0..4).map(|_| ports::free()).collect();
     let member = |at: usize, place: usize| {
         Elector::builder()
             .cluster("test")
             .node(node(at).as_str())
-            .listen(&places[place])
-            .peers((0..3).map(|at| (node(at).to_string(), places[at].clone())))
+            .listen(&addresses[place])
+            .peers((0..3).map(|at| (node(at).to_string(), addresses[at].clone())))
             .timing(Timing::of(Duration::from_millis(100)))
             .data_dir(dirs[place].path())
             .start()
     };
+
     let mut electors = Vec::new();
     for at in 0..3 {
         electors.push(member(at, at).await.expect("it starts"));
     }
-    let acts = Activity::default();
-    let works = acts.contend(&electors);
-    let old = until("somebody works", || acts.first()).await;
+    let activity = Activity::default();
+    let works = activity.spawn_work_on(&electors);
+    let old = until("somebody works", || activity.first()).await;
+
     for file in std::fs::read_dir(dirs[old].path()).expect("it reads") {
         let file = file.expect("it reads");
         std::fs::copy(file.path(), dirs[3].path().join(file.file_name())).expect("it copies");
     }
     let twin = member(old, 3).await.expect("it starts");
-    acts.ended_before_the_successor_began(old).await;
+
+    activity.assert_ended_before_successor(old).await;
     until("while_leader of the older twin returns", || works[old].is_finished()).await;
     works.iter().for_each(tokio::task::JoinHandle::abort);
     drop(twin);
 }
 
-/// A bare leadership hears of its end on a thread that looks, while the driver stands and the
-/// runtime is blocked.
+/// A thread that polls the token of a `campaign` leadership sees the lease end, without help from
+/// the driver or the runtime.
 #[tokio::test]
 async fn the_token_is_cancelled_while_driver_and_runtime_are_blocked() {
     let brakes: [Brake; 3] = Default::default();
@@ -230,20 +248,23 @@ async fn the_token_is_cancelled_while_driver_and_runtime_are_blocked() {
     .await;
     let (lead, brake) =
         (patiently(electors[old].campaign()).await.expect("it leads"), &brakes[old]);
+
     brake.set(true);
     let elector = electors[old].clone();
     let write = tokio::spawn(async move { elector.proclaim("x").await });
     tokio::task::yield_now().await;
+
     let token = lead.token();
     wait_for("the token is cancelled while the runtime is blocked", || token.is_cancelled());
     assert!(!lead.is_valid() && brake.is_blocking());
     assert_eq!(patiently(lead.lost()).await, LossCause::LeaseLapsed);
+
     brake.set(false);
     let _ = patiently(write).await;
 }
 
-/// E11: what is acknowledged after the guard said no renews nothing. The node that led gives way,
-/// and says why.
+/// E11: acknowledgements that arrive after the guard has lapsed do not renew it. The leader steps
+/// down with the cause `LeaseLapsed`.
 #[tokio::test]
 async fn a_guard_that_has_lapsed_ends_the_leadership() {
     let seen: Arc<Mutex<Vec<(Term, EventKind)>>> = Arc::default();
@@ -260,14 +281,17 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
         })
     })
     .await;
+
     let mut lapsed = 0;
     for _ in 0..20 {
         let (at, lead) = first_to_lead(&electors).await;
         network.isolate(&node(at), &[node(0), node(1), node(2)]);
-        // The guard says no two margins before the end of the lease: in that time the others answer
-        // again.
+
+        // The guard lapses two margins before the lease ends. Healing now lets the followers reply
+        // within that gap.
         patiently(lead.lost()).await;
         network.heal_all();
+
         let fence = lead.fence().term();
         let cause = until("it gives way", || {
             let seen = seen.lock().expect("unpoisoned");
@@ -278,6 +302,7 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
         });
         drop(lead);
         assert_eq!(cause.await, LeadershipEnd::LeaseLapsed);
+
         let seen = seen.lock().expect("unpoisoned");
         lapsed += seen
             .iter()
@@ -288,11 +313,12 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
             })
             .count();
     }
+
     assert!(lapsed > 0, "no guard lapsed while its leadership lasted: nothing was tried");
 }
 
-/// Work that waits to be dropped is dropped at the end that it was told, although the lease was
-/// renewed meanwhile, and somebody works soon after.
+/// Work that ignores its token is dropped at the announced deadline, even if the lease was renewed
+/// meanwhile. Some member then starts the work again.
 #[tokio::test]
 async fn work_starts_again_after_each_lapsed_lease() {
     let network = MemoryNetwork::new(1);
@@ -309,6 +335,7 @@ async fn work_starts_again_after_each_lapsed_lease() {
             let _ = elector.while_leader(work).await;
         });
     }
+
     for _ in 0..10 {
         let (at, lead) = until("somebody works", || {
             current.lock().expect("unpoisoned").clone().filter(|(_, lead)| lead.is_valid())
@@ -324,7 +351,7 @@ async fn work_starts_again_after_each_lapsed_lease() {
 /// Covers clones of `Leadership` that outlive the work, for each way in which work can end.
 #[tokio::test]
 async fn leadership_clones_are_invalid_after_the_work_ends() {
-    for way in ["returns", "fails", "panics", "is aborted", "resigns"] {
+    for ending in ["returns", "fails", "panics", "is aborted", "resigns"] {
         let network = MemoryNetwork::new(1);
         let electors = virtual_time::members(&network, 3).await;
         let kept: Arc<Mutex<Vec<(usize, Leadership)>>> = Arc::default();
@@ -341,7 +368,7 @@ async fn leadership_clones_are_invalid_after_the_work_ends() {
                             kept.push((at, lead.clone()));
                             kept.len() == 1
                         };
-                        match way {
+                        match ending {
                             "returns" if first => Ok(()),
                             "fails" if first => Err("the database is away".into()),
                             "panics" if first => panic!("a fault of the work"),
@@ -357,29 +384,32 @@ async fn leadership_clones_are_invalid_after_the_work_ends() {
             };
             handles.push(works.spawn(work));
         }
+
         let (at, lead) =
             until("somebody works", || kept.lock().expect("unpoisoned").first().cloned()).await;
-        if way == "is aborted" {
+        if ending == "is aborted" {
             handles[at].abort();
         }
+
         patiently(lead.lost()).await;
         assert!(
             !lead.is_valid() && lead.token().is_cancelled() && lead.valid_until() == Time::ZERO,
-            "it {way}"
+            "it {ending}"
         );
-        assert!(patiently(lead.verify()).await.is_err(), "it {way}");
+        assert!(patiently(lead.verify()).await.is_err(), "it {ending}");
+
         let successor =
             until("somebody works again", || kept.lock().expect("unpoisoned").get(1).cloned())
                 .await;
         assert!(
             successor.1.fence() > lead.fence(),
-            "it {way}: a new stretch of work has a new fence"
+            "it {ending}: a new stretch of work has a new fence"
         );
         works.abort_all();
     }
 }
 
-/// Handles of `campaign` that are never dropped count for nothing from the drain limit on.
+/// After a resignation, a `Leadership` that is kept delays the next one only until the drain limit.
 #[tokio::test]
 async fn handles_that_are_never_dropped_expire_at_the_drain_limit() {
     let network = MemoryNetwork::new(1);
@@ -389,19 +419,22 @@ async fn handles_that_are_never_dropped_expire_at_the_drain_limit() {
     .await;
     let lead = patiently(electors[0].campaign()).await.expect("it leads");
     let kept = lead.clone();
+
     let began = Instant::now();
     patiently(electors[0].resign()).await.expect("it leads");
     let next = patiently(electors[0].campaign()).await.expect("it leads again");
+
     assert!(began.elapsed() >= Duration::from_millis(200), "not before the drain limit");
     assert!(next.fence() > lead.fence() && next.is_valid() && !kept.is_valid());
-    // They were let go of already.
+
+    // Dropping the expired handles does not affect the new leadership.
     drop((lead, kept));
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(next.is_valid());
 }
 
-/// Two works on one elector hold the leadership each for itself: the first that finishes ends nothing
-/// of the other's.
+/// Each of two `while_leader` calls on one elector holds the leadership, which lasts until both
+/// end.
 #[tokio::test]
 async fn one_of_two_works_finishing_does_not_end_the_other() {
     let network = MemoryNetwork::new(1);
@@ -428,7 +461,8 @@ async fn one_of_two_works_finishing_does_not_end_the_other() {
             fences.into_inner().expect("unpoisoned")
         }
     };
-    let short = {
+
+    let short_work = {
         let (elector, began) = (electors[0].clone(), began.clone());
         async move {
             let work = |lead: Leadership| {
@@ -445,10 +479,12 @@ async fn one_of_two_works_finishing_does_not_end_the_other() {
             elector.while_leader(work).await.expect("it finishes");
         }
     };
-    let long = tokio::spawn(work());
-    patiently(short).await;
+
+    let long_work = tokio::spawn(work());
+    patiently(short_work).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     finish.send(true).expect("the other one waits");
-    assert_eq!(patiently(long).await.expect("no panic").len(), 1, "it was not disturbed");
+
+    assert_eq!(patiently(long_work).await.expect("no panic").len(), 1, "it was not disturbed");
     until("it resigned", || electors[0].view().role != Role::Leader).await;
 }

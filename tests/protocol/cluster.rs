@@ -19,8 +19,8 @@ struct World {
     now: Time,
     nodes: BTreeMap<NodeId, Node>,
     calls: BTreeMap<CallId, NodeId>,
-    flying: BTreeMap<(Time, u64), (NodeId, Message)>,
-    next: u64,
+    in_flight: BTreeMap<(Time, u64), (NodeId, Message)>,
+    last_id: u64,
     events: Vec<Event>,
     down: Vec<NodeId>,
 }
@@ -32,8 +32,8 @@ impl World {
             now: Time(1_000_000_000),
             nodes: BTreeMap::new(),
             calls: BTreeMap::new(),
-            flying: BTreeMap::new(),
-            next: 0,
+            in_flight: BTreeMap::new(),
+            last_id: 0,
             events: Vec::new(),
             down: Vec::new(),
         };
@@ -45,50 +45,52 @@ impl World {
             let mut out = Output::default();
             let machine = Node::new(config, state, at as u64, world.now, &mut out);
             world.nodes.insert(node.clone(), machine);
-            world.take(node, out);
+            world.process_output(node, out);
         }
         world
     }
 
-    fn take(&mut self, from: &NodeId, mut out: Output) {
+    fn process_output(&mut self, from: &NodeId, mut out: Output) {
         self.events.append(&mut out.events);
         if let Some(persist) = out.persist.take() {
             self.step(from, Input::Persisted(persist.write));
         }
         for request in out.requests {
-            self.fly(request.to.clone(), Message::Request(request));
+            self.send(request.to.clone(), Message::Request(request));
         }
         for (_, reply) in out.replies {
-            self.fly(reply.to.node.clone(), Message::Reply(reply));
+            self.send(reply.to.node.clone(), Message::Reply(reply));
         }
     }
 
-    fn fly(&mut self, to: NodeId, message: Message) {
-        self.next += 1;
-        self.flying.insert((self.now + HOP, self.next), (to, message));
+    fn send(&mut self, to: NodeId, message: Message) {
+        self.last_id += 1;
+        self.in_flight.insert((self.now + HOP, self.last_id), (to, message));
     }
 
     fn step(&mut self, node: &NodeId, input: Input) {
         let mut out = Output::default();
         self.nodes.get_mut(node).expect("a node").step(self.now, input, &mut out);
-        self.take(node, out);
+        self.process_output(node, out);
     }
 
+    /// Advances to the next message delivery or node deadline, and processes it.
     fn advance(&mut self) {
         let due = |(node, machine): (&NodeId, &Node)| (machine.deadline(), node.clone());
         let up = self.nodes.iter().filter(|(node, _)| !self.down.contains(node));
         let (deadline, node) = up.map(due).min().expect("nodes");
-        match self.flying.first_key_value() {
+
+        match self.in_flight.first_key_value() {
             Some(((at, _), _)) if *at <= deadline => {
                 self.now = *at;
-                let ((_, _), (to, message)) = self.flying.pop_first().expect("a message");
+                let ((_, _), (to, message)) = self.in_flight.pop_first().expect("a message");
                 if self.down.contains(&to) {
                     return;
                 }
                 match message {
                     Message::Request(request) => {
-                        self.next += 1;
-                        let call = CallId(self.next);
+                        self.last_id += 1;
+                        let call = CallId(self.last_id);
                         self.calls.insert(call, request.from.node.clone());
                         self.step(
                             &to,
@@ -125,11 +127,11 @@ impl World {
     }
 
     fn exclusive(&self) -> Vec<NodeId> {
-        let alone =
+        let holds_exclusive_lease =
             |machine: &Node| machine.lease().is_some_and(|lease| lease.is_exclusive(self.now));
         self.nodes
             .iter()
-            .filter(|(_, machine)| alone(machine))
+            .filter(|(_, machine)| holds_exclusive_lease(machine))
             .map(|(node, _)| node.clone())
             .collect()
     }
@@ -138,6 +140,7 @@ impl World {
 #[test]
 fn a_fresh_cluster_elects_one_leader_and_keeps_it() {
     let mut world = World::new(&["a", "b", "c"]);
+
     world.run(Duration::from_millis(150));
     assert_eq!(
         world.leaders(),
@@ -146,6 +149,7 @@ fn a_fresh_cluster_elects_one_leader_and_keeps_it() {
         world.events
     );
     assert_eq!(world.exclusive(), [name("a")]);
+
     world.run(Duration::from_secs(10));
     let elections =
         world.events.iter().filter(|e| matches!(e.kind, EventKind::ElectionStarted { .. })).count();
@@ -156,8 +160,10 @@ fn a_fresh_cluster_elects_one_leader_and_keeps_it() {
 fn the_leader_falls_silent_and_the_first_successor_takes_over() {
     let mut world = World::new(&["a", "b", "c"]);
     world.run(Duration::from_secs(1));
+
     world.down.push(name("a"));
     world.run(Duration::from_millis(170));
+
     assert_eq!(
         world.leaders().len(),
         1,
@@ -182,8 +188,10 @@ fn a_single_node_leads_itself() {
 fn a_transfer_moves_leadership_within_milliseconds() {
     let mut world = World::new(&["a", "b", "c"]);
     world.run(Duration::from_secs(1));
+
     world.step(&name("a"), Input::Transfer(Some(name("c"))));
     world.run(Duration::from_millis(5));
+
     assert_eq!(world.leaders(), [name("c")]);
     assert_eq!(world.exclusive(), [name("c")], "nothing is owed after a hand-over");
 }

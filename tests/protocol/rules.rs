@@ -1,6 +1,7 @@
-//! The rules of this library beyond the paper: one test each for what a single node can show.
+//! Tests of this library's rules beyond the Raft paper, each on a single node.
 //!
-//! The letters are those of the properties: S safety, L log, A adoption, D disks, E exclusiveness.
+//! Labels such as S3 name the rules in `src/properties.md`: S safety, L log, A adoption, D disks, E
+//! exclusiveness, V liveness.
 
 mod contention;
 mod disks;

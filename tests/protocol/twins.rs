@@ -1,10 +1,9 @@
-//! Two processes on copies of one disk, each with a supervisor that starts it again: nobody takes
-//! the one for the other.
+//! Two processes that run from copies of one disk (*twins*) are never mistaken for each other.
 //!
-//! Three members that reach each other, in virtual time. A fourth process began as a copy of the
-//! first one's disk. Both are killed now and then, so that their incarnations are the higher one in
-//! turn, or the same. What nobody can promise is left out: both may win the same term, each with
-//! its own vote (PROPERTIES D4).
+//! Three connected members run in virtual time, with a fourth process on a copy of the first one's
+//! disk. Both twins are killed and restarted at random, so either may have the higher incarnation,
+//! or both the same. The test allows what no protocol can prevent: both twins may win the same
+//! term, each with its own vote (D4 in `src/properties.md`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,15 +22,15 @@ use crate::support::bench::node;
 
 const MS: Duration = Duration::from_millis(1);
 /// The members, and the twin of the first.
-const PLACES: [&str; 4] = ["a", "b", "c", "a"];
+const HOSTS: [&str; 4] = ["a", "b", "c", "a"];
 
 /// A scheduled event, which applies only to the process that it was meant for.
-enum Happening {
-    Asked {
+enum SimEvent {
+    RequestArrived {
         from: (usize, u64),
         request: Request,
     },
-    Answered {
+    ReplyArrived {
         start_id: u64,
         reply: Reply,
     },
@@ -46,7 +45,7 @@ enum Happening {
     HandsOver,
 }
 
-struct Place {
+struct Host {
     config: Config,
     disk: HardState,
     process: Option<Node>,
@@ -57,12 +56,12 @@ struct Place {
 
 struct World {
     now: Time,
-    places: Vec<Place>,
-    agenda: BTreeMap<(Time, u64), (usize, Happening)>,
-    planned: u64,
-    chance: StdRng,
-    /// Whether a member's address of `a` leads to the twin.
-    misled: [bool; 4],
+    hosts: Vec<Host>,
+    queue: BTreeMap<(Time, u64), (usize, SimEvent)>,
+    last_id: u64,
+    rng: StdRng,
+    /// For each host, whether its address for `a` leads to the twin.
+    routes_to_twin: [bool; 4],
     /// The number of times that both twins were exclusive in one term.
     races: u32,
     elections: u32,
@@ -70,169 +69,179 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> World {
-        let names: Vec<NodeId> = PLACES[..3].iter().map(|name| node(name)).collect();
+        let names: Vec<NodeId> = HOSTS[..3].iter().map(|name| node(name)).collect();
         let disk = |at: usize| DiskId(if at == 3 { 1 } else { at as u128 + 1 });
         let members = (0..3)
             .map(|at| Member { node: names[at].clone(), disk: disk(at), voter: true })
             .collect();
         let record = Arc::new(Record::first(members));
-        let mut chance = StdRng::seed_from_u64(seed);
-        let place = |at: usize| {
+
+        let mut rng = StdRng::seed_from_u64(seed);
+        let host = |at: usize| {
             let config = Config::new(
                 ClusterId::new("twins").expect("a name"),
-                node(PLACES[at]),
+                node(HOSTS[at]),
                 names.clone(),
             );
             let mut disk = HardState::new(disk(at), config.timing.promise_max);
             (disk.votes_above, disk.cluster_hash, disk.record) =
                 (Some(Term(0)), record.cluster_hash(), Some(record.clone()));
-            Place { config, disk, process: None, start_id: 0, calls: BTreeMap::new() }
+            Host { config, disk, process: None, start_id: 0, calls: BTreeMap::new() }
         };
-        let places = (0..4).map(place).collect();
-        let misled = [false, chance.random(), chance.random(), false];
-        let (now, agenda) = (Time(1_000_000_000), BTreeMap::new());
+        let hosts = (0..4).map(host).collect();
+
+        let routes_to_twin = [false, rng.random(), rng.random(), false];
+        let (now, queue) = (Time(1_000_000_000), BTreeMap::new());
         let mut world =
-            World { now, places, agenda, planned: 0, chance, misled, races: 0, elections: 0 };
-        (0..4).for_each(|at| world.plan(MS, at, Happening::Started));
-        world.plan(MS * 500, 0, Happening::HandsOver);
+            World { now, hosts, queue, last_id: 0, rng, routes_to_twin, races: 0, elections: 0 };
+
+        (0..4).for_each(|at| world.schedule(MS, at, SimEvent::Started));
+        world.schedule(MS * 500, 0, SimEvent::HandsOver);
         world
     }
 
-    fn plan(&mut self, wait: Duration, at: usize, what: Happening) {
-        self.planned += 1;
-        self.agenda.insert((self.now + wait, self.planned), (at, what));
+    fn schedule(&mut self, wait: Duration, at: usize, sim_event: SimEvent) {
+        self.last_id += 1;
+        self.queue.insert((self.now + wait, self.last_id), (at, sim_event));
     }
 
-    fn hop(&mut self) -> Duration {
-        Duration::from_micros(self.chance.random_range(100..2_000))
+    fn latency(&mut self) -> Duration {
+        Duration::from_micros(self.rng.random_range(100..2_000))
     }
 
     fn run(&mut self, length: Duration) {
         let end = self.now + length;
         while self.now < end {
             let deadline =
-                |(at, place): (usize, &Place)| Some((place.process.as_ref()?.deadline(), at));
-            let tick = self.places.iter().enumerate().filter_map(deadline).min();
-            let next = self.agenda.first_key_value().map(|((at, _), _)| *at).unwrap_or(Time::NEVER);
+                |(at, host): (usize, &Host)| Some((host.process.as_ref()?.deadline(), at));
+            let tick = self.hosts.iter().enumerate().filter_map(deadline).min();
+            let next = self.queue.first_key_value().map(|((at, _), _)| *at).unwrap_or(Time::NEVER);
+
             match tick {
                 Some((due, at)) if due <= next => {
                     self.now = self.now.max(due);
                     self.step(at, Input::Tick);
                 }
                 _ => {
-                    let Some(((when, _), (at, what))) = self.agenda.pop_first() else { return };
+                    let Some(((when, _), (at, sim_event))) = self.queue.pop_first() else { return };
                     self.now = self.now.max(when);
-                    self.happen(at, what);
+                    self.handle(at, sim_event);
                 }
             }
         }
     }
 
-    fn happen(&mut self, at: usize, what: Happening) {
-        let place = &mut self.places[at];
-        let current = place.start_id;
-        match what {
-            Happening::Asked { from, request } => {
-                let call = CallId(self.planned);
-                self.planned += 1;
+    fn handle(&mut self, at: usize, sim_event: SimEvent) {
+        let host = &mut self.hosts[at];
+        let current = host.start_id;
+        match sim_event {
+            SimEvent::RequestArrived { from, request } => {
+                let call = CallId(self.last_id);
+                self.last_id += 1;
                 let peer = Some(request.from.node.clone());
-                self.places[at].calls.insert(call, from);
+                self.hosts[at].calls.insert(call, from);
                 self.step(at, Input::Request { call, request, context: TraceContext::NONE, peer });
             }
-            Happening::Answered { start_id, reply } if start_id == current => {
+            SimEvent::ReplyArrived { start_id, reply } if start_id == current => {
                 self.step(at, Input::Reply(reply));
             }
-            Happening::Written { start_id, write, state } if start_id == current => {
-                place.disk = state;
+            SimEvent::Written { start_id, write, state } if start_id == current => {
+                host.disk = state;
                 self.step(at, Input::Persisted(write));
             }
-            Happening::Answered { .. } | Happening::Written { .. } => {}
-            Happening::HandsOver => {
+            SimEvent::ReplyArrived { .. } | SimEvent::Written { .. } => {}
+            SimEvent::HandsOver => {
                 self.step(1, Input::Transfer(Some(node("a"))));
                 self.step(2, Input::Transfer(Some(node("a"))));
-                let wait = MS * self.chance.random_range(50..800);
-                self.plan(wait, 0, Happening::HandsOver);
+                let wait = MS * self.rng.random_range(50..800);
+                self.schedule(wait, 0, SimEvent::HandsOver);
             }
-            Happening::Killed => self.end(at),
-            Happening::Started if place.process.is_none() => self.start(at),
-            Happening::Started => {}
+            SimEvent::Killed => self.kill(at),
+            SimEvent::Started if host.process.is_none() => self.start(at),
+            SimEvent::Started => {}
         }
     }
 
     fn start(&mut self, at: usize) {
-        let place = &mut self.places[at];
-        place.disk.incarnation.0 += 1;
-        place.start_id += 1;
+        let host = &mut self.hosts[at];
+        host.disk.incarnation.0 += 1;
+        host.start_id += 1;
+
         let mut out = Output::default();
-        let seed = self.chance.random();
-        place.process =
-            Some(Node::new(place.config.clone(), place.disk.clone(), seed, self.now, &mut out));
-        self.carry_out(at, out);
-        // One of the two that share a disk is killed before long.
-        if PLACES[at] == "a" {
-            let wait = MS * self.chance.random_range(200..3_000);
-            self.plan(wait, at, Happening::Killed);
+        let seed = self.rng.random();
+        host.process =
+            Some(Node::new(host.config.clone(), host.disk.clone(), seed, self.now, &mut out));
+        self.process_output(at, out);
+
+        // Schedules the next kill of a twin.
+        if HOSTS[at] == "a" {
+            let wait = MS * self.rng.random_range(200..3_000);
+            self.schedule(wait, at, SimEvent::Killed);
         }
     }
 
-    /// Its supervisor starts it again.
-    fn end(&mut self, at: usize) {
-        let place = &mut self.places[at];
-        (place.process, place.start_id) = (None, place.start_id + 1);
-        place.calls.clear();
-        let wait = MS * self.chance.random_range(1..300);
-        self.plan(wait, at, Happening::Started);
+    /// Ends the host's process, and schedules its restart.
+    fn kill(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        (host.process, host.start_id) = (None, host.start_id + 1);
+        host.calls.clear();
+        let wait = MS * self.rng.random_range(1..300);
+        self.schedule(wait, at, SimEvent::Started);
     }
 
     fn step(&mut self, at: usize, input: Input) {
-        let Some(process) = &mut self.places[at].process else { return };
+        let Some(process) = &mut self.hosts[at].process else { return };
         let before = process.role();
         let mut out = Output::default();
         process.step(self.now, input, &mut out);
         let after = process.role();
         self.elections += u32::from(before != Role::Leader && after == Role::Leader);
-        self.carry_out(at, out);
-        self.judge();
+
+        self.process_output(at, out);
+        self.check_exclusivity();
         if after == Role::Stopped {
-            self.end(at);
+            self.kill(at);
         }
     }
 
-    fn carry_out(&mut self, at: usize, out: Output) {
-        let start_id = self.places[at].start_id;
+    fn process_output(&mut self, at: usize, out: Output) {
+        let start_id = self.hosts[at].start_id;
         if let Some(persist) = out.persist {
-            self.plan(
+            self.schedule(
                 MS / 5,
                 at,
-                Happening::Written { start_id, write: persist.write, state: persist.state },
+                SimEvent::Written { start_id, write: persist.write, state: persist.state },
             );
         }
+
         for request in out.requests {
-            let to = PLACES.iter().position(|name| *name == request.to.as_str()).expect("a member");
-            let to = if to == 0 && self.misled[at] { 3 } else { to };
-            let hop = self.hop();
-            self.plan(hop, to, Happening::Asked { from: (at, start_id), request });
+            let to = HOSTS.iter().position(|name| *name == request.to.as_str()).expect("a member");
+            let to = if to == 0 && self.routes_to_twin[at] { 3 } else { to };
+            let latency = self.latency();
+            self.schedule(latency, to, SimEvent::RequestArrived { from: (at, start_id), request });
         }
+
         for (call, reply) in out.replies {
-            if let Some((to, start_id)) = self.places[at].calls.remove(&call) {
-                let hop = self.hop();
-                self.plan(hop, to, Happening::Answered { start_id, reply });
+            if let Some((to, start_id)) = self.hosts[at].calls.remove(&call) {
+                let latency = self.latency();
+                self.schedule(latency, to, SimEvent::ReplyArrived { start_id, reply });
             }
         }
     }
 
-    /// E1: at most one is exclusive.
-    fn judge(&mut self) {
-        let exclusive = |place: &&Place| {
-            let lease = place.process.as_ref().and_then(Node::lease);
+    /// E1: leaders of different terms are never exclusive at the same time.
+    fn check_exclusivity(&mut self) {
+        let exclusive = |host: &&Host| {
+            let lease = host.process.as_ref().and_then(Node::lease);
             lease.is_some_and(|lease| lease.is_exclusive(self.now))
         };
         let terms: Vec<Term> = self
-            .places
+            .hosts
             .iter()
             .filter(exclusive)
-            .filter_map(|place| Some(place.process.as_ref()?.term()))
+            .filter_map(|host| Some(host.process.as_ref()?.term()))
             .collect();
+
         if terms.len() < 2 {
             return;
         }
@@ -245,7 +254,7 @@ impl World {
     }
 }
 
-/// D1, E1: what was promised or voted for the one is nothing for the other.
+/// D1, E1: a vote or promise for one twin does not count for the other.
 #[test]
 fn clones_of_a_disk_share_no_votes_or_promises() {
     let (mut elections, mut races) = (0, 0);
@@ -256,5 +265,6 @@ fn clones_of_a_disk_share_no_votes_or_promises() {
         elections += world.elections;
         races += world.races;
     }
+
     assert!(elections > 200, "{elections} elections, {races} steps in which both led one term");
 }

@@ -3,8 +3,7 @@
 use hustings::sim::Detail;
 use hustings::sim::adversary;
 
-/// The same seed gives the same run, to the last event, whatever is kept of it as text and whatever
-/// is judged.
+/// The fingerprint depends neither on the level of logging nor on which properties are checked.
 #[test]
 fn the_same_seed_gives_the_same_run() {
     for seed in 1..=3 {
@@ -12,19 +11,22 @@ fn the_same_seed_gives_the_same_run() {
         assert_eq!(first.fingerprint, adversary::run(seed, Detail::All).fingerprint);
         assert_eq!(first.fingerprint, adversary::run_for_overlaps(seed, Detail::Hash).fingerprint);
     }
+
     assert_ne!(
         adversary::run(1, Detail::Hash).fingerprint,
         adversary::run(2, Detail::Hash).fingerprint
     );
 }
 
-/// `HUSTINGS_SEED=7 cargo test -F sim --test sim adversary::replay -- --ignored --nocapture` tells the story of seed 7.
+/// Prints the log of one seed: `HUSTINGS_SEED=7 cargo test -F sim --test sim adversary::replay --
+/// --ignored --nocapture`.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
 #[ignore = "a manual tool: set HUSTINGS_SEED"]
 fn replay() {
     let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let seed = seed.parse().expect("HUSTINGS_SEED is a number");
+
     let report = adversary::run(seed, Detail::All);
     for line in &report.log {
         println!("{line}");

@@ -1,12 +1,12 @@
-//! Every connectivity graph of a few nodes: a leader comes wherever one can, stays, and nothing
-//! else moves (V1, V2, V4).
+//! Liveness in every connectivity graph of a few nodes (V1, V2, V4): a leader is elected wherever
+//! the graph allows one, and the cluster then stays stable.
 //!
 //! `cargo run --release --features cli -- sim graph` runs all 81,920 cases of five nodes.
 
 use hustings::sim::graph::{Case, Graph, Survey, cases, survey};
 
-/// One case in so many runs where nothing is optimized.
-const THINNED: usize = 16 / crate::DOSES as usize;
+/// The sampling step. Unoptimized builds run only one in this many cases.
+const SAMPLE_STEP: usize = 16 / crate::DOSES as usize;
 /// The number of threads, which does not affect the outcome.
 const JOBS: usize = 2;
 
@@ -14,12 +14,14 @@ fn all(graphs: impl Iterator<Item = Graph>) -> Vec<Case> {
     cases(&graphs.collect::<Vec<_>>())
 }
 
-/// Runs them, and holds them to the figures that this project promises.
-fn judge(cases: &[Case]) -> Survey {
+/// Runs the cases, and asserts that each connected one recovers within the documented times.
+fn run_and_check(cases: &[Case]) -> Survey {
     let survey = survey(cases, JOBS, &|_| true);
-    let told: Vec<String> = survey.failures.iter().map(ToString::to_string).collect();
-    assert!(survey.failed == 0, "{} cases failed:\n{}", survey.failed, told.join("\n"));
+
+    let failures: Vec<String> = survey.failures.iter().map(ToString::to_string).collect();
+    assert!(survey.failed == 0, "{} cases failed:\n{}", survey.failed, failures.join("\n"));
     assert_eq!(survey.recovered, survey.connected);
+
     let spread = survey.spread;
     assert!(
         spread.p50 <= 1.5 && spread.p99 <= 2.5 && spread.max <= 4.0,
@@ -31,35 +33,38 @@ fn judge(cases: &[Case]) -> Survey {
 
 #[test]
 fn properties_hold_in_every_directed_graph_of_three_nodes() {
-    let survey = judge(&all(Graph::directed(3)));
+    let survey = run_and_check(&all(Graph::directed(3)));
     assert_eq!((survey.cases, survey.connected, survey.kept), (768, 444, 336));
 }
 
 #[test]
 fn properties_hold_in_graphs_of_four_nodes() {
-    let cases: Vec<Case> = all(Graph::undirected(4)).into_iter().step_by(THINNED).collect();
-    let survey = judge(&cases);
-    assert_eq!(survey.cases, 2048 / THINNED);
-    assert!(survey.connected > 1600 / THINNED && survey.kept > 900 / THINNED, "{survey:?}");
+    let cases: Vec<Case> = all(Graph::undirected(4)).into_iter().step_by(SAMPLE_STEP).collect();
+    let survey = run_and_check(&cases);
+    assert_eq!(survey.cases, 2048 / SAMPLE_STEP);
+    assert!(survey.connected > 1600 / SAMPLE_STEP && survey.kept > 900 / SAMPLE_STEP, "{survey:?}");
 }
 
-/// A sample: the tool runs them all.
+/// `hustings sim graph` runs all of these cases.
 #[test]
 fn properties_hold_in_sampled_graphs_of_five_nodes() {
-    let sample: Vec<Case> = all(Graph::undirected(5)).into_iter().step_by(41 * THINNED).collect();
-    let survey = judge(&sample);
-    assert!(survey.connected > 1800 / THINNED && survey.kept > 1200 / THINNED, "{survey:?}");
+    let sample: Vec<Case> =
+        all(Graph::undirected(5)).into_iter().step_by(41 * SAMPLE_STEP).collect();
+    let survey = run_and_check(&sample);
+    assert!(
+        survey.connected > 1800 / SAMPLE_STEP && survey.kept > 1200 / SAMPLE_STEP,
+        "{survey:?}"
+    );
 }
 
 #[test]
 fn properties_hold_in_sampled_directed_graphs_of_four_nodes() {
-    let sample: Vec<Case> = all(Graph::directed(4)).into_iter().step_by(79 * THINNED).collect();
-    let survey = judge(&sample);
-    let lost = survey.cases - survey.connected;
-    assert!(survey.connected > 500 / THINNED && lost > 800 / THINNED, "{survey:?}");
+    let sample: Vec<Case> = all(Graph::directed(4)).into_iter().step_by(79 * SAMPLE_STEP).collect();
+    let survey = run_and_check(&sample);
+    let disconnected = survey.cases - survey.connected;
+    assert!(survey.connected > 500 / SAMPLE_STEP && disconnected > 800 / SAMPLE_STEP, "{survey:?}");
 }
 
-/// The same cases come out the same to the last bit, whatever runs beside what.
 #[test]
 fn outcomes_do_not_depend_on_the_number_of_threads() {
     let some: Vec<Case> = all(Graph::undirected(5)).into_iter().step_by(1009).collect();
@@ -67,7 +72,6 @@ fn outcomes_do_not_depend_on_the_number_of_threads() {
     assert_eq!(one, three);
 }
 
-/// What is broken off counts what was finished before it.
 #[test]
 fn an_interrupted_survey_counts_the_finished_cases() {
     let all = all(Graph::undirected(3));

@@ -1,6 +1,5 @@
-//! E12 in the simulator: whoever contends, and however often that changes, no leadership without work
-//! outlasts two smallest election timeouts while a contender is in contact; and somebody leads
-//! where nobody contends.
+//! Rule E12 in the simulator. While a reachable member is willing to work, an idle leader keeps its
+//! role for at most two minimum election timeouts. If no member is willing, one still leads.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use hustings::sim::{Cluster, Death, Detail};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// The interval at which the test samples the cluster.
-const LOOK: Duration = Duration::from_millis(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Whether each node's user wants to lead.
 struct Users(Vec<Willingness>);
@@ -22,8 +21,8 @@ impl Users {
         cluster.contend(at, willingness);
     }
 
-    /// A leader without work, with somebody else who contends.
-    fn is_missed(&self, cluster: &Cluster) -> bool {
+    /// Whether the leader runs no work although another member is willing to.
+    fn has_idle_leader(&self, cluster: &Cluster) -> bool {
         let leader = (0..self.0.len())
             .find(|at| cluster.node(*at).is_some_and(|node| node.role() == Role::Leader));
         leader.is_some_and(|leader| {
@@ -32,8 +31,8 @@ impl Users {
     }
 }
 
-/// Numbers that depend on the seed alone.
-fn draws(seed: u64) -> impl FnMut(u64) -> u64 {
+/// Returns a seeded generator of random numbers below its argument.
+fn seeded_random(seed: u64) -> impl FnMut(u64) -> u64 {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     move |end| {
         state =
@@ -47,27 +46,34 @@ fn no_leadership_without_work_outlasts_two_timeouts() {
     let timing = Timing::default();
     let limit = timing.election_timeout_min * 2;
     for seed in 0..6 * crate::DOSES {
-        let mut draw = draws(seed);
+        let mut draw = seeded_random(seed);
         let size = if seed % 2 == 0 { 3 } else { 5 };
         let mut cluster = Cluster::new(seed, &NAMES[..size], &timing, Detail::Hash).expect("names");
         let mut users = Users(vec![Willing; size]);
         (0..size).for_each(|at| cluster.start(at));
+
         for _ in 0..20 {
             for at in 0..size {
                 let willingness = if draw(3) == 0 { Willing } else { Idle };
                 users.set(&mut cluster, at, willingness);
             }
+
             let mut idle = Duration::ZERO;
             for _ in 0..draw(300) {
-                cluster.run_for(LOOK);
-                idle = if users.is_missed(&cluster) { idle + LOOK } else { Duration::ZERO };
+                cluster.run_for(SAMPLE_INTERVAL);
+                idle = if users.has_idle_leader(&cluster) {
+                    idle + SAMPLE_INTERVAL
+                } else {
+                    Duration::ZERO
+                };
                 assert!(
-                    idle <= limit + LOOK,
+                    idle <= limit + SAMPLE_INTERVAL,
                     "seed {seed}: idle for {idle:?} at {}",
                     cluster.now()
                 );
             }
         }
+
         assert_eq!(cluster.violation(), None, "seed {seed}");
     }
 }
@@ -82,11 +88,13 @@ fn a_leader_is_elected_when_no_member_contends() {
             cluster.start(at);
             users.set(&mut cluster, at, Idle);
         }
+
         let leads = |cluster: &Cluster| (0..3).any(|at| cluster.is_exclusive(at));
         assert!(
             cluster.run_until(timing.election_timeout_min * 4, leads),
             "seed {seed}: after a start"
         );
+
         let leader = (0..3).find(|at| cluster.is_exclusive(*at)).expect("one leads");
         cluster.crash(leader, Death::Vanished);
         assert!(!leads(&cluster));

@@ -1,5 +1,5 @@
-//! Scenarios that need a real disk, a real socket or a user, or more runs than a story has. Each is named
-//! after its number, as the stories are. They wait for conditions, with generous limits.
+//! Numbered failure scenarios that do not fit a simulator story, because they need a real disk, a
+//! real socket, the public API or many runs. They are numbered like the stories.
 
 use std::fs;
 use std::path::Path;
@@ -34,9 +34,8 @@ async fn start(network: &MemoryNetwork, size: usize, at: usize) -> Elector {
 
 // ---- 16. Torn vote record ----
 
-/// A crash at any byte of the write, from the front or, as disks may, from the back: the vote that
-/// is found belongs to the term that is found, and to the record, and the next start goes on from
-/// there.
+/// The write is interrupted at each byte, in forward and in reverse order, since a disk may do
+/// either. The term, vote and record that are loaded always come from the same write.
 #[test]
 fn scenario_16_a_vote_record_torn_at_every_byte_is_the_old_one_or_the_new_one() {
     let (old, new) = (voted(5, "b"), voted(6, "c"));
@@ -47,6 +46,7 @@ fn scenario_16_a_vote_record_torn_at_every_byte_is_the_old_one_or_the_new_one() 
         let before = fs::read(&file).expect("a file");
         save(dir.path(), &new);
         let after = fs::read(&file).expect("a file");
+
         let mut torn: Vec<usize> =
             (0..before.len()).filter(|at| before[*at] != after[*at]).collect();
         assert!(
@@ -56,6 +56,7 @@ fn scenario_16_a_vote_record_torn_at_every_byte_is_the_old_one_or_the_new_one() 
         if backwards {
             torn.reverse();
         }
+
         let mut image = before;
         for (written, at) in torn.iter().enumerate() {
             fs::write(&file, &image).expect("written");
@@ -63,6 +64,7 @@ fn scenario_16_a_vote_record_torn_at_every_byte_is_the_old_one_or_the_new_one() 
             assert_eq!(found, old, "{written} bytes of the new state had arrived");
             image[*at] = after[*at];
         }
+
         fs::write(&file, &image).expect("written");
         assert_eq!(load(dir.path()), new, "all of them had");
     }
@@ -78,23 +80,23 @@ fn voted(term: u64, candidate: &str) -> HardState {
     state
 }
 
-fn on_disk(dir: &Path) -> FileStorage {
+fn open_storage(dir: &Path) -> FileStorage {
     FileStorage::open(dir, &ClusterId::new("test").expect("a name"), &node(0))
         .expect("the directory is free")
 }
 
 /// The state is saved and acknowledged, and the process dies before the second copy is written.
 fn save(dir: &Path, state: &HardState) {
-    on_disk(dir).save(&[(GroupId::default(), state.clone())]).expect("a sound disk");
+    open_storage(dir).save(&[(GroupId::default(), state.clone())]).expect("a sound disk");
 }
 
 fn load(dir: &Path) -> HardState {
-    on_disk(dir).load(&GroupId::default()).expect("one slot is sound").expect("a state")
+    open_storage(dir).load(&GroupId::default()).expect("one slot is sound").expect("a state")
 }
 
 // ---- 29. Transfer called while candidate; target that may not lead ----
 
-/// Two of three are away, and the third campaigns for ever. A transfer returns at once all the same.
+/// All members are isolated, so the candidate's campaign never ends. The call must not wait for it.
 #[tokio::test]
 async fn scenario_29_a_transfer_by_a_candidate_is_refused_at_once() {
     let network = MemoryNetwork::new(1);
@@ -102,11 +104,13 @@ async fn scenario_29_a_transfer_by_a_candidate_is_refused_at_once() {
         [start(&network, 3, 0).await, start(&network, 3, 1).await, start(&network, 3, 2).await];
     until("all know a leader", || electors.iter().all(|elector| elector.view().leader.is_some()))
         .await;
+
     let all = [node(0), node(1), node(2)];
     all.iter().for_each(|node| network.isolate(node, &all));
     let candidate = &electors[0];
     let campaigns = |role| matches!(role, Role::PreCandidate | Role::Candidate);
     until("it campaigns", || campaigns(candidate.view().role)).await;
+
     for to in [None, Some(node(1)), Some(node(0))] {
         let refused = tokio::time::timeout(PATIENCE, candidate.transfer_to(to))
             .await
@@ -116,8 +120,8 @@ async fn scenario_29_a_transfer_by_a_candidate_is_refused_at_once() {
     assert!(candidate.view().leader.is_none(), "it has not become a leader meanwhile");
 }
 
-/// The leader refuses a target that is no voter (and `rules/strangers.rs`: by itself). A priority of 0
-/// is no refusal: priority delays, and never forbids (34).
+/// The leader refuses a transfer to a non-member or to itself. Priority 0 only delays a campaign,
+/// and does not rule out a target (scenario 34).
 #[tokio::test]
 async fn scenario_29_a_transfer_to_a_stranger_is_refused_and_to_priority_0_is_not() {
     let network = MemoryNetwork::new(1);
@@ -128,15 +132,17 @@ async fn scenario_29_a_transfer_to_a_stranger_is_refused_and_to_priority_0_is_no
             builder(&network, 3, at).priority(priority).start().await.expect("an elector starts"),
         );
     }
-    let lead = leadership_of_another_than(2, &electors).await;
+    let lead = leadership_excluding(2, &electors).await;
     let leader =
         electors.iter().find(|elector| elector.view().role == Role::Leader).expect("one leads");
+
     for stranger in ["stranger", leader.view().leader.expect("itself").as_str()] {
         let refused =
             patiently(lead.transfer_to(Some(NodeId::new(stranger).expect("a name")))).await;
         assert_eq!(refused, Err(TransferError::NotAVoter), "{stranger}");
         assert!(lead.is_valid(), "a refused transfer changes nothing");
     }
+
     // The target may just not have answered yet.
     let mut transfer = loop {
         let mut transfer = tokio::spawn(lead.transfer_to(Some(node(2))));
@@ -148,12 +154,14 @@ async fn scenario_29_a_transfer_to_a_stranger_is_refused_and_to_priority_0_is_no
             }
         }
     };
+
     drop(lead);
     let done = patiently(&mut transfer).await.expect("no panic").expect("it completes");
     assert_eq!(done.to, node(2));
 }
 
-async fn leadership_of_another_than(not: usize, electors: &[Elector]) -> Leadership {
+/// Campaigns on all electors until a member other than `excluded` leads.
+async fn leadership_excluding(excluded: usize, electors: &[Elector]) -> Leadership {
     loop {
         let campaigns = electors.iter().enumerate().map(|(at, elector)| {
             let elector = elector.clone();
@@ -167,7 +175,7 @@ async fn leadership_of_another_than(not: usize, electors: &[Elector]) -> Leaders
         let (at, lead) =
             patiently(campaigns.join_next()).await.expect("one leads").expect("no panic");
         campaigns.abort_all();
-        if at != not {
+        if at != excluded {
             return lead;
         }
         // Dropping it resigns.
@@ -177,54 +185,58 @@ async fn leadership_of_another_than(not: usize, electors: &[Elector]) -> Leaders
 
 // ---- 32. Bootstrap race ----
 
-/// Every combination of first lists of three nodes with at least two names, each with its own in
-/// it: never two leaders, and never two clusters with a leader.
+/// Tries every combination of peer lists for three nodes, where each list has the node itself and
+/// at least one other. There are never two leaders, or two clusters with a leader.
 #[test]
 fn scenario_32_a_bootstrap_race_with_different_lists_never_makes_two_leaders() {
     let lists = |me: usize| [vec![0, 1, 2], vec![me, (me + 1) % 3], vec![me, (me + 2) % 3]];
-    let (mut led, mut refused) = (0, 0);
+    let (mut races_with_leader, mut races_with_refusal) = (0, 0);
     for combination in 0..27 {
         for seed in 0..8 {
             let list = |at: usize| lists(at)[combination / 3_usize.pow(at as u32) % 3].clone();
             let mut race = Race::new([0, 1, 2].map(list), seed);
-            let mut founded = Vec::new();
+
+            let mut cluster_hashes = Vec::new();
             for _ in 0..2000 {
-                race.millisecond();
+                race.advance_one_ms();
                 let leaders: Vec<&Node> =
                     race.nodes.iter().filter(|node| node.role() == Role::Leader).collect();
                 assert!(
                     leaders.len() <= 1,
                     "combination {combination}, seed {seed}: {leaders:?} lead"
                 );
-                founded.extend(leaders.iter().map(|node| node.hard_state().cluster_hash));
+                cluster_hashes.extend(leaders.iter().map(|node| node.hard_state().cluster_hash));
             }
-            founded.dedup();
+
+            cluster_hashes.dedup();
             assert!(
-                founded.len() <= 1,
-                "combination {combination}, seed {seed}: two clusters, {founded:?}"
+                cluster_hashes.len() <= 1,
+                "combination {combination}, seed {seed}: two clusters, {cluster_hashes:?}"
             );
             assert!(
-                combination > 0 || founded.len() == 1,
+                combination > 0 || cluster_hashes.len() == 1,
                 "the same lists everywhere make a cluster"
             );
-            led += founded.len();
-            refused += usize::from(race.refused);
+            races_with_leader += cluster_hashes.len();
+            races_with_refusal += usize::from(race.refused);
         }
     }
+
     assert!(
-        led > 27 && refused > 27,
-        "{led} races had a leader, in {refused} a founding was refused"
+        races_with_leader > 27 && races_with_refusal > 27,
+        "{races_with_leader} races had a leader, in {races_with_refusal} a founding was refused"
     );
 }
 
-/// Three nodes that were told different lists. Messages take a millisecond or a few, disks nothing.
+/// Three nodes that bootstrap with different peer lists. Messages take up to about 8 ms, and writes
+/// are instant.
 struct Race {
     nodes: Vec<Node>,
     now: Time,
-    flying: Vec<(Time, usize, Message)>,
+    in_flight: Vec<(Time, usize, Message)>,
     calls: Vec<Option<usize>>,
     seed: u64,
-    /// Whether anybody was refused as of another cluster.
+    /// Whether any request was refused with `WrongCluster`.
     refused: bool,
 }
 
@@ -234,7 +246,7 @@ impl Race {
         let mut race = Race {
             nodes: Vec::new(),
             now,
-            flying: Vec::new(),
+            in_flight: Vec::new(),
             calls: Vec::new(),
             seed,
             refused: false,
@@ -249,13 +261,13 @@ impl Race {
             race.nodes.push(Node::new(config, state, seed + at as u64, now, &mut out));
             outs.push(out);
         }
-        outs.into_iter().enumerate().for_each(|(at, out)| race.carry_out(at, out));
+        outs.into_iter().enumerate().for_each(|(at, out)| race.process_output(at, out));
         race
     }
 
-    fn millisecond(&mut self) {
+    fn advance_one_ms(&mut self) {
         self.now = self.now + Duration::from_millis(1);
-        let due: Vec<_> = self.flying.extract_if(.., |(at, ..)| *at <= self.now).collect();
+        let due: Vec<_> = self.in_flight.extract_if(.., |(at, ..)| *at <= self.now).collect();
         for (_, at, message) in due {
             match message {
                 Message::Request(request) => {
@@ -279,10 +291,10 @@ impl Race {
     fn step(&mut self, at: usize, input: Input) {
         let mut out = Output::default();
         self.nodes[at].step(self.now, input, &mut out);
-        self.carry_out(at, out);
+        self.process_output(at, out);
     }
 
-    fn carry_out(&mut self, from: usize, mut out: Output) {
+    fn process_output(&mut self, from: usize, mut out: Output) {
         while let Some(persist) = out.persist.take() {
             self.nodes[from].step(self.now, Input::Persisted(persist.write), &mut out);
         }
@@ -303,12 +315,12 @@ impl Race {
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
         let delay = Duration::from_micros(200 + (self.seed >> 40) % 8000);
-        self.flying.push((self.now + delay, to, message));
+        self.in_flight.push((self.now + delay, to, message));
     }
 }
 
-/// One of three waits, and says for whom. Two with empty disks form no cluster while a third may
-/// remember one.
+/// A lone member of three waits, and reports who is missing. Two members with empty disks do not
+/// bootstrap while the third may hold an earlier cluster's record.
 #[test]
 fn scenario_32_no_cluster_bootstraps_while_a_member_is_missing_or_has_old_state() {
     let mut alone = cluster(1, 3);
@@ -333,6 +345,7 @@ fn scenario_32_no_cluster_bootstraps_while_a_member_is_missing_or_has_old_state(
         (0..2).all(|at| role(&cluster, at) == Some(Role::Follower)),
         "a majority without memory founds nothing"
     );
+
     cluster.start(2);
     cluster.run_for(Duration::from_secs(5));
     assert!(
@@ -366,10 +379,11 @@ mod addresses {
 
     use super::*;
 
-    /// Three members on disk: where each listens, and where it believes the others to be.
+    /// Starts three members on new ports. `peer_addresses` maps a member's index and the real
+    /// addresses to the addresses that this member is configured with.
     async fn start_all(
         dir: &Path,
-        believed: impl Fn(usize, &[String]) -> Vec<String>,
+        peer_addresses: impl Fn(usize, &[String]) -> Vec<String>,
     ) -> Vec<Elector> {
         let listeners: Vec<TcpListener> =
             (0..3).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
@@ -378,7 +392,7 @@ mod addresses {
         let addresses: Vec<String> = listeners.iter().map(address).collect();
         let mut electors = Vec::new();
         for (at, listener) in listeners.into_iter().enumerate() {
-            let peers = believed(at, &addresses);
+            let peers = peer_addresses(at, &addresses);
             let config = GrpcConfig {
                 node: node(at),
                 listen: addresses[at].clone(),
@@ -402,7 +416,8 @@ mod addresses {
         electors
     }
 
-    async fn led(electors: &[Elector], among: &[usize]) -> u64 {
+    /// Waits until the members at the indices `among` agree on a leader, and returns the term.
+    async fn wait_for_leader(electors: &[Elector], among: &[usize]) -> u64 {
         let mut term = 0;
         until("one leads, and all know it", || {
             let views: Vec<_> = among.iter().map(|at| electors[*at].view()).collect();
@@ -418,35 +433,38 @@ mod addresses {
     async fn scenario_33_a_leader_is_elected_after_all_addresses_change_at_once() {
         let dir = tempfile::tempdir().expect("a directory");
         let electors = start_all(dir.path(), |_, addresses| addresses.to_vec()).await;
-        let term = led(&electors, &[0, 1, 2]).await;
-        let founded = electors[0].view().election_id;
+        let term = wait_for_leader(&electors, &[0, 1, 2]).await;
+        let first_election = electors[0].view().election_id;
+
         for elector in &electors {
             patiently(elector.shutdown()).await;
         }
         let electors = start_all(dir.path(), |_, addresses| addresses.to_vec()).await;
-        assert!(led(&electors, &[0, 1, 2]).await > term, "{founded:?}");
+
+        assert!(wait_for_leader(&electors, &[0, 1, 2]).await > term, "{first_election:?}");
     }
 
-    /// n0 finds itself where n2 should be: at its own address, and at 0.0.0.0, which is this
-    /// machine too. It answers itself that it is not meant, is not mistaken for a second n0, and
-    /// takes part by the connections of the others.
+    /// n0's address for n2 leads back to n0, directly or through 0.0.0.0. n0 refuses its own
+    /// requests as misaddressed, does not take them for a duplicate n0, and still receives the
+    /// others' calls.
     #[tokio::test]
     async fn scenario_33_a_peer_name_that_resolves_to_self_stops_no_member() {
         for unspecified in [false, true] {
             let dir = tempfile::tempdir().expect("a directory");
             let electors = start_all(dir.path(), |at, addresses| {
-                let mut believed = addresses.to_vec();
+                let mut peer_addresses = addresses.to_vec();
                 if at == 0 {
                     let port = addresses[0].rsplit_once(':').expect("a port").1;
-                    believed[2] =
+                    peer_addresses[2] =
                         if unspecified { format!("0.0.0.0:{port}") } else { addresses[0].clone() };
                 }
-                believed
+                peer_addresses
             })
             .await;
-            // n0 leads without n2, or follows; whoever it cannot call knows it at least from the
-            // third (V6).
-            led(&electors, &[0, 1]).await;
+
+            // n0 either follows, or leads without reaching n2, which can then learn the leader from
+            // n1 (V6).
+            wait_for_leader(&electors, &[0, 1]).await;
             let other = electors[2].view();
             assert!(
                 other.leader.is_none() || other.leader == electors[1].view().leader,
@@ -462,32 +480,36 @@ mod addresses {
 
 // ---- 34. Priority is a bias, never a veto ----
 
-/// With random priorities the nodes with the highest cannot win: they are gone, isolated from all
-/// others but one, or paused. Somebody else leads within ten election timeouts, in a term that rose by little.
+/// Priorities are random. The leader crashes while the follower with the highest priority is down,
+/// cut off from all peers but one, or paused. Another member must lead within ten election timeouts
+/// and a few terms.
 #[test]
 fn scenario_34_a_lower_priority_leads_when_the_highest_cannot_win() {
     for seed in 0..300_u64 {
         let mut cluster = cluster(seed, 5);
-        let mut chance = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+        let mut rng_state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
         let mut draw = |below: u64| {
-            chance ^= chance << 13;
-            chance ^= chance >> 7;
-            chance ^= chance << 17;
-            chance % below
+            rng_state ^= rng_state << 13;
+            rng_state ^= rng_state >> 7;
+            rng_state ^= rng_state << 17;
+            rng_state % below
         };
+
         let mut priorities: Vec<(u8, usize)> = (0..5).map(|at| (draw(256) as u8, at)).collect();
         for (priority, at) in &priorities {
             cluster.config(*at).priority = *priority;
             cluster.start(*at);
         }
         priorities.sort_unstable();
+
         assert!(
             cluster.run_until(Duration::from_secs(5), |cluster| exclusive(cluster).is_some()),
             "seed {seed}"
         );
         cluster.run_for(Duration::from_millis(200));
         let leader = exclusive(&cluster).expect("one leads");
-        let before = term(&cluster, leader);
+        let term_before = term(&cluster, leader);
+
         let favourite =
             priorities.iter().rev().map(|(_, at)| *at).find(|at| *at != leader).expect("another");
         match draw(3) {
@@ -500,15 +522,16 @@ fn scenario_34_a_lower_priority_leads_when_the_highest_cannot_win() {
             _ => cluster.pause(favourite, Duration::from_secs(60)),
         }
         cluster.crash(leader, if draw(2) == 0 { Death::Killed } else { Death::Vanished });
-        let others = |cluster: &Cluster| {
+
+        let another_leads = |cluster: &Cluster| {
             exclusive(cluster).is_some_and(|at| at != leader && at != favourite)
         };
         assert!(
-            cluster.run_until(Duration::from_secs(3), others),
+            cluster.run_until(Duration::from_secs(3), another_leads),
             "seed {seed}: nobody leads without {favourite}"
         );
-        let now = term(&cluster, exclusive(&cluster).expect("one leads"));
-        assert!(now <= before + 6, "seed {seed}: T{before} became T{now}");
+        let term_after = term(&cluster, exclusive(&cluster).expect("one leads"));
+        assert!(term_after <= term_before + 6, "seed {seed}: T{term_before} became T{term_after}");
         assert!(cluster.violation().is_none(), "seed {seed}: {:?}", cluster.violation());
     }
 }
@@ -537,6 +560,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     let elector = virtual_time::single(|builder| builder.timing(quick)).await;
     let (watch, mut events) = (elector.watch(), elector.events());
     let first = patiently(events.next()).await.expect("an event");
+
     let mut fences = Vec::new();
     for _ in 0..FLAPS {
         let lead = patiently(elector.campaign()).await.expect("it leads");
@@ -548,6 +572,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
         resigned.expect("it led");
     }
     assert!(fences.is_sorted_by(|a, b| a < b), "each leadership has a fence of its own");
+
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let seen = watch.current();
     assert_eq!(
@@ -556,6 +581,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
         "the newest, without having read another"
     );
     assert!(seen.election_id.expect("an election").ends_with(&format!("/{}", seen.term.0)));
+
     drop(lead);
     patiently(elector.shutdown()).await;
     let (mut read, mut last) = (1, first.clone());
@@ -563,12 +589,13 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
         read += 1;
         last = event;
     }
+
     assert!(events.dropped() >= FLAPS as u64, "{} dropped", events.dropped());
     assert!(read <= 1025, "what is kept for a slow reader is bounded: {read}");
     assert!(matches!(last.kind, EventKind::Stopped { .. }), "{last}");
-    let told = last.sequence - first.sequence + 1;
+    let emitted = last.sequence - first.sequence + 1;
     assert_eq!(
-        told,
+        emitted,
         events.dropped() + read,
         "what was dropped is counted, and nothing else is missing"
     );
@@ -593,7 +620,8 @@ async fn scenario_37_a_member_that_never_led_reports_no_end_of_work() {
         );
         seen.fetch_add(usize::from(ended), Ordering::SeqCst);
     };
-    // Alone of three: it never leads.
+
+    // Only one of three members starts, so it never leads.
     let elector =
         builder(&network, 3, 0).observer(observer).start().await.expect("an elector starts");
     let (started, stopped) = (calls.clone(), calls.clone());
@@ -617,9 +645,11 @@ async fn scenario_37_a_member_that_never_led_reports_no_end_of_work() {
         let elector = elector.clone();
         async move { elector.campaign().await }
     });
+
     let mut watch = elector.watch();
     assert!(watch.current().leader.is_none());
     patiently(elector.shutdown()).await;
+
     assert!(matches!(patiently(work).await.expect("no panic"), Err(LeadError::Stopped)));
     assert!(matches!(patiently(campaign).await.expect("no panic"), Err(LeadError::Stopped)));
     patiently(watch.wait_for(|view| view.role == Role::Stopped)).await;

@@ -1,5 +1,5 @@
-//! Whole electors in virtual time, with their threads, users and work. Their seeds run in
-//! `seeds.rs`.
+//! The full-stack simulator, which runs whole electors and their work in virtual time. Its seeds
+//! run in `seeds.rs`.
 
 use hustings::sim::Detail;
 use hustings::sim::stack;
@@ -8,10 +8,11 @@ use hustings::sim::stack;
 #[test]
 fn seeds_that_once_gave_false_violations_pass() {
     // The leader's disk hung until the faults ended, and its work took a second to end.
-    let gives_way = 38_225;
+    let leader_disk_hung = 38_225;
     // A member had reached a quorum of the members that it knew, while one of them was removed.
     let reached_a_leaving_voter = 64_492;
-    for seed in [gives_way, reached_a_leaving_voter] {
+
+    for seed in [leader_disk_hung, reached_a_leaving_voter] {
         let report = stack::run(seed, Detail::Hash);
         assert!(report.violation.is_none(), "{report}");
     }
@@ -31,10 +32,12 @@ fn shrinking_a_passing_seed_gives_no_story() {
 fn replay() {
     let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let seed = seed.parse().expect("HUSTINGS_SEED is a number");
+
     let report = match std::env::var_os("HUSTINGS_OPERATOR") {
         Some(_) => stack::operate(seed, Detail::All).0,
         None => stack::run(seed, Detail::All),
     };
+
     for line in &report.log {
         println!("{line}");
     }

@@ -14,11 +14,13 @@ fn every_story_gives_its_recorded_output() {
     let rewrite = std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1");
     let files: Vec<PathBuf> =
         files().into_iter().filter(|file| name(file).contains(&wanted)).collect();
+
     let failed: Vec<String> = files.iter().filter_map(|file| run(file, rewrite).err()).collect();
     #[expect(clippy::print_stdout, reason = "says how many ran")]
     {
         println!("{} stories ran, {} failed", files.len(), failed.len());
     }
+
     assert!(!files.is_empty(), "no stories were found");
     assert!(
         failed.is_empty(),
@@ -46,21 +48,23 @@ fn name(file: &Path) -> String {
 }
 
 fn run(file: &Path, rewrite: bool) -> Result<(), String> {
-    let shown = format!("tests/stories/{}", name(file));
-    let text = fs::read_to_string(file).map_err(|error| format!("{shown}: {error}"))?;
-    let told = Story::parse(&shown, &text).map_err(|error| error.to_string())?.tell();
-    if rewrite && told.text != text {
-        fs::write(file, &told.text).map_err(|error| format!("{shown}: {error}"))?;
+    let path = format!("tests/stories/{}", name(file));
+    let text = fs::read_to_string(file).map_err(|error| format!("{path}: {error}"))?;
+    let output = Story::parse(&path, &text).map_err(|error| error.to_string())?.tell();
+
+    if rewrite && output.text != text {
+        fs::write(file, &output.text).map_err(|error| format!("{path}: {error}"))?;
     }
-    let mut said: Vec<String> =
-        told.failures.iter().map(|failure| format!("{shown}: {failure}")).collect();
-    if !rewrite && told.text != text {
-        said.push(format!(
-            "{shown} is told otherwise (- file, + now; HUSTINGS_REWRITE=1 rewrites):"
+
+    let mut problems: Vec<String> =
+        output.failures.iter().map(|failure| format!("{path}: {failure}")).collect();
+    if !rewrite && output.text != text {
+        problems.push(format!(
+            "{path} is told otherwise (- file, + now; HUSTINGS_REWRITE=1 rewrites):"
         ));
-        said.extend(told.difference(&text));
+        problems.extend(output.difference(&text));
     }
-    if said.is_empty() { Ok(()) } else { Err(said.join("\n") + "\n") }
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n") + "\n") }
 }
 
 /// Each scenario has a story, or a test if it needs a real disk, socket or user, named after its
@@ -71,11 +75,13 @@ fn every_scenario_number_has_a_story_or_a_test() {
     let stories: String = files().iter().map(|file| name(file) + "\n").collect();
     let tests = fs::read_to_string(directory().with_file_name("sim/scenarios.rs"))
         .expect("tests/sim/scenarios.rs");
+
     let is_covered = |number: &u32| {
-        let begin = format!("scenario_{number:02}_");
-        stories.lines().any(|name| name.starts_with(&begin))
-            || tests.contains(&format!("fn {begin}"))
+        let prefix = format!("scenario_{number:02}_");
+        stories.lines().any(|name| name.starts_with(&prefix))
+            || tests.contains(&format!("fn {prefix}"))
     };
+
     let missing: Vec<u32> = (1..=SCENARIOS).filter(|number| !is_covered(number)).collect();
     assert!(missing.is_empty(), "without a story and without a test: {missing:?}");
 }

@@ -1,4 +1,4 @@
-//! The simulator of the machine. Its seeds run in `seeds.rs`.
+//! The simulator of the core under random faults. Its seeds run in `seeds.rs`.
 
 use std::path::Path;
 use std::time::Instant;
@@ -15,53 +15,58 @@ fn the_same_seed_gives_the_same_run() {
         let second = swarm::run(seed, Bias::None, Detail::All);
         assert_eq!(first.fingerprint, second.fingerprint);
     }
+
     assert_ne!(
         swarm::run(1, Bias::None, Detail::Hash).fingerprint,
         swarm::run(2, Bias::None, Detail::Hash).fingerprint
     );
 }
 
-/// Byte for byte: these seeds give these runs, on every machine. When the machine's behaviour
-/// changes on purpose, `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` writes what they give now.
+/// The runs are identical on every platform. After an intended change of the core's behaviour,
+/// `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` records the new ones.
 #[test]
 fn pinned_seeds_replay_to_the_last_event() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/pinned.txt");
-    let mut now = String::from(
+    let mut actual = String::from(
         "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned\n",
     );
     for bias in Bias::ALL {
         for seed in 0..8 {
             let report = swarm::run(seed, bias, Detail::Hash);
-            now +=
+            actual +=
                 &format!("{} {seed} {} {:016x}\n", bias.code(), report.steps, report.fingerprint);
         }
     }
+
     if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {
-        std::fs::write(&file, &now).expect("tests/sim/pinned.txt can be written");
+        std::fs::write(&file, &actual).expect("tests/sim/pinned.txt can be written");
     }
+
     let pinned = std::fs::read_to_string(&file).expect("tests/sim/pinned.txt");
-    for (pinned, now) in pinned.lines().zip(now.lines()) {
+    for (pinned, actual) in pinned.lines().zip(actual.lines()) {
         assert_eq!(
-            pinned, now,
+            pinned, actual,
             "a seed gives another run; is that meant? See tests/sim/pinned.txt"
         );
     }
-    assert_eq!(pinned.lines().count(), now.lines().count());
+    assert_eq!(pinned.lines().count(), actual.lines().count());
 }
 
 /// Shows that a scenario's `require` can fail: with 30% message loss, the leader changes.
 #[test]
 fn a_liveness_requirement_fails_under_message_loss() {
     let script = "nodes a b\nstart a b\nrun until leader\nlink all delay=1ms loss=0.3\nrequire V12 for 30s\n";
-    let told = Story::parse("s", script).expect("parses").tell();
+    let output = Story::parse("s", script).expect("parses").tell();
     assert!(
-        told.failures.iter().any(|failure| failure.text.contains("V12 violated")),
+        output.failures.iter().any(|failure| failure.text.contains("V12 violated")),
         "{:?}",
-        told.failures
+        output.failures
     );
-    let dark = "nodes a b c\nstart a b c\ncalm\nrun 2s\nrequire V1 within 1s\nrequire V6\nrequire V8 for 1s\n\
+
+    // The requirements do hold through a full partition and its end.
+    let partitioned = "nodes a b c\nstart a b c\ncalm\nrun 2s\nrequire V1 within 1s\nrequire V6\nrequire V8 for 1s\n\
                 cut all\nrun 3s\nrequire V5\nrequire V4 for 1s\nrequire V10\nopen all\nrequire V11 within 1s\n";
-    assert_eq!(Story::parse("s", dark).expect("parses").tell().failures, []);
+    assert_eq!(Story::parse("s", partitioned).expect("parses").tell().failures, []);
 }
 
 /// `HUSTINGS_SEED=7 cargo test -F sim --test sim swarm::replay -- --ignored --nocapture` tells the story of seed 7.
@@ -71,6 +76,7 @@ fn a_liveness_requirement_fails_under_message_loss() {
 fn replay() {
     let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let seed = seed.parse().expect("HUSTINGS_SEED is a number");
+
     let report = swarm::run(seed, bias(), Detail::All);
     for line in &report.log {
         println!("{line}");
@@ -89,6 +95,7 @@ fn hunt() {
     let seeds = std::env::var("HUSTINGS_SEEDS").expect("set HUSTINGS_SEEDS");
     let (from, to) = seeds.split_once("..").expect("HUSTINGS_SEEDS is FROM..TO");
     let (from, to): (u64, u64) = (from.parse().expect("a number"), to.parse().expect("a number"));
+
     let (began, mut broken, mut steps) = (Instant::now(), Vec::new(), 0);
     let (mut settled, mut healed, mut handed, mut resigned, mut kept) =
         (vec![], vec![], vec![], vec![], 0);
@@ -107,12 +114,14 @@ fn hunt() {
             broken.push(seed);
         }
     }
+
     println!(
         "{} seeds, {steps} steps in {:?}, {} broken: {broken:?}",
         to - from,
         began.elapsed(),
         broken.len()
     );
+
     let figures = [
         ("V1 settled", settled),
         ("V11 healed", healed),
@@ -123,14 +132,15 @@ fn hunt() {
     for (what, mut figures) in figures {
         figures.sort_by(|a, b| a.0.total_cmp(&b.0));
         let Some((max, seed)) = figures.last() else { continue };
-        let at = |part: f64| figures[(figures.len() as f64 * part) as usize].0;
+        let quantile = |part: f64| figures[(figures.len() as f64 * part) as usize].0;
         println!(
             "{what}: {} seeds, p50 {:.2}, p99 {:.2}, max {max:.2} (seed {seed})",
             figures.len(),
-            at(0.5),
-            at(0.99)
+            quantile(0.5),
+            quantile(0.99)
         );
     }
+
     println!("V10 kept: {kept} characters at most");
     assert!(broken.is_empty(), "{broken:?} break a property");
 }

@@ -20,8 +20,8 @@ const JOURNAL_MAX: usize = 5_000_000;
 /// seconds.
 const LOG_MAX: usize = 500_000;
 
-/// One member, with what it writes.
-struct Witness {
+/// The member under observation, with its journal, log and event counts.
+struct ObservedMember {
     at: usize,
     journal: Journal,
     log: Log,
@@ -29,8 +29,8 @@ struct Witness {
     elections: u64,
 }
 
-impl Witness {
-    fn look(&mut self, cluster: &mut Cluster) {
+impl ObservedMember {
+    fn record_events(&mut self, cluster: &mut Cluster) {
         let name = cluster.name(self.at).clone();
         for event in cluster.take_events().iter().filter(|event| event.who.node == name) {
             self.seen += 1;
@@ -41,24 +41,28 @@ impl Witness {
     }
 }
 
-/// All but `left` members are away for ten minutes. Then one of them returns.
-fn without_a_quorum(names: &[&str], left: usize, journal: Journal) -> Witness {
+/// All but `survivors` members are down for ten minutes. Then one of them returns.
+fn without_a_quorum(names: &[&str], survivors: usize, journal: Journal) -> ObservedMember {
     let mut cluster =
         Cluster::new(1, names, &Timing::default(), Detail::Events).expect("good names");
     (0..names.len()).for_each(|at| cluster.start(at));
     let leads = |cluster: &Cluster| (0..names.len()).any(|at| cluster.is_exclusive(at));
     assert!(cluster.run_until(Duration::from_secs(10), leads), "one leads");
-    let mut witness = Witness { at: 0, journal, log: Log::default(), seen: 0, elections: 0 };
-    witness.look(&mut cluster);
-    (left..names.len()).for_each(|at| cluster.crash(at, Death::Killed));
+
+    let mut observed =
+        ObservedMember { at: 0, journal, log: Log::default(), seen: 0, elections: 0 };
+    observed.record_events(&mut cluster);
+
+    (survivors..names.len()).for_each(|at| cluster.crash(at, Death::Killed));
     for _ in 0..MINUTES * 60 {
         cluster.run_for(Duration::from_secs(1));
-        witness.look(&mut cluster);
+        observed.record_events(&mut cluster);
     }
-    cluster.start(left);
+
+    cluster.start(survivors);
     assert!(cluster.run_until(Duration::from_secs(10), leads), "one leads again");
-    witness.look(&mut cluster);
-    witness
+    observed.record_events(&mut cluster);
+    observed
 }
 
 #[test]
@@ -66,7 +70,7 @@ fn one_of_three_without_a_quorum_logs_little_and_records_the_recovery_in_full() 
     if process::passed_in_child() {
         return;
     }
-    assert_brief(&["a", "b", "c"], 1);
+    assert_low_volume(&["a", "b", "c"], 1);
 }
 
 #[test]
@@ -74,10 +78,10 @@ fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
     if process::passed_in_child() {
         return;
     }
-    assert_brief(&["a", "b", "c", "d", "e"], 2);
+    assert_low_volume(&["a", "b", "c", "d", "e"], 2);
 }
 
-fn assert_brief(names: &[&str], left: usize) {
+fn assert_low_volume(names: &[&str], survivors: usize) {
     let (file, lines) = (Buffer::default(), Buffer::default());
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(tracing::Level::INFO)
@@ -85,13 +89,17 @@ fn assert_brief(names: &[&str], left: usize) {
         .with_writer(std::sync::Mutex::new(lines.clone()))
         .finish();
     let journal = Journal::to_writer(file.clone(), usize::MAX).expect("a journal");
-    let Witness { journal, seen, elections, .. } =
-        tracing::subscriber::with_default(subscriber, || without_a_quorum(names, left, journal));
+
+    let ObservedMember { journal, seen, elections, .. } =
+        tracing::subscriber::with_default(subscriber, || {
+            without_a_quorum(names, survivors, journal)
+        });
     journal.flush().expect("memory");
     let (journal, log) = (file.text(), lines.text());
+
     assert!(elections > 1_000, "{elections} elections: it would show nothing");
-    let an_hour = |bytes: usize| bytes * 60 / MINUTES;
-    let (of_journal, of_log) = (an_hour(journal.len()), an_hour(log.len()));
+    let per_hour = |bytes: usize| bytes * 60 / MINUTES;
+    let (of_journal, of_log) = (per_hour(journal.len()), per_hour(log.len()));
     assert!(of_journal < JOURNAL_MAX, "the journal: {of_journal} bytes an hour");
     assert!(of_log < LOG_MAX, "the log: {of_log} bytes an hour");
 
@@ -100,7 +108,7 @@ fn assert_brief(names: &[&str], left: usize) {
     assert_eq!(events.len() as u64 + repeated, seen, "each is written or counted");
     assert!(repeats.len() >= MINUTES - 2, "once a minute: {}", repeats.len());
     assert!(log.contains("times in 60s: "), "{log}");
-    assert_whole(&events);
+    assert_recovery_complete(&events);
 }
 
 fn read_back(journal: &[u8]) -> (Vec<Event>, Vec<Repeated>) {
@@ -117,12 +125,13 @@ fn read_back(journal: &[u8]) -> (Vec<Event>, Vec<Repeated>) {
 }
 
 /// Asserts that no event after the last failed election was suppressed as a repetition.
-fn assert_whole(events: &[Event]) {
+fn assert_recovery_complete(events: &[Event]) {
     let failed = |event: &Event| {
         let EventKind::ElectionEnded { outcome, .. } = event.kind else { return false };
         outcome == Outcome::QuorumUnreachable
     };
     let last = &events[events.iter().rposition(failed).expect("some elections failed") + 1..];
+
     assert!(last.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. })));
     assert!(last.iter().any(|event| event.leader.is_some()));
     let numbers: Vec<u64> = last.iter().map(|event| event.sequence).collect();

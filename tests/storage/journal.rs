@@ -116,7 +116,7 @@ fn election_samples() -> Vec<EventKind> {
         lost: None,
     };
     let cause = LossOfLeader::ConnectionLost;
-    let over = |outcome, retry_in| {
+    let election_ended = |outcome, retry_in| {
         let (trigger, took) = (Trigger::Startup, Duration::from_nanos(1));
         let evidence = ElectionEvidence::default();
         EventKind::ElectionEnded { outcome, trigger, took, rounds: 2, retry_in, evidence }
@@ -161,8 +161,8 @@ fn election_samples() -> Vec<EventKind> {
             denied: 1,
             unanswered,
         },
-        over(Outcome::SplitVote, Some(Duration::from_micros(42_500))),
-        over(Outcome::Won, None),
+        election_ended(Outcome::SplitVote, Some(Duration::from_micros(42_500))),
+        election_ended(Outcome::Won, None),
     ]
 }
 
@@ -327,6 +327,7 @@ fn every_kind_of_event_survives_a_round_trip() {
     let mut journal = Journal::create(&path).expect("a journal");
     events.iter().for_each(|event| journal.observe(event));
     journal.flush().expect("a disk");
+
     let mut lines = read(&path).expect("the journal");
     let Some(Ok(Line::Run(run))) = lines.next() else { panic!("no run line first") };
     assert_eq!(
@@ -334,13 +335,14 @@ fn every_kind_of_event_survives_a_round_trip() {
         ("test", "n3", Incarnation(2))
     );
     assert!(run.wall_unix_ns > 0 && run.anchor().wall(run.at) == run.anchor().wall);
-    let back: Vec<Event> = lines
+
+    let read_back: Vec<Event> = lines
         .map(|line| match line.expect("a good line") {
             Line::Event(event) => *event,
             other => panic!("{other:?}"),
         })
         .collect();
-    assert_eq!(back, events);
+    assert_eq!(read_back, events);
 }
 
 /// The fixture has a line of each kind, as release 0.1 wrote it. A missing duration is read as
@@ -355,6 +357,7 @@ fn a_version_1_journal_is_read_as_current_events() {
             _ => None,
         })
         .collect();
+
     let mut samples = samples();
     // Version 1 had no adaptive heartbeat interval.
     samples.retain(|kind| !matches!(kind, EventKind::PaceChanged { .. }));
@@ -362,6 +365,7 @@ fn a_version_1_journal_is_read_as_current_events() {
     read.iter().for_each(|kind| seen[position(kind)] = true);
     let missing = samples.iter().filter(|kind| !seen[position(kind)]);
     assert_eq!(missing.count(), 0, "a kind without a line: {seen:?}");
+
     assert_eq!(read.len(), samples.len());
     for (read, expected) in read.iter().zip(samples) {
         assert_eq!(*read, with_version_1_defaults(expected));
@@ -394,6 +398,7 @@ fn enum_values_are_written_as_their_codes() {
         retry_in: None,
         evidence: ElectionEvidence::default(),
     };
+
     let text = serde_json::to_string(&event(&identity("n3", 1), 1, kind)).expect("JSON");
     for code in [
         r#""event":"election_ended""#,
@@ -409,12 +414,14 @@ fn enum_values_are_written_as_their_codes() {
 fn a_second_start_appends_with_a_header_of_its_own() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("n3.journal");
+
     for incarnation in 1..=2 {
         let who = identity("n3", incarnation);
         let mut journal = Journal::create(&path).expect("a journal");
         journal.observe(&paused(&who, 1));
         journal.observe(&paused(&who, 2));
     }
+
     let expected = ["run n3/i1", "event 1", "event 2", "run n3/i2", "event 1", "event 2"];
     assert_eq!(
         summarize(read(&path).expect("the journal")),
@@ -436,17 +443,20 @@ fn a_file_rotated_by_another_program_is_reopened() {
         journal.observe(&paused(&who, sequence));
         journal.flush().expect("a sound disk");
     };
+
     write(1);
     std::fs::rename(&path, &old).expect("renamed");
     write(2);
     write(3);
     assert_eq!(summarize(read(&old).expect("the old one")), ["run n3/i1", "event 1"]);
     assert_eq!(summarize(read(&path).expect("the new one")), ["run n3/i1", "event 2", "event 3"]);
+
     std::fs::copy(&path, &old)
         .and_then(|_| std::fs::File::create(&path))
         .expect("copied and emptied");
     write(4);
     assert_eq!(summarize(read(&path).expect("the same one")), ["run n3/i1", "event 4"]);
+
     std::fs::remove_file(&path).expect("deleted");
     write(5);
     assert_eq!(summarize(read(&path).expect("a new one")), ["run n3/i1", "event 5"]);
@@ -460,16 +470,19 @@ fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     let path = dir.path().join("n3.journal");
     let who = identity("n3", 1);
     let mut journal = Journal::create_within(&path, BYTES_MAX).expect("a journal");
+
     for sequence in 1..=500 {
         journal.observe(&paused(&who, sequence));
         // The second flush has nothing to write, so it must not rotate the file.
         (0..2).for_each(|_| journal.flush().expect("a sound disk"));
         assert_ne!(path.metadata().expect("the newest").len(), 0, "after event {sequence}");
     }
+
     let files = std::fs::read_dir(dir.path()).expect("the directory");
     let sizes: Vec<u64> = files.map(|file| file.unwrap().metadata().unwrap().len()).collect();
     let size = sizes.iter().sum::<u64>();
     assert!(sizes.len() == 2 && size < BYTES_MAX + 1_000, "{sizes:?}");
+
     let [former, newest] = [dir.path().join("n3.journal.1"), path]
         .map(|file| summarize(read(file).expect("one of both")));
     assert_eq!([&former[0], &newest[0]], ["run n3/i1"; 2]);
@@ -488,10 +501,12 @@ fn a_deleted_directory_fails_the_flush_and_the_gap_is_recorded() {
     let path = dir.join("n3.journal");
     let who = identity("n3", 1);
     let mut journal = Journal::create(&path).expect("a journal");
+
     std::fs::remove_dir_all(&dir).expect("deleted");
     journal.observe(&paused(&who, 1));
     let error = journal.flush().expect_err("it has no place").to_string();
     assert!(error.contains("n3.journal: cannot write"), "{error}");
+
     std::fs::create_dir(&dir).expect("a directory");
     journal.observe(&paused(&who, 2));
     journal.flush().expect("it has one again");
@@ -503,12 +518,14 @@ fn several_nodes_may_share_a_journal() {
     let (sink, _entered) = Memory::new();
     let mut journal = Journal::to_writer(sink.clone(), 100).expect("a journal");
     let (n1, n2) = (identity("n1", 1), identity("n2", 1));
+
     for who in [&n1, &n2, &n1] {
         journal.observe(&paused(who, 1));
     }
     // A member's `Identity` can change within one incarnation. That writes no new header.
     journal.observe(&paused(&Arc::new(Identity { amnesiac: false, ..(*n1).clone() }), 2));
     journal.flush().expect("memory");
+
     assert_eq!(
         summarize(lines(&sink.bytes())),
         ["run n1/i1", "event 1", "run n2/i1", "event 1", "event 1", "event 2"]
@@ -527,6 +544,7 @@ fn a_torn_last_line_leaves_the_other_lines_readable() {
     let whole = std::fs::read(&path).expect("the file");
     let start_of_last =
         whole[..whole.len() - 1].iter().rposition(|b| *b == b'\n').expect("two lines") + 1;
+
     for cut in [start_of_last + 1, start_of_last + 40, whole.len() - 2] {
         std::fs::write(&path, &whole[..cut]).expect("the file");
         let torn: Vec<_> = read(&path).expect("the journal").collect();
@@ -535,6 +553,7 @@ fn a_torn_last_line_leaves_the_other_lines_readable() {
             "cut at {cut}: {torn:?}"
         );
         assert_eq!(summarize(torn), ["run n3/i1", "error journal_torn"]);
+
         write(2, 9);
         let expected = ["run n3/i1", "error journal_torn", "run n3/i2", "event 9"];
         assert_eq!(
@@ -543,6 +562,7 @@ fn a_torn_last_line_leaves_the_other_lines_readable() {
             "the next start is not glued to it"
         );
     }
+
     std::fs::write(&path, &whole[..whole.len() - 1]).expect("the file");
     assert_eq!(
         summarize(read(&path).expect("the journal")),
@@ -557,6 +577,7 @@ fn errors_name_file_line_and_reason() {
         Some(error) => error.to_string(),
         None => panic!("{text} was read"),
     };
+
     assert_eq!(
         error("{\"v\":2,\"dropped\":2}\n{\"v\":3,\"dropped\":1}\n"),
         "journal test.journal, line 2: has version 3, this release reads versions 1 and 2"
@@ -570,6 +591,7 @@ fn errors_name_file_line_and_reason() {
     assert!(error("\u{0}\u{0}\u{0}\n").contains("is not a journal line"));
     assert!(error("{\"v\":1,\"event\":{\"kind\":7}}\n").contains("line 1"));
     assert!(error("{\"v\":1,\"dro").contains("is truncated after 11 bytes"));
+
     let missing = read("/nonexistent/n3.journal").expect_err("no such file").to_string();
     assert!(missing.starts_with("journal /nonexistent/n3.journal: cannot open"), "{missing}");
 }
@@ -641,13 +663,16 @@ fn a_stalled_disk_does_not_block_observe_and_the_gap_is_recorded() {
     let who = identity("n3", 1);
     journal.observe(&paused(&who, 1));
     entered.recv().expect("the writer is at the disk, and stays there");
+
     for sequence in 2..=9 {
         journal.observe(&paused(&who, sequence));
     }
+
     drop(write_results);
     journal.flush().expect("memory");
     journal.observe(&paused(&who, 10));
     drop(journal);
+
     let expected =
         ["run n3/i1", "event 1", "event 2", "event 3", "event 4", "dropped 5", "event 10"];
     assert_eq!(summarize(lines(&sink.bytes())), expected);
@@ -658,12 +683,14 @@ fn a_failed_write_fails_the_flush_and_the_gap_is_recorded() {
     let (sink, write_results, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink.clone(), 10).expect("a journal");
     let who = identity("n3", 1);
+
     write_results.send(Err(io::Error::other("disk full"))).expect("the gate");
     journal.observe(&paused(&who, 1));
     entered.recv().expect("the write that fails");
     drop(write_results);
     let error = journal.flush().expect_err("the disk was full").to_string();
     assert_eq!(error, "journal (a writer): cannot write: disk full");
+
     journal.observe(&paused(&who, 2));
     journal.flush().expect("the disk works again");
     assert_eq!(summarize(lines(&sink.bytes())), ["dropped 1", "run n3/i1", "event 2"]);
@@ -676,6 +703,7 @@ fn a_stalled_disk_does_not_block_drop() {
     let mut journal = Journal::to_writer(sink, 10).expect("a journal");
     journal.observe(&paused(&identity("n3", 1), 1));
     entered.recv().expect("the writer is at the disk, and stays there");
+
     drop(journal);
     drop(write_results);
 }

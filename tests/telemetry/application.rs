@@ -1,5 +1,5 @@
-//! Where the application's own spans meet the election: links, carriers, and callers of orders,
-//! with the real bridge.
+//! Links between the application's spans and elections: `Leadership::link`, carriers, and the
+//! callers of commands. The *bridge* is the real `tracing-opentelemetry` layer.
 
 use std::time::Duration;
 
@@ -27,8 +27,7 @@ use crate::support::electors::{node as member, offer_successor, steady};
 use crate::support::virtual_time::single;
 use crate::support::waiting::{patiently, until};
 
-/// Members of a cluster, where their elections are exported, and where the application's own spans
-/// are.
+/// A cluster with separate exporters for its election spans and the application's spans.
 pub(crate) struct TracedCluster {
     pub(crate) elections: Exported,
     pub(crate) application: Exported,
@@ -54,9 +53,9 @@ impl TracedCluster {
         TracedCluster { cluster: cluster.await, elections, application: Exported::default() }
     }
 
-    /// A subscriber with the layer, for this thread.
+    /// Installs a subscriber with the bridge on this thread.
     fn bridge(&self) -> DefaultGuard {
-        bridge_of(&self.application.provider())
+        install_bridge(&self.application.provider())
     }
 
     async fn lead(&self) -> Leadership {
@@ -65,7 +64,7 @@ impl TracedCluster {
     }
 }
 
-fn bridge_of(provider: &SdkTracerProvider) -> DefaultGuard {
+fn install_bridge(provider: &SdkTracerProvider) -> DefaultGuard {
     listen();
     let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("application"));
     tracing::subscriber::set_default(tracing_subscriber::registry().with(layer))
@@ -79,7 +78,7 @@ fn id(span: &SpanData) -> (TraceId, SpanId) {
     (span.span_context.trace_id(), span.span_context.span_id())
 }
 
-fn of_link(span: &SpanData, at: usize, key: &str) -> Option<Value> {
+fn link_attribute(span: &SpanData, at: usize, key: &str) -> Option<Value> {
     let attributes = &span.links.links[at].attributes;
     attributes
         .iter()
@@ -87,24 +86,24 @@ fn of_link(span: &SpanData, at: usize, key: &str) -> Option<Value> {
         .map(|attribute| attribute.value.clone())
 }
 
-/// The one link of the span, to the election of the leadership.
+/// Asserts that the span has exactly one link, to the election of `lead`.
 fn assert_authorized(span: &SpanData, lead: &Leadership) {
     assert_eq!(span.links.links.len(), 1, "{span:#?}");
     let to = &span.links.links[0].span_context;
     assert_eq!((to.trace_id(), to.span_id()), ids(lead.election_context()));
-    assert_eq!(of_link(span, 0, "raft.link.type"), Some(Value::from("authorized_by")));
+    assert_eq!(link_attribute(span, 0, "raft.link.type"), Some(Value::from("authorized_by")));
     let term = i64::try_from(lead.fence().get()).unwrap();
-    assert_eq!(of_link(span, 0, "raft.term"), Some(Value::I64(term)));
+    assert_eq!(link_attribute(span, 0, "raft.term"), Some(Value::I64(term)));
     assert_eq!(
-        of_link(span, 0, "raft.election.id"),
+        link_attribute(span, 0, "raft.election.id"),
         Some(Value::from(format!("planner/main/{term}")))
     );
     assert_eq!(text(span, "raft.link.authorized_by"), to.trace_id().to_string());
-    assert_named(span, lead);
+    assert_leader_attributes(span, lead);
 }
 
-/// The span says who led, and under which fence.
-fn assert_named(span: &SpanData, lead: &Leadership) {
+/// Asserts that the span has the leader's node id, fencing token and election id.
+fn assert_leader_attributes(span: &SpanData, lead: &Leadership) {
     let fence = i64::try_from(lead.fence().get()).unwrap();
     assert_eq!((number(span, "raft.fence"), text(span, "raft.node.id")), (fence, "n0".to_owned()));
     assert_eq!(text(span, "raft.election.id"), format!("planner/main/{fence}"));
@@ -129,6 +128,7 @@ pub(crate) async fn an_application_span_links_to_the_election_that_authorized_it
 
     assert_authorized(&traced.application.one("agent.task"), &lead);
     assert_authorized(&traced.application.one("agent.running"), &lead);
+
     let context = lead.election_context();
     drop(lead);
     let elections = traced.elections.clone();
@@ -140,8 +140,8 @@ pub(crate) async fn an_application_span_links_to_the_election_that_authorized_it
     );
 }
 
-/// To ask the bridge for a span's context starts the span, and a parent that comes later is
-/// refused.
+/// Asking the bridge for a span's context would start the span, and a later `set_parent` would
+/// fail.
 #[tokio::test]
 async fn a_link_does_not_start_the_span() {
     let traced = TracedCluster::of(1).await;
@@ -155,9 +155,11 @@ async fn a_link_does_not_start_the_span() {
     task.set_parent(Context::new().with_remote_span_context(caller))
         .expect("it has not been started");
     drop(task);
+
     let task = traced.application.one("agent.task");
     assert_eq!((task.span_context.trace_id(), task.parent_span_id), (trace, parent));
     assert_authorized(&task, &lead);
+
     drop(lead);
     traced.stop().await;
 }
@@ -200,10 +202,11 @@ async fn a_span_that_cannot_be_linked_returns_the_reason() {
     assert_eq!(outcome, LinkOutcome::Filtered);
 
     let unsampled = SdkTracerProvider::builder().with_sampler(Sampler::AlwaysOff).build();
-    let _bridge = bridge_of(&unsampled);
+    let _bridge = install_bridge(&unsampled);
     let span = tracing::info_span!("agent.task");
     let outcome = span.in_scope(|| lead.link(&span));
     assert_eq!(outcome, LinkOutcome::NotRecorded);
+
     drop(lead);
     traced.stop().await;
 }
@@ -213,18 +216,22 @@ async fn an_election_that_nobody_traced_is_not_linked_to() {
     let elector = single(|builder| builder.cluster("planner")).await;
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let application = Exported::default();
-    let _bridge = bridge_of(&application.provider());
+    let _bridge = install_bridge(&application.provider());
+
     let span = tracing::info_span!("agent.task");
     assert_eq!(lead.link(&span), LinkOutcome::NoElection);
     drop(span);
+
     let span = application.one("agent.task");
     assert!(span.links.links.is_empty() && attribute(&span, "raft.link.authorized_by").is_none());
-    assert_named(&span, &lead);
-    let carried = lead.carrier();
+    assert_leader_attributes(&span, &lead);
+
+    let carrier = lead.carrier();
     let fence =
-        Fence::from_carrier("planner", "main", carried.clone()).expect("the fence needs no trace");
+        Fence::from_carrier("planner", "main", carrier.clone()).expect("the fence needs no trace");
     assert_eq!(fence, lead.fence());
-    assert_eq!(carried.len(), 1, "no traceparent rather than zeros: {carried:?}");
+    assert_eq!(carrier.len(), 1, "no traceparent rather than zeros: {carrier:?}");
+
     drop(lead);
     patiently(elector.shutdown()).await;
 }
@@ -236,27 +243,29 @@ async fn a_carrier_has_the_fence_and_continues_the_callers_trace() {
     let lead = traced.lead().await;
     let election = lead.election_context().to_traceparent().expect("it is traced");
 
-    let alone = lead.carrier();
+    let without_span = lead.carrier();
     assert_eq!(
-        alone.len(),
+        without_span.len(),
         1,
-        "no span, no parent: acts do not pile up in the election's trace: {alone:?}"
+        "no span, no parent: acts do not pile up in the election's trace: {without_span:?}"
     );
-    let act = async { lead.carrier() }.instrument(tracing::info_span!("agent.task")).await;
+
+    let within_span = async { lead.carrier() }.instrument(tracing::info_span!("agent.task")).await;
     let task = traced.application.one("agent.task");
     let (trace, span) = id(&task);
-    assert_eq!(act[0], ("traceparent", format!("00-{trace}-{span}-01")));
+    assert_eq!(within_span[0], ("traceparent", format!("00-{trace}-{span}-01")));
 
-    for carried in [alone, act] {
-        let (_, baggage) = carried.last().expect("there is baggage");
+    for carrier in [without_span, within_span] {
+        let (_, baggage) = carrier.last().expect("there is baggage");
         assert!(baggage.ends_with(&format!("raft.election.planner.main={election}")), "{baggage}");
-        assert_eq!(Fence::from_carrier("planner", "main", carried.clone()), Ok(lead.fence()));
+        assert_eq!(Fence::from_carrier("planner", "main", carrier.clone()), Ok(lead.fence()));
         let found = "planner/main".to_owned();
         assert_eq!(
-            Fence::from_carrier("other", "main", carried),
+            Fence::from_carrier("other", "main", carrier),
             Err(CarrierError::WrongCluster { found })
         );
     }
+
     drop(lead);
     traced.stop().await;
 }
@@ -273,11 +282,13 @@ async fn inject_merges_the_fence_into_existing_headers() {
         "user", "alice",
     )]);
     let attached = context.attach();
-    let alone = lead.carrier();
+
+    let without_span = lead.carrier();
     assert!(
-        alone.iter().any(|(_, value)| value.ends_with(",user=alice")),
-        "the caller's own is kept: {alone:?}"
+        without_span.iter().any(|(_, value)| value.ends_with(",user=alice")),
+        "the caller's own is kept: {without_span:?}"
     );
+
     let mut headers = std::collections::HashMap::from([
         ("Baggage".to_owned(), "user=alice,tenant=7".to_owned()),
         (
@@ -286,9 +297,11 @@ async fn inject_merges_the_fence_into_existing_headers() {
         ),
     ]);
     let before = headers["traceparent"].clone();
+
     lead.inject(&mut headers);
     lead.inject(&mut headers);
     drop(attached);
+
     assert_eq!(headers["traceparent"], before);
     let baggage = &headers["baggage"];
     assert!(baggage.ends_with(",user=alice,tenant=7"), "{baggage}");
@@ -298,6 +311,7 @@ async fn inject_merges_the_fence_into_existing_headers() {
         "{baggage}"
     );
     assert_eq!(Fence::from_carrier("planner", "main", &headers), Ok(lead.fence()));
+
     drop(lead);
     traced.stop().await;
 }
@@ -307,9 +321,10 @@ pub(crate) async fn a_manual_campaign_links_to_its_caller() {
     let traced = TracedCluster::of(3).await;
     let _bridge = traced.bridge();
     let leader = traced.leader().await;
-    let ordering = tracing::info_span!("operator.orders");
-    ordering.in_scope(|| traced.electors[(leader + 1) % 3].campaign_now()).expect("it runs");
-    drop(ordering);
+
+    let caller_span = tracing::info_span!("operator.orders");
+    caller_span.in_scope(|| traced.electors[(leader + 1) % 3].campaign_now()).expect("it runs");
+    drop(caller_span);
     let caller = id(&traced.application.one("operator.orders"));
 
     let manual = || {
@@ -320,14 +335,15 @@ pub(crate) async fn a_manual_campaign_links_to_its_caller() {
     let election = until("the election is over", manual).await;
     assert_eq!(text(&election, "raft.node.id"), member((leader + 1) % 3).as_str());
     let round = &traced.elections.below(&election)[0];
-    assert_eq!(linked(round, "triggered_by"), Some(caller));
+    assert_eq!(link_target(round, "triggered_by"), Some(caller));
     assert_eq!(text(&election, "raft.link.triggered_by"), caller.0.to_string());
+
     traced.stop().await;
     traced.elections.assert_sound();
 }
 
-/// Where the span leads that relation's link.
-fn linked(span: &SpanData, relation: &str) -> Option<(TraceId, SpanId)> {
+/// Returns the target of the span's link of type `relation`.
+fn link_target(span: &SpanData, relation: &str) -> Option<(TraceId, SpanId)> {
     let position = links(span).iter().position(|(found, _)| found == relation)?;
     let to = &span.links.links[position].span_context;
     Some((to.trace_id(), to.span_id()))
@@ -336,7 +352,8 @@ fn linked(span: &SpanData, relation: &str) -> Option<(TraceId, SpanId)> {
 #[tokio::test]
 pub(crate) async fn a_transfer_links_to_its_caller() {
     let traced = TracedCluster::of(3).await;
-    // Without a bridge, by OpenTelemetry's own context.
+
+    // Without a bridge, the caller comes from OpenTelemetry's current context.
     let caller = SpanContext::new(
         0xabc_u128.into(),
         0xdef_u64.into(),
@@ -346,7 +363,8 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
     );
     {
         let _caller = Context::new().with_remote_span_context(caller.clone()).attach();
-        // It may be elected and not established yet, and its followers may not have been heard.
+
+        // Retries until the leader is established and has heard from its followers.
         while let Err(refused) =
             patiently(traced.electors[traced.leader().await].transfer_to(None)).await
         {
@@ -357,34 +375,38 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
+
     let transfer =
         until("the transfer is told", || traced.elections.named("raft.transfer").pop()).await;
     let ordered_by = |transfer: &SpanData| text(transfer, "raft.link.triggered_by");
     assert_eq!(ordered_by(&transfer), caller.trace_id().to_string());
 
-    // With one, by the holder of the leadership.
+    // With a bridge, and through the `Leadership` handle.
     let _bridge = traced.bridge();
     let lead = traced.lead().await;
     let at = traced.leader().await;
     offer_successor(&traced.electors[at], &traced.electors[(at + 1) % 3]).await;
-    let ordering = tracing::info_span!("operator.orders");
-    let handing_over = ordering.in_scope(|| lead.transfer_to(None));
-    drop((lead, ordering));
+
+    let caller_span = tracing::info_span!("operator.orders");
+    let handing_over = caller_span.in_scope(|| lead.transfer_to(None));
+    drop((lead, caller_span));
     patiently(handing_over).await.expect("it hands over");
+
     let caller = id(&traced.application.one("operator.orders"));
     let transfers =
         || Some(traced.elections.named("raft.transfer")).filter(|transfers| transfers.len() == 2);
     let transfers = until("the second transfer is told", transfers).await;
     assert_eq!(ordered_by(&transfers[1]), caller.0.to_string());
+
     traced.stop().await;
     traced.elections.assert_sound();
 }
 
-/// The caller belongs to what comes at once, and to nothing later.
+/// A command's caller is linked only if the election is the very next event.
 #[test]
 fn a_command_without_effect_is_not_linked_to_a_later_election() {
     let context = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
-    let stands = |between: &dyn Fn(&mut Player)| {
+    let caller_linked_after = |between: &dyn Fn(&mut Player)| {
         let exported = Exported::default();
         let mut a = Player::new("a", &exported);
         a.emit(10, EventKind::WorkStarted);
@@ -404,36 +426,41 @@ fn a_command_without_effect_is_not_linked_to_a_later_election() {
         a.start_round(30, Ballot::PreVote, 1, 5);
         a.end_round(40, Ballot::PreVote, 1, (1, 0), &["b"]);
         a.end_election(40, Outcome::QuorumUnreachable, 1, None);
-        linked(&exported.one("raft.pre_vote"), "triggered_by")
+        link_target(&exported.one("raft.pre_vote"), "triggered_by")
     };
-    assert_eq!(stands(&|_| {}), Some(ids(context)));
+
+    assert_eq!(caller_linked_after(&|_| {}), Some(ids(context)));
     assert_eq!(
-        stands(&|a| a.emit(20, EventKind::WorkEnded { work_term: hustings::types::Term(4) })),
+        caller_linked_after(
+            &|a| a.emit(20, EventKind::WorkEnded { work_term: hustings::types::Term(4) })
+        ),
         None
     );
+
     let other = |a: &mut Player| {
         a.command(UserCommandKind::Transfer, context);
     };
-    assert_eq!(stands(&other), None, "a newer order takes the place of an older one");
+    assert_eq!(caller_linked_after(&other), None, "a newer order takes the place of an older one");
 }
 
-/// As the guide says it: a message would take the place of the name.
+/// If the event had a message, the bridge would export that as its name.
 #[test]
 fn an_event_without_a_message_keeps_its_name() {
     let exported = Exported::default();
     let provider = SdkTracerProvider::builder().with_simple_exporter(exported.clone()).build();
-    let _bridge = bridge_of(&provider);
+    let _bridge = install_bridge(&provider);
+
     tracing::info_span!("agent.task").in_scope(|| {
         tracing::info!(name: "agent.plan.made", steps = 2);
     });
+
     let events = &exported.named("agent.task")[0].events.events;
     assert_eq!(events[0].name, "agent.plan.made");
     let steps = events[0].attributes.iter().find(|pair| pair.key.as_str() == "steps");
     assert_eq!(steps.map(|pair| &pair.value), Some(&Value::I64(2)));
 }
 
-/// Which agent acts stands on the application's resource, once, and not on each span of an
-/// election.
+/// The agent's identity is exported once, on the resource, instead of on every span.
 #[tokio::test]
 async fn the_agent_identity_is_on_the_resource_and_on_no_span() {
     let identity = [
@@ -453,7 +480,8 @@ async fn the_agent_identity_is_on_the_resource_and_on_no_span() {
     // One provider for both, as in an application that has one: its resource is on elections, too.
     let spans = Spans::builder().provider(provider.clone()).without_metrics();
     let elector = single(|builder| builder.cluster("planner").telemetry(spans.build())).await;
-    let _bridge = bridge_of(&provider);
+    let _bridge = install_bridge(&provider);
+
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let span = tracing::info_span!("agent.task");
     assert!(lead.link(&span).is_linked());
@@ -469,6 +497,7 @@ async fn the_agent_identity_is_on_the_resource_and_on_no_span() {
             assert!(!all.any(|attribute| attribute.key.as_str() == key), "{key} on {}", span.name);
         }
     }
+
     let names: Vec<_> = exported.all().into_iter().map(|span| span.name.to_string()).collect();
     assert!(
         names.iter().any(|name| name == "agent.task")

@@ -1,4 +1,4 @@
-//! How many elections are exported, and that those which matter are.
+//! The rate limit on election traces, and the elections that are exempt from it.
 
 use hustings::event::{Ballot, EventKind, Outcome, Role, StopCause};
 use hustings::message::{Reason, RequestKind, Verdict};
@@ -8,13 +8,13 @@ use hustings::types::{DiskId, TraceContext};
 use super::elections::elect;
 use super::stage::*;
 
-/// May begin two traces at once, and then one a minute.
+/// Returns a player that may start two traces at once, and then one a minute.
 fn rate_limited(name: &str, exported: &Exported) -> Player {
     let spans = Spans::builder().provider(exported.provider()).anchor(anchor);
     Player::with(name, spans.elections_per_minute(1).build())
 }
 
-/// Asks `b` in vain. Returns what the request carried.
+/// Emits a failed pre-vote with one request to `b`. Returns that request's trace context.
 fn campaign(a: &mut Player, at: u64, refusal: Option<Reason>) -> TraceContext {
     a.start_election(at, 1);
     a.start_round(at, Ballot::PreVote, 1, 5);
@@ -37,6 +37,7 @@ fn stop(a: &mut Player, at: u64) {
 pub(crate) fn repeated_identical_failures_are_rate_limited() {
     let exported = Exported::default();
     let mut a = rate_limited("a", &exported);
+
     let contexts: Vec<_> = (0..20).map(|n| campaign(&mut a, 1_000 + n * 100, None)).collect();
     assert!(contexts.iter().all(TraceContext::is_valid));
     let sampled = contexts.iter().filter(|context| context.is_sampled()).count();
@@ -54,12 +55,14 @@ pub(crate) fn repeated_identical_failures_are_rate_limited() {
 pub(crate) fn a_new_kind_of_failure_is_traced_despite_the_rate_limit() {
     let exported = Exported::default();
     let mut a = rate_limited("a", &exported);
+
     for n in 0..10 {
         campaign(&mut a, 1_000 + n * 100, None);
     }
     for n in 0..10 {
         campaign(&mut a, 3_000 + n * 100, Some(Reason::RecordBehind));
     }
+
     let elections = exported.named("raft.election");
     assert_eq!(elections.len(), 3);
     assert_eq!(micros(elections[2].start_time), 3_000);
@@ -69,7 +72,7 @@ pub(crate) fn a_new_kind_of_failure_is_traced_despite_the_rate_limit() {
     exported.assert_sound();
 }
 
-/// The one that the person on call looks for.
+/// This is the election that an operator looks for.
 #[test]
 pub(crate) fn the_election_that_ends_an_outage_is_traced_despite_the_rate_limit() {
     let exported = Exported::default();
@@ -78,6 +81,7 @@ pub(crate) fn the_election_that_ends_an_outage_is_traced_despite_the_rate_limit(
     for n in 0..100 {
         campaign(&mut a, 1_000 + n * 100, None);
     }
+
     elect(&mut a, &mut b, &mut c);
     exported.assert_sound();
 
@@ -108,12 +112,13 @@ a: raft.election.won
     assert_eq!(leads_to(&gap), [("elected_by".to_owned(), root.span_context.trace_id())]);
 }
 
-/// Nor however many came to a vote and had no leader: then its voters are silent, and it is there.
+/// Failed votes have used up the limit too. The winner's own spans are still exported.
 #[test]
 pub(crate) fn a_won_election_is_exported_after_many_failed_votes() {
     let exported = Exported::default();
     let mut a = rate_limited("a", &exported);
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
+
     for n in 0..100 {
         let at = 1_000 + n * 100;
         a.start_election(at, 1);
@@ -122,8 +127,10 @@ pub(crate) fn a_won_election_is_exported_after_many_failed_votes() {
         a.become_role(at + 20, Role::Follower);
     }
     assert_eq!(exported.named("raft.election").len(), 2 + 2);
+
     elect(&mut a, &mut b, &mut c);
     exported.assert_sound();
+
     let root = exported.named("raft.election").pop().expect("it was exported");
     assert_eq!(text(&root, "raft.election.outcome"), "won");
     let below: Vec<_> = exported.below(&root).iter().map(|span| span.name.to_string()).collect();
@@ -146,10 +153,12 @@ pub(crate) fn the_rate_limit_of_a_voter_is_per_candidate() {
         let call = b.receive_with(at, from, id, RequestKind::PreVote, 5, context);
         b.send_reply(at, call, id, "x", RequestKind::PreVote, Verdict::Granted);
     };
+
     for n in 1..100 {
         ask(&q, n, u128::from(n));
     }
     assert_eq!(exported.named("raft.pre_vote.grant").len(), 2);
+
     ask(&a, 200, 1_000);
     let served = exported.named("raft.pre_vote.grant");
     assert_eq!((served.len(), text(&served[2], "raft.candidate.id")), (3, "a".to_owned()));

@@ -1,4 +1,4 @@
-//! The whole group, as one of its members sees it.
+//! `CollectiveState`, one member's view of its whole group, in the API and in exported spans.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::stage::*;
 use crate::support::electors::node as member;
 use crate::support::waiting::{patiently, until, until_told};
 
-/// The events that tell of the group, each with its span.
+/// Returns the `raft.collective_state` events with their spans, oldest first.
 fn state_events(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Event)> {
     let mut found = Vec::new();
     for span in exported.all() {
@@ -26,7 +26,7 @@ fn state_events(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Eve
     found
 }
 
-fn of<'a>(event: &'a opentelemetry::trace::Event, key: &str) -> Option<&'a Value> {
+fn event_attribute<'a>(event: &'a opentelemetry::trace::Event, key: &str) -> Option<&'a Value> {
     event
         .attributes
         .iter()
@@ -35,7 +35,7 @@ fn of<'a>(event: &'a opentelemetry::trace::Event, key: &str) -> Option<&'a Value
 }
 
 fn members(event: &opentelemetry::trace::Event) -> Vec<String> {
-    match of(event, "raft.members.states") {
+    match event_attribute(event, "raft.members.states") {
         Some(Value::Array(Array::String(members))) => {
             members.iter().map(ToString::to_string).collect()
         }
@@ -55,27 +55,33 @@ pub(crate) async fn a_leader_knows_every_member_and_a_follower_its_leader() {
     let seen =
         until_told("all are up to date", async || Some(state(&traced, leader).await).filter(ready))
             .await;
+
     assert_eq!(
         (seen.leader.as_ref(), seen.who.node.clone()),
         (Some(&member(leader)), member(leader))
     );
     assert_eq!(seen.members.len(), 3);
     for at in 0..3 {
-        let one = seen.member(&member(at)).expect("a member");
+        let entry = seen.member(&member(at)).expect("a member");
         let role = if at == leader { Role::Leader } else { Role::Follower };
-        assert_eq!((one.role, one.voter, one.in_contact), (Some(role), true, Some(true)), "{one}");
-        assert_eq!((one.term, one.durable), (Some(seen.term), seen.record), "{one}");
-        assert_eq!(one.disk, DiskState::Good);
-        assert!(one.disk_latency.is_some(), "each wrote the no-op: {one:?}");
-        assert!(one.contact_age.is_some_and(|age| age < Duration::from_secs(5)));
+        assert_eq!(
+            (entry.role, entry.voter, entry.in_contact),
+            (Some(role), true, Some(true)),
+            "{entry}"
+        );
+        assert_eq!((entry.term, entry.durable), (Some(seen.term), seen.record), "{entry}");
+        assert_eq!(entry.disk, DiskState::Good);
+        assert!(entry.disk_latency.is_some(), "each wrote the no-op: {entry:?}");
+        assert!(entry.contact_age.is_some_and(|age| age < Duration::from_secs(5)));
     }
 
     let follower = (leader + 1) % 3;
     let seen = state(&traced, follower).await;
-    let led = seen.member(&member(leader)).expect("a member");
-    assert_eq!((led.role, led.in_contact), (Some(Role::Leader), Some(true)));
+    let leader_entry = seen.member(&member(leader)).expect("a member");
+    assert_eq!((leader_entry.role, leader_entry.in_contact), (Some(Role::Leader), Some(true)));
     let other = seen.member(&member((leader + 2) % 3)).expect("a member");
     assert_eq!(other.in_contact, None, "nobody speaks to it here: its silence says nothing");
+
     traced.stop().await;
     assert_eq!(traced.electors[0].collective_state().await, None);
 }
@@ -84,6 +90,7 @@ pub(crate) async fn a_leader_knows_every_member_and_a_follower_its_leader() {
 pub(crate) async fn the_collective_state_is_exported_at_establishment_and_on_change() {
     let traced = TracedCluster::of(3).await;
     let leader = traced.leader().await;
+
     let of_leader =
         |(span, _): &(SpanData, _)| text(span, "raft.node.id") == member(leader).as_str();
     let first =
@@ -91,16 +98,18 @@ pub(crate) async fn the_collective_state_is_exported_at_establishment_and_on_cha
             .await;
     assert_eq!(first.0.name, "raft.election.won", "in the trace of the election that was won");
     assert_eq!(
-        (of(&first.1, "raft.members"), of(&first.1, "raft.voters")),
+        (event_attribute(&first.1, "raft.members"), event_attribute(&first.1, "raft.voters")),
         (Some(&3.into()), Some(&3.into()))
     );
-    // Its own disk may still write what a quorum of the others holds already.
+
+    // The leader's durable record is not compared, because its own write may lag behind the
+    // quorum's.
     let states = members(&first.1);
     let (before, after) = states[leader].split_once(" durable=").expect("a record");
     assert_eq!(before, format!("n{leader} leader voter in_contact disk=good"));
     assert!(after.ends_with(" unwilling=idle no_work"), "{after}");
 
-    // One that is not heard any more, and is heard again.
+    // A follower falls silent, and then returns.
     let silent = (leader + 1) % 3;
     let latest = |what: &str| {
         let line = format!("n{silent} ");
@@ -110,23 +119,27 @@ pub(crate) async fn the_collective_state_is_exported_at_establishment_and_on_cha
         })
     };
     until("all are heard", || latest(" in_contact")).await;
+
     traced.network.cut(&member(silent), &member(leader));
     let (span, event) = until("it is missed", || latest(" silent")).await;
     assert_eq!(span.name, "raft.transition");
-    assert_eq!(of(&event, "raft.members.in_contact"), Some(&2.into()));
+    assert_eq!(event_attribute(&event, "raft.members.in_contact"), Some(&2.into()));
     assert_eq!(leads_to(&span)[0].0, "elected_by");
+
     traced.network.heal(&member(silent), &member(leader));
     until("it is heard again", || latest(" in_contact")).await;
 
+    // Without a change, the state is not exported again.
     let rounds = || traced.elections.named("raft.heartbeat").len();
     let before = rounds();
     until("heartbeats flow", || rounds() >= before + 40).await;
     let all: Vec<_> = state_events(&traced.elections).into_iter().filter(of_leader).collect();
-    for pair in
-        all.windows(2).filter(|pair| of(&pair[0].1, "raft.term") == of(&pair[1].1, "raft.term"))
-    {
+    for pair in all.windows(2).filter(|pair| {
+        event_attribute(&pair[0].1, "raft.term") == event_attribute(&pair[1].1, "raft.term")
+    }) {
         assert_ne!(members(&pair[0].1), members(&pair[1].1), "told again, and nothing changed");
     }
+
     traced.stop().await;
     traced.elections.assert_sound();
 }
@@ -136,15 +149,16 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
     let traced = TracedCluster::of(3).await;
     let leader = traced.leader().await;
     let follower = (leader + 1) % 3;
+
     let long = "x".repeat(STATUS_LEN_MAX + 1);
     let refused = traced.electors[follower].set_status(&long);
     assert_eq!(refused, Err(StatusError::TooLong { len: 257, max: 256 }));
     traced.electors[follower].set_status("warming \"up\"").expect("it runs");
 
     let seen = state(&traced, follower).await;
-    let said =
+    let status_of =
         |state: &CollectiveState, at| state.member(&member(at)).and_then(|m| m.status.clone());
-    assert_eq!(said(&seen, follower).as_deref(), Some("warming \"up\""));
+    assert_eq!(status_of(&seen, follower).as_deref(), Some("warming \"up\""));
     assert_eq!(
         seen.members.iter().filter(|member| member.status.is_some()).count(),
         1,
@@ -159,7 +173,7 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
         (span.name.as_ref(), text(&span, "raft.role").as_str()),
         ("raft.transition", "follower")
     );
-    assert_eq!(of(&event, "raft.application.status"), Some(&"warming \"up\"".into()));
+    assert_eq!(event_attribute(&event, "raft.application.status"), Some(&"warming \"up\"".into()));
     assert!(
         members(&event)[follower].ends_with("status=\"warming \\\"up\\\"\""),
         "{:?}",
@@ -171,13 +185,15 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
         traced.electors[follower].set_status(format!("step {at}")).expect("it runs");
     }
     let last = |(_, event): &(SpanData, opentelemetry::trace::Event)| {
-        of(event, "raft.application.status") == Some(&"step 999".into())
+        event_attribute(event, "raft.application.status") == Some(&"step 999".into())
     };
     until("the last is told", || state_events(&traced.elections).into_iter().find(last)).await;
     let count = state_events(&traced.elections).into_iter().filter(by_follower).count();
     assert!(count <= 5, "{count} events of 1001 words");
+
     traced.electors[follower].set_status("").expect("it runs");
-    assert_eq!(said(&state(&traced, follower).await, follower), None, "it is taken back");
+    assert_eq!(status_of(&state(&traced, follower).await, follower), None, "it is taken back");
+
     traced.stop().await;
     traced.elections.assert_sound();
 }
@@ -187,22 +203,29 @@ pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
 pub(crate) async fn agents_that_wait_for_each_other_are_found_in_the_trace() {
     let traced = TracedCluster::of(3).await;
     traced.leader().await;
+
     for at in 0..3 {
         let (state, next) = (AgentState::new(Activity::Working).queue(1), member((at + 1) % 3));
         let state = state.goal("book trip-44").waiting_for(next.as_str());
         traced.electors[at].set_status(state.to_string()).expect("it runs");
     }
-    let speakers = || -> std::collections::BTreeSet<String> {
-        let told = state_events(&traced.elections);
-        let said = told.iter().filter(|(_, event)| of(event, "raft.application.status").is_some());
-        said.map(|(span, _)| text(span, "raft.node.id")).collect()
+
+    let members_with_status = || -> std::collections::BTreeSet<String> {
+        let all_events = state_events(&traced.elections);
+        let with_status = all_events
+            .iter()
+            .filter(|(_, event)| event_attribute(event, "raft.application.status").is_some());
+        with_status.map(|(span, _)| text(span, "raft.node.id")).collect()
     };
-    until("all have said so", || (speakers().len() == 3).then_some(())).await;
+    until("all have said so", || (members_with_status().len() == 3).then_some(())).await;
+
     let history = History::read(traced.elections.all()).expect("a trace").remove(0);
-    // None of them takes it back.
+
+    // Evaluates the history ten seconds after its end, with all three still waiting.
     let found = impasses(&history, history.span().1.after(Duration::from_secs(10)));
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!((found[0].kind, found[0].members.len()), (ImpasseKind::Deadlock, 3));
     assert!(found[0].to_string().contains("(book trip-44)"), "{}", found[0]);
+
     traced.stop().await;
 }

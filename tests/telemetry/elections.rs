@@ -1,4 +1,5 @@
-//! Elections: won, lost, unanswered, failed.
+//! The spans of won, lost and failed elections, built from scripted events. The first argument of
+//! each `Player` call is the time in microseconds.
 
 use std::time::SystemTime;
 
@@ -14,7 +15,7 @@ use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::*;
 
-const PRE: RequestKind = RequestKind::PreVote;
+const PRE_VOTE: RequestKind = RequestKind::PreVote;
 const VOTE: RequestKind = RequestKind::RequestVote;
 const APPEND: RequestKind = RequestKind::AppendEntries;
 
@@ -23,7 +24,7 @@ pub(crate) fn elect(a: &mut Player, b: &mut Player, c: &mut Player) {
     elect_after(Some(us(155_850)), a, b, c);
 }
 
-/// The same after that long without a leader, or with no previous leader known.
+/// Like `elect`, with the given leaderless time. `None` means that no previous leader is known.
 pub(crate) fn elect_after(
     leaderless: Option<std::time::Duration>,
     a: &mut Player,
@@ -38,14 +39,17 @@ pub(crate) fn elect_after(
 fn pre_vote(a: &mut Player, b: &mut Player, c: &mut Player) {
     a.start_election(200_000, 1);
     a.start_round(200_010, Ballot::PreVote, 1, 5);
-    let (to_b, to_c) = (a.send_request(200_020, "b", PRE, 5), a.send_request(200_020, "c", PRE, 5));
-    let call = b.receive(200_150, a, to_b, PRE, 5);
-    b.send_reply(200_160, call, to_b, "a", PRE, Verdict::Granted);
+    let (to_b, to_c) =
+        (a.send_request(200_020, "b", PRE_VOTE, 5), a.send_request(200_020, "c", PRE_VOTE, 5));
+
+    let call = b.receive(200_150, a, to_b, PRE_VOTE, 5);
+    b.send_reply(200_160, call, to_b, "a", PRE_VOTE, Verdict::Granted);
     c.leader = Some(node("z"));
-    let call = c.receive(200_150, a, to_c, PRE, 5);
-    c.send_reply(200_170, call, to_c, "a", PRE, refused(Reason::LeaderAlive));
-    a.receive_reply(200_300, "c", to_c, PRE, refused(Reason::LeaderAlive));
-    a.receive_reply(200_310, "b", to_b, PRE, Verdict::Granted);
+    let call = c.receive(200_150, a, to_c, PRE_VOTE, 5);
+    c.send_reply(200_170, call, to_c, "a", PRE_VOTE, refused(Reason::LeaderAlive));
+
+    a.receive_reply(200_300, "c", to_c, PRE_VOTE, refused(Reason::LeaderAlive));
+    a.receive_reply(200_310, "b", to_b, PRE_VOTE, Verdict::Granted);
     a.emit(200_310, EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 });
     a.end_round(200_310, Ballot::PreVote, 1, (2, 1), &[]);
 }
@@ -60,6 +64,7 @@ fn vote(a: &mut Player, b: &mut Player) {
     );
     let (to_b, _to_c) =
         (a.send_request(200_320, "b", VOTE, 5), a.send_request(200_320, "c", VOTE, 5));
+
     let call = b.receive(200_450, a, to_b, VOTE, 5);
     b.advance_term(200_450, 5);
     b.emit(
@@ -69,6 +74,7 @@ fn vote(a: &mut Player, b: &mut Player) {
     a.end_write(200_600, 1);
     b.end_write(201_400, 1);
     b.send_reply(201_410, call, to_b, "a", VOTE, Verdict::Granted);
+
     a.receive_reply(201_550, "b", to_b, VOTE, Verdict::Granted);
     a.emit(201_550, EventKind::QuorumReached { ballot: Ballot::Vote, granted: 2, quorum: 2 });
     a.end_round(201_550, Ballot::Vote, 2, (2, 0), &["c"]);
@@ -87,6 +93,7 @@ fn establish(a: &mut Player, b: &mut Player, leaderless: Option<std::time::Durat
     );
     let (to_b, to_c) =
         (a.send_request(201_560, "b", APPEND, 5), a.send_request(201_560, "c", APPEND, 5));
+
     let call = b.receive(201_700, a, to_b, APPEND, 5);
     b.leader = Some(node("a"));
     let election = a.spans.election(&main_group());
@@ -105,6 +112,7 @@ fn establish(a: &mut Player, b: &mut Player, leaderless: Option<std::time::Durat
     );
     b.end_write(202_500, 2);
     b.send_reply(202_500, call, to_b, "a", APPEND, Verdict::Granted);
+
     a.end_write(202_400, 2);
     a.receive_reply(202_650, "b", to_b, APPEND, Verdict::Granted);
     a.emit(202_650, EventKind::Committed { id });
@@ -117,14 +125,15 @@ fn establish(a: &mut Player, b: &mut Player, leaderless: Option<std::time::Durat
     a.receive_reply(203_000, "c", to_c, APPEND, Verdict::Granted);
 }
 
-fn three(exported: &Exported) -> (Player, Player, Player) {
+fn three_players(exported: &Exported) -> (Player, Player, Player) {
     (Player::new("a", exported), Player::new("b", exported), Player::new("c", exported))
 }
 
 #[test]
 pub(crate) fn a_won_election_is_one_trace_across_the_nodes() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
+    let (mut a, mut b, mut c) = three_players(&exported);
+
     elect(&mut a, &mut b, &mut c);
     exported.assert_sound();
 
@@ -149,7 +158,8 @@ a: raft.election.won
         b: raft.hard_state.persist
     a: raft.append_entries";
     let tree = exported.tree(&root);
-    // Two requests of one instant have no order among themselves.
+
+    // Requests sent at the same instant have no defined order.
     let sorted = |text: &str| {
         let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
         lines.sort();
@@ -158,6 +168,7 @@ a: raft.election.won
     assert_eq!(sorted(&tree), sorted(expected), "\n{tree}");
     assert_eq!(micros(root.start_time), 200_000);
     assert_eq!(micros(root.end_time), 202_650);
+
     let traces = exported.named("raft.leaderless").len() + 1;
     let roots = exported
         .all()
@@ -170,8 +181,9 @@ a: raft.election.won
 #[test]
 pub(crate) fn an_election_span_has_its_summary_attributes() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
+    let (mut a, mut b, mut c) = three_players(&exported);
     elect(&mut a, &mut b, &mut c);
+
     let root = exported.one("raft.election");
     assert_eq!(text(&root, "raft.cluster.id"), "planner");
     assert_eq!(text(&root, "raft.group.id"), "main");
@@ -191,6 +203,7 @@ pub(crate) fn an_election_span_has_its_summary_attributes() {
     assert_eq!(seconds(&root, "raft.time_to_leadership"), 0.002_33);
     assert_eq!(seconds(&root, "raft.leaderless.duration"), 0.155_85);
     assert_eq!(root.status, Status::Unset);
+
     let expected = [
         "raft.timeout.fired",
         "raft.role.changed",
@@ -205,6 +218,7 @@ pub(crate) fn an_election_span_has_its_summary_attributes() {
         "raft.elected",
     ];
     assert_eq!(events(&root), expected);
+
     assert_eq!(root.instrumentation_scope.name(), "hustings");
     assert_eq!(root.instrumentation_scope.version(), Some(env!("CARGO_PKG_VERSION")));
     assert!(root.instrumentation_scope.schema_url().is_some());
@@ -220,18 +234,18 @@ pub(crate) fn an_election_span_has_its_summary_attributes() {
     assert_eq!(number(&round, "raft.votes.unanswered"), 1);
 }
 
-fn to<'a>(spans: &'a [SpanData], peer: &str) -> &'a SpanData {
+fn request_to<'a>(spans: &'a [SpanData], peer: &str) -> &'a SpanData {
     spans.iter().find(|span| text(span, "raft.peer.id") == peer).expect("a request to that peer")
 }
 
 #[test]
 pub(crate) fn requests_name_their_peer_and_voters_their_verdict() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
+    let (mut a, mut b, mut c) = three_players(&exported);
     elect(&mut a, &mut b, &mut c);
 
     let requests = exported.named("raft.pre_vote.request");
-    let denied = to(&requests, "c");
+    let denied = request_to(&requests, "c");
     assert_eq!(denied.span_kind, SpanKind::Client);
     assert_eq!(text(denied, "service.peer.name"), "c");
     assert_eq!(text(denied, "peer.service"), "c");
@@ -264,17 +278,18 @@ pub(crate) fn requests_name_their_peer_and_voters_their_verdict() {
 #[test]
 pub(crate) fn an_unanswered_request_span_ends_with_its_round() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
+    let (mut a, mut b, mut c) = three_players(&exported);
     elect(&mut a, &mut b, &mut c);
+
     let requests = exported.named("raft.vote.request");
-    let straggler = to(&requests, "c");
+    let straggler = request_to(&requests, "c");
     assert_eq!(text(straggler, "raft.vote.reason"), "unanswered");
     assert_eq!(straggler.status, Status::Unset);
     assert_eq!(micros(straggler.end_time), 201_550);
     assert_eq!(straggler.end_time, exported.on("a", "raft.vote").end_time);
-    assert_eq!(micros(to(&exported.named("raft.append_entries"), "c").end_time), 202_650);
+    assert_eq!(micros(request_to(&exported.named("raft.append_entries"), "c").end_time), 202_650);
 
-    // Its late answer stretches nothing.
+    // A late reply creates no further span.
     let late = EventKind::ReplyReceived {
         id: hustings::message::RequestId(4),
         from: node("c"),
@@ -286,6 +301,7 @@ pub(crate) fn an_unanswered_request_span_ends_with_its_round() {
         counted: Counted::No,
     };
     a.emit(240_000, late);
+
     exported.assert_sound();
     assert_eq!(exported.named("raft.vote.request").len(), 2);
     assert_eq!(exported.named("raft.election").len(), 1);
@@ -297,15 +313,22 @@ pub(crate) fn a_call_that_failed_is_an_error_with_a_type() {
     let mut a = Player::new("a", &exported);
     a.start_election(200_000, 1);
     a.start_round(200_000, Ballot::PreVote, 1, 5);
-    let (id, other) = (a.send_request(200_000, "b", PRE, 5), a.send_request(200_000, "c", PRE, 5));
+    let (id, other) =
+        (a.send_request(200_000, "b", PRE_VOTE, 5), a.send_request(200_000, "c", PRE_VOTE, 5));
+
     a.emit(
         200_100,
-        EventKind::CallFailed { id, to: node("b"), kind: PRE, error: CallError::Refused },
+        EventKind::CallFailed { id, to: node("b"), kind: PRE_VOTE, error: CallError::Refused },
     );
     a.end_round(350_000, Ballot::PreVote, 1, (1, 0), &["b", "c"]);
     a.emit(
         350_000,
-        EventKind::CallFailed { id: other, to: node("c"), kind: PRE, error: CallError::Timeout },
+        EventKind::CallFailed {
+            id: other,
+            to: node("c"),
+            kind: PRE_VOTE,
+            error: CallError::Timeout,
+        },
     );
     let outcome = Outcome::QuorumUnreachable;
     a.emit(
@@ -321,13 +344,19 @@ pub(crate) fn a_call_that_failed_is_an_error_with_a_type() {
     );
     a.become_role(350_000, Role::Follower);
     drop(a);
+
     exported.assert_sound();
     let requests = exported.named("raft.pre_vote.request");
-    let failed = to(&requests, "b");
+    let failed = request_to(&requests, "b");
     assert_eq!(failed.status, Status::error("connection refused"));
     assert_eq!(text(failed, "error.type"), "connection_refused");
     assert_eq!(micros(failed.end_time), 200_100);
-    assert_eq!(to(&requests, "c").status, Status::Unset, "its round was over when the call was");
+    assert_eq!(
+        request_to(&requests, "c").status,
+        Status::Unset,
+        "its round was over when the call was"
+    );
+
     let root = exported.one("raft.election");
     assert_eq!(root.status, Status::Unset);
     assert_eq!(
@@ -339,22 +368,23 @@ pub(crate) fn a_call_that_failed_is_an_error_with_a_type() {
     assert_eq!(seconds(&root, "raft.election.retry_in"), 0.09);
 }
 
-/// Every vote is denied; then the second attempt, which is ordered.
+/// Both voters deny the first attempt, and a second attempt follows.
 #[test]
 pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
-    let told = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
+    let (mut a, mut b, mut c) = three_players(&exported);
+    let previous_election = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
     let leaderless_since = Time::ZERO;
     a.emit(
         1_000,
         EventKind::LeaderChanged {
             leader: node("z"),
-            election: told,
+            election: previous_election,
             leaderless_since,
             lost: None,
         },
     );
+
     a.start_election(200_000, 1);
     a.advance_term(200_000, 5);
     a.role = Role::Candidate;
@@ -370,6 +400,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
     a.end_round(200_200, Ballot::Vote, 1, (1, 2), &[]);
     let evidence = ElectionEvidence { lost_to: Some(node("z")), ..ElectionEvidence::default() };
     a.end_election_for(200_200, Outcome::Lost, 1, None, evidence);
+
     a.start_election(300_000, 2);
     a.start_round(300_000, Ballot::PreVote, 1, 6);
     a.end_round(300_100, Ballot::PreVote, 1, (1, 0), &["b", "c"]);
@@ -385,6 +416,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
             .iter()
             .all(|span| span.status == Status::Unset && text(span, "raft.vote.for") == "z")
     );
+
     let roots = exported.named("raft.election");
     assert_eq!(text(&roots[0], "raft.election.outcome"), "lost");
     assert_eq!(text(&roots[0], "raft.election.lost_to"), "z");
@@ -394,6 +426,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
     );
     assert_eq!(number(&roots[0], "raft.votes.denied"), 2);
     assert!(roots.iter().all(|root| root.links.links.is_empty() && root.status == Status::Unset));
+
     let first = exported.one("raft.vote");
     assert_eq!(links(&first), [("previous_election".to_owned(), 0xdef_u64.into())]);
     let rounds = exported.named("raft.pre_vote");
@@ -408,8 +441,9 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
 #[test]
 pub(crate) fn spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_candidate() {
     let exported = Exported::default();
-    let (mut a, mut b, mut c) = three(&exported);
+    let (mut a, mut b, mut c) = three_players(&exported);
     elect(&mut a, &mut b, &mut c);
+
     let election = exported.one("raft.election").span_context.trace_id();
     let gaps = exported.named("raft.leaderless");
     assert_eq!(gaps.len(), 2);
@@ -418,6 +452,7 @@ pub(crate) fn spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_cand
         assert_eq!(text(gap, "raft.leader.id"), "a");
         assert!(text(gap, "raft.summary").contains("a leads after"));
     }
+
     let on_b = exported.on("b", "raft.leaderless");
     assert_eq!((micros(on_b.start_time), micros(on_b.end_time)), (47_000, 201_700));
     assert_eq!(seconds(&on_b, "raft.leaderless.duration"), 0.154_7);
@@ -434,14 +469,15 @@ pub(crate) fn spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_cand
 }
 
 #[test]
-pub(crate) fn an_ordered_election_links_to_the_order() {
+pub(crate) fn an_election_by_transfer_links_to_the_timeout_now_request() {
     let exported = Exported::default();
-    let (mut a, mut b, _) = three(&exported);
+    let (mut a, mut b, _) = three_players(&exported);
     a.role = Role::Leader;
     a.emit(10, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
     let id = a.send_request(20, "b", RequestKind::TimeoutNow, 4);
     let call = b.receive(30, &a, id, RequestKind::TimeoutNow, 4);
     b.send_reply(30, call, id, "a", RequestKind::TimeoutNow, Verdict::Granted);
+
     let ordered = EventKind::ElectionStarted {
         attempt: 1,
         trigger: Trigger::Transfer,
@@ -454,6 +490,7 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
     b.emit(30, ordered);
     b.advance_term(30, 5);
     b.start_round(30, Ballot::Vote, 1, 5);
+
     a.receive_reply(60, "b", id, RequestKind::TimeoutNow, Verdict::Granted);
     let election = b.spans.election(&main_group());
     assert!(election.is_valid());
@@ -475,19 +512,21 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
     exported.assert_sound();
 
     let transfer = exported.one("raft.transfer");
-    let pair = exported.below(&transfer);
-    let (carriers, pair): (Vec<_>, Vec<_>) =
-        pair.into_iter().partition(|it| it.name == "raft.links");
-    assert_eq!(links(&carriers[0]), [("elected_by".to_owned(), election.span_id.into())]);
-    assert_eq!(pair.len(), 1);
+    let children = exported.below(&transfer);
+    let (link_spans, client_spans): (Vec<_>, Vec<_>) =
+        children.into_iter().partition(|it| it.name == "raft.links");
+    assert_eq!(links(&link_spans[0]), [("elected_by".to_owned(), election.span_id.into())]);
+    assert_eq!(client_spans.len(), 1);
     assert_eq!(
-        (pair[0].name.as_ref(), &pair[0].span_kind),
+        (client_spans[0].name.as_ref(), &client_spans[0].span_kind),
         ("raft.timeout_now", &SpanKind::Client)
     );
+
     let server = exported.on("b", "raft.timeout_now");
-    assert_eq!(server.parent_span_id, pair[0].span_context.span_id());
+    assert_eq!(server.parent_span_id, client_spans[0].span_context.span_id());
     let round = exported.one("raft.vote");
     assert_eq!(links(&round), [("triggered_by".to_owned(), server.span_context.span_id())]);
+
     let root = exported.one("raft.election");
     assert_ne!(root.span_context.trace_id(), transfer.span_context.trace_id());
     assert_eq!(leads_to(&transfer), [("elected_by".to_owned(), root.span_context.trace_id())]);
@@ -507,20 +546,24 @@ pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_on
         let (to, kind, error) = (node("b"), VOTE, CallError::Refused);
         a.emit(at, EventKind::CallFailed { id, to, kind, error });
     };
+
     a.start_election(0, 1);
     a.start_round(0, Ballot::Vote, 1, 5);
     for n in 0..3 {
         let id = a.send_request(100 * n, "b", VOTE, 5);
         fail(&mut a, 100 * n + 10, id);
     }
+
     a.start_round(1_000, Ballot::Vote, 2, 6);
     let id = a.send_request(1_000, "b", VOTE, 6);
     fail(&mut a, 1_010, id);
+
     a.start_round(2_000, Ballot::Vote, 3, 7);
     let id = a.send_request(2_000, "b", VOTE, 7);
     fail(&mut a, 2_010, id);
     let id = a.send_request(2_100, "b", VOTE, 7);
     a.receive_reply(2_200, "b", id, VOTE, Verdict::Granted);
+
     a.start_round(3_000, Ballot::Vote, 4, 8);
     let id = a.send_request(3_000, "b", VOTE, 8);
     fail(&mut a, 3_010, id);
@@ -539,7 +582,7 @@ pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_on
     assert!(attribute(&requests[2], "error.type").is_none(), "it answered after all");
 }
 
-/// A voter's disk takes 300 ms, and nobody waits that long.
+/// The voter's write takes 300 ms, and outlasts the request that caused it.
 #[test]
 pub(crate) fn the_span_of_a_slow_write_covers_the_whole_write() {
     let exported = Exported::default();
@@ -550,17 +593,19 @@ pub(crate) fn the_span_of_a_slow_write_covers_the_whole_write() {
     let call = c.receive(100, &a, id, VOTE, 5);
     let causes = vec![PersistCause::Vote { call }];
     c.emit(100, EventKind::PersistStarted { write: WriteId(1), causes });
+
     a.start_round(150_000, Ballot::Vote, 2, 6);
     let id = a.send_request(150_000, "c", VOTE, 6);
     c.receive(150_100, &a, id, VOTE, 6);
     c.emit(150_200, EventKind::PersistStarted { write: WriteId(2), causes: Vec::new() });
     c.end_write(300_100, 1);
+
     let write = exported.one("raft.hard_state.persist");
     assert_eq!((micros(write.start_time), micros(write.end_time)), (100, 300_100));
     assert!(attribute(&write, "raft.hard_state.unfinished").is_none());
 }
 
-/// One row tells of an outage, whatever the number of its elections.
+/// One span summarizes an outage, however many elections it had.
 #[test]
 pub(crate) fn the_leaderless_span_records_why_it_lasted() {
     let causes = [(4, "isolated", "z"), (5, "no_quorum", "b")];
@@ -574,13 +619,15 @@ pub(crate) fn the_leaderless_span_records_why_it_lasted() {
             cause: hustings::event::LossOfLeader::Timeout,
         };
         a.emit(1_000, lost);
+
         for n in 1..=3 {
             let at = 10_000 * n;
             a.start_election(at, n);
             a.start_round(at, Ballot::PreVote, 1, 5);
-            let (to_b, to_z) = (a.send_request(at, "b", PRE, 5), a.send_request(at, "z", PRE, 5));
-            a.receive_reply(at + 10, "b", to_b, PRE, refused(Reason::LeaderAlive));
-            let (to, kind, error) = (node("z"), PRE, CallError::Refused);
+            let (to_b, to_z) =
+                (a.send_request(at, "b", PRE_VOTE, 5), a.send_request(at, "z", PRE_VOTE, 5));
+            a.receive_reply(at + 10, "b", to_b, PRE_VOTE, refused(Reason::LeaderAlive));
+            let (to, kind, error) = (node("z"), PRE_VOTE, CallError::Refused);
             a.emit(at + 20, EventKind::CallFailed { id: to_z, to, kind, error });
             let outcome = match cause {
                 "isolated" => Outcome::PreVoteRefused,
@@ -589,10 +636,12 @@ pub(crate) fn the_leaderless_span_records_why_it_lasted() {
             a.end_election(at + 30, outcome, 1, None);
             a.become_role(at + 30, Role::Follower);
         }
+
         a.term = term;
         let (leader, election) = (node(leader), TraceContext::NONE);
         let leaderless_since = Time::ZERO + us(1_000);
         a.emit(50_000, EventKind::LeaderChanged { leader, election, leaderless_since, lost: None });
+
         exported.assert_sound();
         let gap = exported.one("raft.leaderless");
         assert_eq!(text(&gap, "raft.leaderless.cause"), cause);

@@ -1,5 +1,4 @@
-//! Exporting for real: by gRPC and by HTTP, in the clear and by TLS, to collectors that take it,
-//! and to those that do not.
+//! OTLP export over gRPC and HTTP, with and without TLS, to working and failing collectors.
 
 #![cfg(unix)]
 
@@ -31,9 +30,10 @@ use crate::support::log;
 use crate::support::process;
 use crate::support::waiting::wait_for;
 
-/// Longer than anything here may take; a failure, not a measure.
+/// A timeout against hangs, far above any expected duration.
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// The export protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum By {
     Grpc,
@@ -50,18 +50,20 @@ impl By {
     }
 }
 
+/// Returns the settings for exporting to `address`.
 fn to(address: &str, by: By) -> Init {
     let init = Init::new("planner").endpoint(address).without_subscriber();
     if by == By::Http { init.over_http() } else { init }
 }
 
-/// An election by three members arrives whole, and so do its metrics.
-fn assert_arrives(receiver: &Receiver, init_with: Init) {
-    let guard = init(init_with).expect("it is set up");
+/// Runs an election of three members, and asserts that its spans and metrics arrive.
+fn assert_arrives(receiver: &Receiver, settings: Init) {
+    let guard = init(settings).expect("it is set up");
     let members = Members::start(Some(&guard));
     members.wait_for_leader();
     members.stop();
     assert!(guard.shutdown(), "everything has left: {}", log::all());
+
     let spans = receiver.spans();
     for wanted in
         ["raft.election.won", "raft.vote", "raft.vote.request", "raft.vote.grant", "raft.establish"]
@@ -72,6 +74,7 @@ fn assert_arrives(receiver: &Receiver, init_with: Init) {
         spans.iter().any(|(service, _)| service == "planner/n0"),
         "each under its own name: {spans:?}"
     );
+
     let metrics = receiver.metrics();
     for wanted in ["raft.elections", "raft.votes"] {
         assert!(metrics.iter().any(|name| name == wanted), "{wanted} is missing: {metrics:?}");
@@ -83,9 +86,11 @@ fn spans_and_metrics_arrive_over_http() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     let receiver = Receiver::http(None);
     assert_arrives(&receiver, to(&receiver.address(), By::Http));
+
     let posts = receiver.posts();
     assert!(posts.iter().all(|post| post.content_type == "application/x-protobuf"), "{posts:?}");
     let paths: Vec<&str> = posts.iter().map(|post| post.path.as_str()).collect();
@@ -98,17 +103,19 @@ fn spans_and_metrics_arrive_over_grpc() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     let receiver = Receiver::grpc(None);
     assert_arrives(&receiver, to(&receiver.address(), By::Grpc));
 }
 
-/// As Jaeger and Tempo do: that is no failure, and no span is lost over it.
+/// Jaeger and Tempo accept no metrics. That does not count as a failed export.
 #[test]
 fn a_collector_that_takes_spans_only_gets_all_of_them() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_metrics(by == By::Grpc, Refusal::Unknown);
@@ -116,6 +123,7 @@ fn a_collector_that_takes_spans_only_gets_all_of_them() {
         let members = Members::start(Some(&guard));
         members.wait_for_leader();
         members.stop();
+
         assert!(guard.shutdown(), "{by:?}: whatever is taken has left: {}", log::all());
         let names: Vec<String> = receiver.spans().into_iter().map(|(_, name)| name).collect();
         assert!(names.iter().any(|name| name == "raft.election.won"), "{by:?}: {names:?}");
@@ -128,12 +136,13 @@ fn a_collector_that_takes_spans_only_gets_all_of_them() {
     }
 }
 
-/// Metrics that fail at once take no spans with them that are still under way.
+/// An immediate failure of the metrics export must not cancel the spans in flight.
 #[test]
 fn spans_arrive_although_metrics_are_refused() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_metrics(by == By::Grpc, Refusal::Unauthorized);
@@ -141,6 +150,7 @@ fn spans_arrive_although_metrics_are_refused() {
         let members = Members::start(Some(&guard));
         members.wait_for_leader();
         members.stop();
+
         assert!(!guard.shutdown(), "metrics are lost");
         let services: BTreeSet<String> =
             receiver.spans().into_iter().map(|(service, _)| service).collect();
@@ -159,12 +169,14 @@ fn spans_that_cannot_be_exported_are_counted() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_spans(by == By::Grpc);
         let guard = init(to(&receiver.address(), by)).expect("it is set up");
         let members = Members::start(Some(&guard));
         members.wait_for_leader();
+
         wait_for("a word about it", || log::about(&receiver.address()));
         assert!(!guard.shutdown(), "spans are lost");
         members.stop();
@@ -184,6 +196,7 @@ fn spans_and_metrics_arrive_over_mutual_tls() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     let authority = Authority::new();
     for by in [By::Grpc, By::Http] {
@@ -197,34 +210,38 @@ fn spans_and_metrics_arrive_over_mutual_tls() {
     }
 }
 
-/// The receiver asks for a certificate of its own authority: who has none, or trusts another, gets
-/// nothing across, is told why, and goes on.
+/// Covers a client certificate that the receiver does not trust, and a receiver that the client
+/// does not trust.
 #[test]
 fn an_untrusted_certificate_fails_the_export_and_is_logged() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     let (authority, stranger) = (Authority::new(), Authority::new());
     let [certificate, key] = stranger.client();
     let refuse = |by: By, is_trusted: bool| {
         let receiver = by.receiver_with(Some(&authority));
-        let init_with = to(&format!("https://{}", receiver.address()), by);
-        let (init_with, why) = if is_trusted {
+        let settings = to(&format!("https://{}", receiver.address()), by);
+        let (settings, why) = if is_trusted {
             // A refusal of this side's certificate may look like any end of a connection.
-            (init_with.trust(authority.file()).identity(&certificate, &key), "cannot be exported")
+            (settings.trust(authority.file()).identity(&certificate, &key), "cannot be exported")
         } else {
-            (init_with.trust(stranger.file()), "invalid peer certificate")
+            (settings.trust(stranger.file()), "invalid peer certificate")
         };
-        let guard = init(init_with).expect("it is set up");
+
+        let guard = init(settings).expect("it is set up");
         let members = Members::start(Some(&guard));
         members.wait_for_leader();
         members.stop();
+
         assert!(!guard.shutdown(), "nothing can have left");
         assert_eq!(receiver.spans(), []);
-        let told = wait_for("a word about it", || log::about(&receiver.address()));
-        assert!(told.contains(why), "{by:?}: {told}");
+        let logged = wait_for("a word about it", || log::about(&receiver.address()));
+        assert!(logged.contains(why), "{by:?}: {logged}");
     };
+
     std::thread::scope(|scope| {
         for by in [By::Grpc, By::Http] {
             scope.spawn(move || refuse(by, false));
@@ -238,27 +255,33 @@ fn invalid_certificate_files_are_refused_at_init() {
     if process::passed_in_child() {
         return;
     }
+
     let authority = Authority::new();
     let https = || to("https://127.0.0.1:1", By::Http);
-    let refused = |init_with: Init| match init(init_with) {
+    let refused = |settings: Init| match init(settings) {
         Err(InitError::Setting { name, value, reason }) => (name, value, reason),
         other => panic!("{other:?}"),
     };
+
     let (name, value, reason) = refused(https().trust("nowhere.pem"));
     assert_eq!((name.as_str(), value.as_str()), ("OTEL_EXPORTER_OTLP_CERTIFICATE", "nowhere.pem"));
     assert!(reason.starts_with("cannot be read"), "{reason}");
+
     let [certificate, key] = authority.client();
     let (_, value, reason) = refused(https().trust(&key));
     assert_eq!((value, reason.as_str()), (key.clone(), "holds no certificate in PEM"));
+
     let (name, _, reason) =
         refused(https().trust(authority.file()).identity(&certificate, &certificate));
     assert_eq!(
         (name.as_str(), reason.as_str()),
         ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "holds no private key in PEM")
     );
+
     let [_, other] = authority.client();
     let (_, _, reason) = refused(https().trust(authority.file()).identity(&certificate, &other));
     assert!(reason.starts_with("does not match"), "{reason}");
+
     let error = init(to("htp://a", By::Grpc)).expect_err("no address");
     assert_eq!(error.code(), "setting");
     assert_eq!(
@@ -284,17 +307,18 @@ fn assert_harmless(failure: Failure, by: By) {
     members.wait_for_leader();
     // Each heartbeat is a span. The first export begins after five seconds.
     let intervals = members.listen_to_heartbeats(15);
-    let (usual, longest) = (intervals[intervals.len() / 2], intervals[intervals.len() - 1]);
-    // Not as long as an export waits, which is ten seconds; a busy machine alone may cost two or
-    // three.
-    let late = longest > Duration::from_secs(8) || usual > Duration::from_secs(1);
+    let (median, longest) = (intervals[intervals.len() / 2], intervals[intervals.len() - 1]);
+
+    // A blocking export would take ten seconds. A busy machine alone may cause two or three.
+    let late = longest > Duration::from_secs(8) || median > Duration::from_secs(1);
     assert!(
         !late,
-        "{failure:?} {by:?}: a follower waited {longest:?} for a heartbeat, and {usual:?} for most"
+        "{failure:?} {by:?}: a follower waited {longest:?} for a heartbeat, and {median:?} for most"
     );
     collector.assert_was_asked();
     members.stop();
-    // On a thread of its own, so that a hang is seen as one.
+
+    // Shuts down on another thread, so that a hang fails the test.
     let (done, ended) = std::sync::mpsc::channel();
     std::thread::spawn(move || done.send(guard.shutdown()));
     let complete = ended
@@ -303,12 +327,13 @@ fn assert_harmless(failure: Failure, by: By) {
     assert!(!complete || failure == Failure::Slow, "{failure:?} {by:?}: nothing was acknowledged");
 }
 
-/// All at once: each of them mostly waits.
+/// The cases run in parallel, because each mostly waits.
 #[test]
 fn a_failing_collector_delays_no_heartbeat_and_hangs_no_shutdown() {
     if process::passed_in_child() {
         return;
     }
+
     let both = |failure| [By::Grpc, By::Http].map(|by| (failure, by));
     std::thread::scope(|scope| {
         for (failure, by) in Failure::ALL.into_iter().flat_map(both) {
@@ -318,12 +343,12 @@ fn a_failing_collector_delays_no_heartbeat_and_hangs_no_shutdown() {
     });
 }
 
-/// The reason is the collector's own, and not that something failed.
 #[test]
 fn a_failed_export_logs_the_collectors_reason() {
     if process::passed_in_child() {
         return;
     }
+
     log::start();
     let fails = |failure: Failure, why: &str| {
         let collector = Collector::start(failure);
@@ -332,21 +357,24 @@ fn a_failed_export_logs_the_collectors_reason() {
         members.wait_for_leader();
         members.stop();
         guard.shutdown();
-        let told = log::about(collector.address()).expect("something failed");
-        assert!(told.contains(why), "{told}");
+
+        let logged = log::about(collector.address()).expect("something failed");
+        assert!(logged.contains(why), "{logged}");
     };
+
     std::thread::scope(|scope| {
         scope.spawn(|| fails(Failure::Refuses, "503"));
         fails(Failure::Down, "refused");
     });
 }
 
-/// As an application does it that has one thread and forgets nothing: from within its runtime.
+/// The exporter is dropped inside a single-threaded runtime, and must not deadlock it.
 #[tokio::test]
 async fn a_shutdown_on_the_only_thread_of_a_runtime_ends() {
     if process::passed_in_child() {
         return;
     }
+
     let collector = Collector::start(Failure::Mute);
     let guard = init(to(collector.address(), By::Grpc)).expect("it is set up");
     std::thread::scope(|scope| {
@@ -356,6 +384,7 @@ async fn a_shutdown_on_the_only_thread_of_a_runtime_ends() {
             members.stop();
         });
     });
+
     let began = Instant::now();
     drop(guard);
     assert!(began.elapsed() < LIMIT);

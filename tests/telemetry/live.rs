@@ -1,4 +1,5 @@
-//! The real machine in virtual time: its own order of events, its own requests.
+//! Spans produced by real `Node` state machines in virtual time, so that the events and requests
+//! come in the core's own order and not from a script.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -18,15 +19,16 @@ use super::stage::*;
 const LINK_US: u64 = 120;
 const DISK_US: u64 = 400;
 
-/// Nodes, their spans, and what is on its way.
+/// A simulated cluster: the nodes, their exported spans and the deliveries in flight.
 struct World {
     exported: Exported,
     members: BTreeMap<NodeId, Member>,
-    mail: BinaryHeap<Reverse<(u64, u64)>>,
-    parcels: BTreeMap<u64, (NodeId, Parcel)>,
+    /// The due time in microseconds and the id of each delivery, earliest first.
+    queue: BinaryHeap<Reverse<(u64, u64)>>,
+    deliveries: BTreeMap<u64, (NodeId, Delivery)>,
     now: u64,
-    sent: u64,
-    told: Vec<Event>,
+    last_id: u64,
+    emitted: Vec<Event>,
 }
 
 struct Member {
@@ -35,9 +37,9 @@ struct Member {
     calls: BTreeMap<CallId, Request>,
 }
 
-enum Parcel {
-    Ask(Request, TraceContext),
-    Give(Input),
+enum Delivery {
+    Call(Request, TraceContext),
+    Step(Input),
 }
 
 impl World {
@@ -45,12 +47,13 @@ impl World {
         let mut world = World {
             exported: Exported::default(),
             members: BTreeMap::new(),
-            mail: BinaryHeap::new(),
-            parcels: BTreeMap::new(),
+            queue: BinaryHeap::new(),
+            deliveries: BTreeMap::new(),
             now: 1_000_000,
-            sent: 0,
-            told: Vec::new(),
+            last_id: 0,
+            emitted: Vec::new(),
         };
+
         let names: Vec<NodeId> = names.iter().map(|name| node(name)).collect();
         for (at, name) in names.iter().enumerate() {
             let mut config =
@@ -64,7 +67,7 @@ impl World {
             world
                 .members
                 .insert(name.clone(), Member { node: machine, spans, calls: BTreeMap::new() });
-            world.carry(name, out);
+            world.process_output(name, out);
         }
         world
     }
@@ -73,80 +76,85 @@ impl World {
         Time::ZERO + us(self.now)
     }
 
-    fn give(&mut self, name: &NodeId, input: Input) {
+    fn step_node(&mut self, name: &NodeId, input: Input) {
         let now = self.time();
         let Some(member) = self.members.get_mut(name) else { return };
         let mut out = Output::default();
         member.node.step(now, input, &mut out);
-        self.carry(name, out);
+        self.process_output(name, out);
     }
 
     /// Processes a node's output in the same order as the driver.
-    fn carry(&mut self, name: &NodeId, out: Output) {
+    fn process_output(&mut self, name: &NodeId, out: Output) {
         if let Some(persist) = out.persist {
-            self.post(DISK_US, name, Parcel::Give(Input::Persisted(persist.write)));
+            self.schedule(DISK_US, name, Delivery::Step(Input::Persisted(persist.write)));
         }
+
         let member = self.members.get_mut(name).unwrap();
-        let mut letters = Vec::new();
+        let mut outgoing = Vec::new();
         for event in &out.events {
             member.spans.record(event);
         }
+
         for mut request in out.requests {
             let context = member.spans.request(&main_group(), request.id);
             if let RequestBody::AppendEntries { election, .. } = &mut request.body {
                 *election = member.spans.election(&main_group());
             }
-            letters.push((request.to.clone(), Parcel::Ask(request, context)));
+            outgoing.push((request.to.clone(), Delivery::Call(request, context)));
         }
+
         for (call, mut reply) in out.replies {
             if let ReplyBody::TimeoutNow { election } = &mut reply.body {
                 *election = member.spans.election(&main_group());
             }
-            if let Some(asked) = member.calls.remove(&call) {
-                letters.push((asked.from.node.clone(), Parcel::Give(Input::Reply(reply))));
+            if let Some(request) = member.calls.remove(&call) {
+                outgoing.push((request.from.node.clone(), Delivery::Step(Input::Reply(reply))));
             }
         }
         for call in out.dropped {
-            if let Some(asked) = member.calls.remove(&call) {
-                letters.push((asked.from.node.clone(), failed(&asked, CallError::Closed)));
+            if let Some(request) = member.calls.remove(&call) {
+                outgoing.push((request.from.node.clone(), failed(&request, CallError::Closed)));
             }
         }
-        self.told.extend(out.events);
-        for (to, parcel) in letters {
-            self.post(LINK_US, &to, parcel);
+
+        self.emitted.extend(out.events);
+        for (to, delivery) in outgoing {
+            self.schedule(LINK_US, &to, delivery);
         }
     }
 
-    fn post(&mut self, after: u64, to: &NodeId, parcel: Parcel) {
-        self.sent += 1;
-        self.mail.push(Reverse((self.now + after, self.sent)));
-        self.parcels.insert(self.sent, (to.clone(), parcel));
+    fn schedule(&mut self, after: u64, to: &NodeId, delivery: Delivery) {
+        self.last_id += 1;
+        self.queue.push(Reverse((self.now + after, self.last_id)));
+        self.deliveries.insert(self.last_id, (to.clone(), delivery));
     }
 
-    fn deliver(&mut self, to: &NodeId, parcel: Parcel) {
-        match parcel {
-            Parcel::Give(input) => self.give(to, input),
-            Parcel::Ask(request, context) => match self.members.get_mut(to) {
+    fn deliver(&mut self, to: &NodeId, delivery: Delivery) {
+        match delivery {
+            Delivery::Step(input) => self.step_node(to, input),
+            Delivery::Call(request, context) => match self.members.get_mut(to) {
                 Some(member) => {
-                    let call = CallId(self.sent + 1_000_000);
-                    self.sent += 1;
+                    let call = CallId(self.last_id + 1_000_000);
+                    self.last_id += 1;
                     member.calls.insert(call, request.clone());
-                    self.give(to, Input::Request { call, request, context, peer: None });
+                    self.step_node(to, Input::Request { call, request, context, peer: None });
                 }
                 None => {
-                    let asker = request.from.node.clone();
-                    self.post(LINK_US, &asker, failed(&request, CallError::Refused));
+                    let caller = request.from.node.clone();
+                    self.schedule(LINK_US, &caller, failed(&request, CallError::Refused));
                 }
             },
         }
     }
 
-    /// Goes on until it holds.
-    fn run_until(&mut self, holds: impl Fn(&World) -> bool) {
+    /// Advances virtual time until `condition` holds.
+    fn run_until(&mut self, condition: impl Fn(&World) -> bool) {
         for _ in 0..200_000 {
-            if holds(self) {
+            if condition(self) {
                 return;
             }
+
             let due = self
                 .members
                 .iter()
@@ -154,17 +162,17 @@ impl World {
                 .min()
                 .unwrap();
             let due_us = due.0.0.div_ceil(1_000);
-            match self.mail.peek() {
+            match self.queue.peek() {
                 Some(Reverse((at, number))) if *at <= due_us => {
                     let (at, number) = (*at, *number);
-                    self.mail.pop();
+                    self.queue.pop();
                     self.now = self.now.max(at);
-                    let (to, parcel) = self.parcels.remove(&number).unwrap();
-                    self.deliver(&to, parcel);
+                    let (to, delivery) = self.deliveries.remove(&number).unwrap();
+                    self.deliver(&to, delivery);
                 }
                 _ => {
                     self.now = self.now.max(due_us);
-                    self.give(&due.1, Input::Tick);
+                    self.step_node(&due.1, Input::Tick);
                 }
             }
         }
@@ -176,30 +184,30 @@ impl World {
         self.run_until(|world| world.now >= until);
     }
 
-    /// The one node that leads and may let work begin.
+    /// Returns the exclusive leader, if there is one.
     fn exclusive(&self) -> Option<NodeId> {
         let leads =
             |m: &&Member| m.node.lease().is_some_and(|lease| lease.is_exclusive(self.time()));
         self.members.values().find(leads).map(|m| m.node.config().node.clone())
     }
 
-    /// The process of that node is gone, at once.
+    /// Kills a node. Its peers see the connection close, and then a refused reconnect.
     fn kill(&mut self, name: &NodeId) {
         self.members.remove(name);
         for other in self.members.keys().cloned().collect::<Vec<_>>() {
-            self.give(&other, Input::PeerClosed(name.clone()));
-            self.post(
+            self.step_node(&other, Input::PeerClosed(name.clone()));
+            self.schedule(
                 LINK_US,
                 &other,
-                Parcel::Give(Input::PeerLost { peer: name.clone(), refused: true }),
+                Delivery::Step(Input::PeerLost { peer: name.clone(), refused: true }),
             );
         }
     }
 
-    /// Stops everyone, so that nothing is open any more.
+    /// Shuts down all nodes, which ends every open span.
     fn stop(&mut self) {
         for name in self.members.keys().cloned().collect::<Vec<_>>() {
-            self.give(&name, Input::Shutdown);
+            self.step_node(&name, Input::Shutdown);
         }
         self.run_until(|world| world.members.values().all(|m| m.node.role() == Role::Stopped));
         self.members.clear();
@@ -211,7 +219,7 @@ impl World {
         won
     }
 
-    /// Each event is the start of a span, the end of one, or an event on one.
+    /// Asserts that each event is the start of a span, the end of one, or a span event.
     fn assert_no_orphans(&self) {
         let mut seen: BTreeSet<(String, i64)> = BTreeSet::new();
         for span in self.exported.all() {
@@ -225,14 +233,16 @@ impl World {
                 }
             }
         }
-        for event in self.told.iter().filter(|event| !ends_a_span(&event.kind)) {
+
+        for event in self.emitted.iter().filter(|event| !ends_a_span(&event.kind)) {
             let key = (event.who.node.to_string(), i64::try_from(event.sequence).unwrap());
             assert!(seen.contains(&key), "nothing tells of {event}");
         }
     }
 }
 
-/// Those whose span tells of them by its end; and writes for which nobody waits.
+/// Whether the event needs no sequence number in the trace: it ends a span, or starts a write,
+/// which has no span unless something waits for it.
 fn ends_a_span(kind: &EventKind) -> bool {
     matches!(
         kind,
@@ -248,16 +258,18 @@ fn ends_a_span(kind: &EventKind) -> bool {
     )
 }
 
-fn failed(request: &Request, error: CallError) -> Parcel {
-    Parcel::Give(Input::CallFailed { id: request.id, to: request.to.clone(), error })
+fn failed(request: &Request, error: CallError) -> Delivery {
+    Delivery::Step(Input::CallFailed { id: request.id, to: request.to.clone(), error })
 }
 
 #[test]
 pub(crate) fn every_event_of_a_cold_start_is_in_a_span() {
     let mut world = World::of(&["a", "b", "c"]);
+
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(300_000);
     world.stop();
+
     world.exported.assert_sound();
     world.assert_no_orphans();
 
@@ -269,10 +281,12 @@ pub(crate) fn every_event_of_a_cold_start_is_in_a_span() {
     {
         assert!(tree.contains(name), "{name} is missing:\n{tree}");
     }
+
     for span in world.exported.all().iter().filter(|span| span.span_kind == SpanKind::Server) {
         assert_ne!(span.parent_span_id, SpanId::INVALID, "{} has no caller: {span:#?}", span.name);
         assert_eq!(span.status, Status::Unset);
     }
+
     let gaps = world.exported.named("raft.leaderless");
     let nodes: BTreeSet<_> = gaps.iter().map(|gap| text(gap, "raft.node.id")).collect();
     assert_eq!(nodes.len(), 3, "every node was leaderless until then");
@@ -284,31 +298,36 @@ pub(crate) fn the_election_after_a_kill_names_the_previous_leader() {
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(200_000);
     let killed = world.exclusive().unwrap();
-    let before = world.elections_won().pop().unwrap();
+    let first_election = world.elections_won().pop().unwrap();
+
     world.kill(&killed);
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(500_000);
     world.stop();
+
     world.exported.assert_sound();
     world.assert_no_orphans();
 
-    let after = &world.elections_won()[1];
-    assert_eq!(text(after, "raft.leader.previous"), killed.as_str());
-    assert_eq!(text(after, "raft.election.trigger"), "connection_lost");
-    let round = &world.exported.below(after)[0];
+    let second_election = &world.elections_won()[1];
+    assert_eq!(text(second_election, "raft.leader.previous"), killed.as_str());
+    assert_eq!(text(second_election, "raft.election.trigger"), "connection_lost");
+
+    let round = &world.exported.below(second_election)[0];
     let relations = links(round);
     assert!(
-        relations.contains(&("previous_election".to_owned(), before.span_context.span_id())),
+        relations
+            .contains(&("previous_election".to_owned(), first_election.span_context.span_id())),
         "{relations:?}"
     );
-    let asked = world.exported.below(round);
-    let dead = asked
+
+    let requests = world.exported.below(round);
+    let to_killed = requests
         .iter()
         .find(|span| text(span, "raft.peer.id") == killed.as_str())
         .expect("the dead was asked");
-    assert!(dead.name.ends_with(".request"));
+    assert!(to_killed.name.ends_with(".request"));
 
-    // A member that is down is asked again and again: that is no flood of traces.
+    // The repeated calls to the dead member do not each start a trace.
     let stray = world.exported.named("raft.append_entries").into_iter();
     let stray: Vec<_> = stray.filter(|s| s.parent_span_id == SpanId::INVALID).collect();
     assert!(stray.len() <= 1, "{}", stray.len());
@@ -320,30 +339,36 @@ pub(crate) fn a_transfer_links_to_the_election_that_it_caused() {
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(200_000);
     let first = world.exclusive().unwrap();
-    world.give(&first, Input::WorkStarted);
+    world.step_node(&first, Input::WorkStarted);
     world.run_for(10_000);
-    world.give(&first, Input::Transfer(None));
+
+    world.step_node(&first, Input::Transfer(None));
     world.run_for(10_000);
-    world.give(&first, Input::WorkEnded);
+    world.step_node(&first, Input::WorkEnded);
     world.run_until(|world| world.exclusive().is_some_and(|leader| leader != first));
     world.run_for(200_000);
     world.stop();
+
     world.exported.assert_sound();
     world.assert_no_orphans();
 
     let transfer = &world.exported.named("raft.transfer")[0];
     assert_eq!(text(transfer, "raft.transfer.outcome"), "completed");
-    let after = &world.elections_won()[1];
+    let second_election = &world.elections_won()[1];
     assert_eq!(
         leads_to(transfer).last(),
-        Some(&("elected_by".to_owned(), after.span_context.trace_id()))
+        Some(&("elected_by".to_owned(), second_election.span_context.trace_id()))
     );
-    let ask = &world.exported.below(transfer)[0];
-    assert_eq!(ask.name, "raft.timeout_now");
-    let order = &world.exported.below(ask)[0];
-    assert_eq!(order.span_kind, SpanKind::Server);
-    let round = &world.exported.below(after)[0];
-    assert!(links(round).contains(&("triggered_by".to_owned(), order.span_context.span_id())));
+
+    let client_span = &world.exported.below(transfer)[0];
+    assert_eq!(client_span.name, "raft.timeout_now");
+    let server_span = &world.exported.below(client_span)[0];
+    assert_eq!(server_span.span_kind, SpanKind::Server);
+    let round = &world.exported.below(second_election)[0];
+    assert!(
+        links(round).contains(&("triggered_by".to_owned(), server_span.span_context.span_id()))
+    );
+
     let leadership = &world.exported.named("raft.leadership")[0];
     assert_eq!(text(leadership, "raft.leadership.end"), "transferred");
 }

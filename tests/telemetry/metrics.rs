@@ -26,7 +26,7 @@ use crate::support::{process, virtual_time};
 #[derive(Debug, Clone)]
 pub(crate) struct Point {
     pub(crate) attributes: BTreeMap<String, Value>,
-    /// The value; of a histogram the sum.
+    /// The value, or a histogram's sum.
     pub(crate) value: f64,
     /// The number of a histogram's measurements.
     pub(crate) count: u64,
@@ -117,14 +117,14 @@ impl Measured {
     }
 
     pub(crate) fn read(&self, provider: &SdkMeterProvider) -> BTreeMap<String, Seen> {
-        // Where nothing is measured any more, nothing is exported.
+        // Clears the last export, because a metric without measurements is not exported again.
         self.0.lock().unwrap().clear();
         provider.force_flush().expect("it collects");
         self.0.lock().unwrap().clone()
     }
 }
 
-fn is(point: &Point, key: &str, value: &str) -> bool {
+fn has_attribute(point: &Point, key: &str, value: &str) -> bool {
     point.attributes.get(key).is_some_and(|found| found.to_string() == value)
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn sum(seen: &BTreeMap<String, Seen>, name: &str, wanted: &[(&str, &s
     let points = seen.get(name).map(|metric| metric.points.clone()).unwrap_or_default();
     points
         .iter()
-        .filter(|point| wanted.iter().all(|(key, value)| is(point, key, value)))
+        .filter(|point| wanted.iter().all(|(key, value)| has_attribute(point, key, value)))
         .map(|p| p.value)
         .sum()
 }
@@ -152,7 +152,8 @@ async fn every_metric_has_data_after_a_kill() {
         tokio::spawn(async move { elector.while_leader(work).await });
     }
     let first = leader_among(&electors, &[0, 1, 2]).await;
-    // A follower that is silent for a while, and heard again.
+
+    // Causes a heartbeat gap: a follower's replies are dropped for a while.
     let silent = (first + 1) % 3;
     network.cut(&member(silent), &member(first));
     let failed = [("network.io.direction", "transmit"), ("error.type", "timeout")];
@@ -172,9 +173,9 @@ async fn every_metric_has_data_after_a_kill() {
     let second = leader_among(&electors, &others).await;
     until("heartbeats flow", || {
         let seen = measured.read(&provider);
-        let (led, rtt) = (member(second).to_string(), "raft.heartbeat.rtt");
-        (sum(&seen, rtt, &[("raft.node.id", &led)]) > 0.0
-            && says(&seen, second, "raft.workless.duration") > 0.0
+        let (leader_id, rtt) = (member(second).to_string(), "raft.heartbeat.rtt");
+        (sum(&seen, rtt, &[("raft.node.id", &leader_id)]) > 0.0
+            && member_sum(&seen, second, "raft.workless.duration") > 0.0
             && sum(&seen, "raft.leadership.ends", &[]) >= 1.0)
             .then_some(())
     })
@@ -184,14 +185,15 @@ async fn every_metric_has_data_after_a_kill() {
         Some(measured.read(&provider)).filter(|seen| has_counted_failover(seen, second, &others))
     })
     .await;
+
     assert_complete(&seen);
     assert_meaningful(&seen, &electors, second);
     stop(&electors).await;
 }
 
-/// Every metric of the table, with the unit, the type and the attributes that it says.
+/// Asserts that the metrics match the registry in name, unit, instrument and attributes.
 fn assert_complete(seen: &BTreeMap<String, Seen>) {
-    // These members speak no TLS.
+    // These members use no TLS and run no jobs.
     let is_optional =
         |name: &str| name.starts_with("raft.certificate.") || name.starts_with("raft.job.");
     for metric in METRICS.iter().filter(|metric| !is_optional(metric.name)) {
@@ -204,6 +206,7 @@ fn assert_complete(seen: &BTreeMap<String, Seen>) {
             "{}",
             metric.name
         );
+
         let mut used = BTreeSet::new();
         for point in &found.points {
             used.extend(point.attributes.keys().cloned());
@@ -215,6 +218,7 @@ fn assert_complete(seen: &BTreeMap<String, Seen>) {
                 );
             }
         }
+
         let known = metric.owner.iter().chain(metric.attributes);
         let known: BTreeSet<String> = known.map(|name| (*name).to_owned()).collect();
         let unknown: Vec<_> = used.difference(&known).collect();
@@ -224,40 +228,48 @@ fn assert_complete(seen: &BTreeMap<String, Seen>) {
             metric.name
         );
     }
+
     for name in seen.keys() {
         assert!(METRICS.iter().any(|metric| metric.name == name), "{name} is not in the table");
     }
 }
 
 fn has_counted_failover(seen: &BTreeMap<String, Seen>, leader: usize, survivors: &[usize]) -> bool {
-    let led = member(leader).to_string();
+    let leader_id = member(leader).to_string();
     // The kill follows a cut, so the successor may have acted on its timeout.
     let won = |trigger| {
         let won = ("raft.election.outcome", "won");
         sum(
             seen,
             "raft.elections",
-            &[("raft.node.id", &led), won, ("raft.election.trigger", trigger)],
+            &[("raft.node.id", &leader_id), won, ("raft.election.trigger", trigger)],
         )
     };
+
     let granted =
         [("raft.vote.role", "voter"), ("raft.vote.pre", "false"), ("raft.vote.granted", "true")];
     let unanswered = [("raft.vote.role", "candidate"), ("raft.vote.reason", "unanswered")];
-    survivors.iter().all(|at| says(seen, *at, "raft.leader.changes") >= 2.0)
+    survivors.iter().all(|at| member_sum(seen, *at, "raft.leader.changes") >= 2.0)
         && won("connection_lost") + won("election_timeout") >= 1.0
         && sum(seen, "raft.votes", &granted) >= 2.0
         && sum(seen, "raft.votes", &unanswered) >= 1.0
 }
 
 fn assert_meaningful(seen: &BTreeMap<String, Seen>, electors: &[Elector], leader: usize) {
-    let led = member(leader).to_string();
-    let leads = [("raft.node.id", led.as_str()), ("raft.role", "leader")];
+    let leader_id = member(leader).to_string();
+    let leads = [("raft.node.id", leader_id.as_str()), ("raft.role", "leader")];
     assert_eq!(sum(seen, "raft.node.status", &leads), 1.0);
-    assert_eq!(sum(seen, "raft.node.status", &[("raft.node.id", &led)]), 1.0, "one role at a time");
+    assert_eq!(
+        sum(seen, "raft.node.status", &[("raft.node.id", &leader_id)]),
+        1.0,
+        "one role at a time"
+    );
+
     let term = electors[leader].view().term.0 as f64;
-    assert_eq!(sum(seen, "raft.node.term", &[("raft.node.id", &led)]), term);
-    let lease = sum(seen, "raft.lease.remaining", &[("raft.node.id", &led)]);
+    assert_eq!(sum(seen, "raft.node.term", &[("raft.node.id", &leader_id)]), term);
+    let lease = sum(seen, "raft.lease.remaining", &[("raft.node.id", &leader_id)]);
     assert!(lease > 0.0 && lease <= steady().promise.as_secs_f64(), "{lease}");
+
     for direction in ["transmit", "receive"] {
         assert!(sum(seen, "raft.rpc.bytes", &[("network.io.direction", direction)]) > 0.0);
     }
@@ -270,67 +282,74 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
 }
 
 /// Returns the sum of a metric's series for one member.
-fn says(seen: &BTreeMap<String, Seen>, at: usize, name: &str) -> f64 {
+fn member_sum(seen: &BTreeMap<String, Seen>, at: usize, name: &str) -> f64 {
     sum(seen, name, &[("raft.node.id", member(at).as_str())])
 }
 
-/// A leader dies, and then the quorum: the last member says so while it lasts. The leader had said
-/// whom it hears.
+/// A follower and then the leader are cut off. The leader's gauges show the first loss, and the
+/// last member's gauges show the outage.
 #[tokio::test]
 async fn gauges_show_an_outage_while_it_lasts() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(7));
     let provider = measured.provider();
     let electors = members_with(&network, 3, |_, builder| measured_by(&provider, builder)).await;
-    let leads = leader_among(&electors, &[0, 1, 2]).await;
-    let others: Vec<usize> = (0..3).filter(|at| *at != leads).collect();
+    let leader = leader_among(&electors, &[0, 1, 2]).await;
+    let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     let (dead, last) = (others[0], others[1]);
+
     until("the leader hears all", || {
         let seen = measured.read(&provider);
         let counts = ["raft.members.voting", "raft.members.in_contact"];
-        (counts.map(|name| says(&seen, leads, name)) == [3.0, 3.0]).then_some(())
+        (counts.map(|name| member_sum(&seen, leader, name)) == [3.0, 3.0]).then_some(())
     })
     .await;
     let seen = measured.read(&provider);
-    assert_eq!(says(&seen, leads, "raft.leader.contact.age"), 0.0);
-    assert_eq!(says(&seen, last, "raft.members.in_contact"), 0.0, "only a leader counts");
+    assert_eq!(member_sum(&seen, leader, "raft.leader.contact.age"), 0.0);
+    assert_eq!(member_sum(&seen, last, "raft.members.in_contact"), 0.0, "only a leader counts");
 
     network.kill(&member(dead));
     let silent =
-        [("raft.node.id", member(leads).to_string()), ("raft.peer.id", member(dead).to_string())];
+        [("raft.node.id", member(leader).to_string()), ("raft.peer.id", member(dead).to_string())];
     let silent = silent.each_ref().map(|(key, value)| (*key, value.as_str()));
     until("the leader misses one", || {
         let seen = measured.read(&provider);
-        (says(&seen, leads, "raft.members.in_contact") == 2.0
+        (member_sum(&seen, leader, "raft.members.in_contact") == 2.0
             && sum(&seen, "raft.peer.contact.age", &silent) > 0.15)
             .then_some(())
     })
     .await;
-    let before = says(&measured.read(&provider), last, "raft.leaderless.time");
-    network.kill(&member(leads));
+
+    let before = member_sum(&measured.read(&provider), last, "raft.leaderless.time");
+    network.kill(&member(leader));
     until("the last one says that nobody leads", || {
         let seen = measured.read(&provider);
-        (says(&seen, last, "raft.leader.contact.age") > 1.0
-            && says(&seen, last, "raft.leaderless.time") > before + 1.0)
+        (member_sum(&seen, last, "raft.leader.contact.age") > 1.0
+            && member_sum(&seen, last, "raft.leaderless.time") > before + 1.0)
             .then_some(())
     })
     .await;
-    // The former leader lives, and knows that it leads no more.
+
+    // The former leader still runs. Its gauges must drop to zero, because a backend keeps showing
+    // the last value of a series that ends.
     until("the former leader has stepped down", || {
         let seen = measured.read(&provider);
-        let of_leaders =
+        let leader_gauges =
             ["raft.lease.remaining", "raft.quorum.contact.age", "raft.peer.contact.age"];
-        let reads = of_leaders.map(|name| says(&seen, leads, name));
-        let there = of_leaders.iter().all(|name| {
-            seen[*name].points.iter().any(|point| is(point, "raft.node.id", member(leads).as_str()))
+        let values = leader_gauges.map(|name| member_sum(&seen, leader, name));
+        let all_exported = leader_gauges.iter().all(|name| {
+            seen[*name]
+                .points
+                .iter()
+                .any(|point| has_attribute(point, "raft.node.id", member(leader).as_str()))
         });
-        assert!(there, "a series that ends is shown on by a backend");
-        (reads == [0.0; 3]).then_some(())
+        assert!(all_exported, "a series that ends is shown on by a backend");
+        (values == [0.0; 3]).then_some(())
     })
     .await;
     stop(&electors).await;
 }
 
-/// Users miss work, and not a leader.
+/// The outage that users notice lasts until work runs again, not only until a leader is elected.
 #[tokio::test]
 async fn the_time_without_work_is_measured_apart_from_leadership() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(9));
@@ -340,40 +359,49 @@ async fn the_time_without_work_is_measured_apart_from_leadership() {
     let first = leader_among(&electors, &[0, 1, 2]).await;
     let idle = measured.read(&provider);
     assert_eq!(sum(&idle, "raft.work.running", &[]), 0.0, "nobody has asked for work");
+
     for elector in electors.clone() {
         tokio::spawn(async move { elector.while_leader(work).await });
     }
     until("work runs", || {
-        (says(&measured.read(&provider), first, "raft.work.running") == 1.0).then_some(())
+        (member_sum(&measured.read(&provider), first, "raft.work.running") == 1.0).then_some(())
     })
     .await;
+
     network.kill(&member(first));
     let others: Vec<usize> = (0..3).filter(|at| *at != first).collect();
     let second = leader_among(&electors, &others).await;
     let seen = until("its work runs", || {
         let seen = measured.read(&provider);
-        let works = says(&seen, second, "raft.work.running") == 1.0;
-        let told = says(&seen, second, "raft.workless.duration") > 0.0;
-        (works && told).then_some(seen)
+        let works = member_sum(&seen, second, "raft.work.running") == 1.0;
+        let is_measured = member_sum(&seen, second, "raft.workless.duration") > 0.0;
+        (works && is_measured).then_some(seen)
     })
     .await;
+
     let (workless, leaderless) = ("raft.workless.duration", "raft.leaderless.duration");
-    assert!(says(&seen, second, workless) >= 0.05, "no shorter than the promise to the dead one");
     assert!(
-        says(&seen, second, "raft.exclusive.after") > 0.0 && says(&seen, second, leaderless) > 0.0
+        member_sum(&seen, second, workless) >= 0.05,
+        "no shorter than the promise to the dead one"
+    );
+    assert!(
+        member_sum(&seen, second, "raft.exclusive.after") > 0.0
+            && member_sum(&seen, second, leaderless) > 0.0
     );
     stop(&electors).await;
 }
 
-/// A first failure counts for a backend only if it has seen a zero before.
+/// A backend sees a counter's first increase only if it has seen a zero before.
 #[test]
 fn counters_of_closed_sets_begin_at_zero() {
     let measured = Measured::default();
     let provider = measured.provider();
     let metrics = Metrics::with_provider(provider.clone());
     let mut a = Player::with("fresh", Spans::builder().anchor(anchor).metrics(metrics).build());
+
     a.start_election(10, 1);
     let seen = measured.read(&provider);
+
     let count = |name: &str| {
         let points = &seen[name].points;
         assert!(points.iter().all(|point| point.value == 0.0), "{name}: {points:?}");
@@ -385,19 +413,21 @@ fn counters_of_closed_sets_begin_at_zero() {
     assert_eq!(count("raft.leader.changes"), 1);
 }
 
-/// An instrument that was taken before the SDK was there is dead for ever; so none is kept that
-/// long.
+/// An instrument created before the SDK is installed never records, so it must not be cached.
 #[test]
 fn a_provider_that_is_installed_later_is_seen() {
     if process::passed_in_child() {
         return;
     }
+
     let measured = Measured::default();
     let mut a = Player::with("late", Spans::builder().anchor(anchor).build());
     a.start_election(10, 1);
+
     let provider = measured.provider();
     opentelemetry::global::set_meter_provider(provider.clone());
     a.end_election(30, Outcome::Lost, 2, None);
+
     let seen = measured.read(&provider);
     let lost =
         [("raft.node.id", "late"), ("raft.election.trigger", Trigger::ElectionTimeout.code())];
@@ -410,7 +440,7 @@ fn a_provider_that_is_installed_later_is_seen() {
     let rounds = &seen["raft.election.rounds"]
         .points
         .iter()
-        .find(|p| is(p, "raft.node.id", "late"))
+        .find(|p| has_attribute(p, "raft.node.id", "late"))
         .unwrap();
     assert_eq!((rounds.value, rounds.count), (2.0, 1));
 }
@@ -423,12 +453,13 @@ fn a_dropped_node_exports_the_stopped_role_once() {
     let metrics = Metrics::with_provider(provider.clone());
     let mut a = Player::with("gone", Spans::builder().anchor(anchor).metrics(metrics).build());
     a.start_election(10, 1);
-    let here = [("raft.node.id", "gone")];
-    assert_eq!(sum(&measured.read(&provider), "raft.node.status", &here), 1.0);
+    let this_node = [("raft.node.id", "gone")];
+    assert_eq!(sum(&measured.read(&provider), "raft.node.status", &this_node), 1.0);
+
     drop(a);
     let last = measured.read(&provider);
-    let stopped = [here[0], ("raft.role", "stopped")];
+    let stopped = [this_node[0], ("raft.role", "stopped")];
     assert_eq!(sum(&last, "raft.node.status", &stopped), 1.0);
-    assert_eq!(sum(&last, "raft.node.status", &here), 1.0, "and nothing else");
-    assert_eq!(sum(&measured.read(&provider), "raft.node.status", &here), 0.0);
+    assert_eq!(sum(&last, "raft.node.status", &this_node), 1.0, "and nothing else");
+    assert_eq!(sum(&measured.read(&provider), "raft.node.status", &this_node), 0.0);
 }

@@ -1,4 +1,4 @@
-//! The table of everything that is emitted, held against what is emitted, and against the sources.
+//! Checks the registry of telemetry names against the emitted spans, the sources and the docs.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,7 +19,7 @@ use super::{
     live, outcomes, plays, provider, rollout, sampling, stops, traps,
 };
 
-/// Everything that the tests of the trace play.
+/// The tests whose spans are audited. Together they must emit every entry of the registry.
 const PLAYS: &[fn()] = &[
     elections::a_won_election_is_one_trace_across_the_nodes,
     elections::an_election_span_has_its_summary_attributes,
@@ -28,12 +28,12 @@ const PLAYS: &[fn()] = &[
     elections::a_call_that_failed_is_an_error_with_a_type,
     elections::a_lost_election_is_no_error_and_the_next_links_to_it,
     elections::spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_candidate,
-    elections::an_ordered_election_links_to_the_order,
+    elections::an_election_by_transfer_links_to_the_timeout_now_request,
     elections::a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_once,
     elections::the_leaderless_span_records_why_it_lasted,
     elections::the_span_of_a_slow_write_covers_the_whole_write,
     leaderships::a_leadership_span_is_exported_at_its_end,
-    leaderships::a_resignation_is_a_transition_with_a_pair_for_each_peer,
+    leaderships::a_resignation_is_a_transition_with_a_request_span_for_each_peer,
     leaderships::a_leader_that_stops_records_that_in_its_own_trace,
     leaderships::replicating_a_record_is_one_transition_until_the_commit,
     leaderships::a_campaign_links_to_the_loss_of_the_leader,
@@ -47,7 +47,7 @@ const PLAYS: &[fn()] = &[
     live::a_transfer_links_to_the_election_that_it_caused,
     traps::without_a_provider_no_invalid_context_is_propagated,
     traps::a_follower_without_a_provider_does_not_pose_as_its_candidate,
-    traps::a_hostile_context_is_only_a_parent,
+    traps::an_invalid_context_is_ignored_and_a_huge_term_saturates,
     traps::a_node_that_stops_ends_its_open_request_spans,
     traps::a_repeated_request_ends_the_span_of_the_earlier_one,
     traps::a_failed_write_marks_the_waiting_span_as_an_error,
@@ -64,7 +64,8 @@ const PLAYS: &[fn()] = &[
     plays::requests_of_strangers,
     plays::application_commands,
     plays::heartbeats,
-    // With electors, since only a driver knows the group, and only the bridge an application's spans.
+    // These run real electors: only a driver knows the whole group, and only the bridge exports an
+    // application's spans.
     collective::a_status_appears_in_its_members_entry_and_event,
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
@@ -107,7 +108,6 @@ fn emitted_spans_match_the_registry() {
     assert!(missing.is_empty(), "in the table, and emitted by no play: {missing:#?}");
 }
 
-/// A name once, and each that is used explained.
 #[test]
 fn registry_names_are_unique_and_every_attribute_is_used() {
     let names: Vec<&str> = ATTRIBUTES.iter().map(|entry| entry.name).collect();
@@ -146,13 +146,14 @@ fn registry_names_are_unique_and_every_attribute_is_used() {
     assert_eq!(types.iter().copied().collect::<BTreeSet<_>>(), links);
 }
 
-/// Also what no test happens to run.
+/// Covers names on code paths that no test runs.
 #[test]
 fn names_in_the_sources_match_the_registry() {
-    let mut named = BTreeSet::new();
+    let mut mentioned = BTreeSet::new();
     for sources in ["src/telemetry", "src/event/table.rs", "src/reports.rs"] {
-        read_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut named);
+        read_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut mentioned);
     }
+
     let mut known: BTreeSet<String> = SPANS.iter().map(|span| span.name.to_owned()).collect();
     known.extend(registry::events().map(|event| event.name.to_owned()));
     known.extend(registry::log_lines().map(|line| line.name.to_owned()));
@@ -163,27 +164,29 @@ fn names_in_the_sources_match_the_registry() {
             .map(|entry| entry.name.to_owned())
             .filter(|name| name.starts_with("raft.")),
     );
-    let unknown: Vec<_> = named.difference(&known).collect();
+
+    let unknown: Vec<_> = mentioned.difference(&known).collect();
     assert!(unknown.is_empty(), "in the sources, and not in the table: {unknown:#?}");
-    let unused: Vec<_> = known.difference(&named).collect();
+    let unused: Vec<_> = known.difference(&mentioned).collect();
     assert!(unused.is_empty(), "in the table, and not in the sources: {unused:#?}");
 }
 
-/// The texts of the sources that begin with `raft.`, but for the names of log lines and of the
-/// table itself.
-fn read_names(path: &Path, named: &mut BTreeSet<String>) {
+/// Collects the string literals under `path` that begin with `raft.`. Skips log lines and the
+/// registry itself.
+fn read_names(path: &Path, mentioned: &mut BTreeSet<String>) {
     if path.is_dir() {
         let entries = std::fs::read_dir(path)
             .expect("a directory")
             .map(|entry| entry.expect("an entry").path());
         for entry in entries.filter(|entry| !entry.ends_with("registry")) {
-            read_names(&entry, named);
+            read_names(&entry, mentioned);
         }
         return;
     }
     if path.extension().is_none_or(|extension| extension != "rs") || path.ends_with("log.rs") {
         return;
     }
+
     let text = std::fs::read_to_string(path).expect("a source");
     for line in text
         .lines()
@@ -195,7 +198,7 @@ fn read_names(path: &Path, named: &mut BTreeSet<String>) {
             .skip(1)
             .step_by(2)
             .filter(|text| text.starts_with("raft.") && text.len() > 5);
-        named.extend(texts.map(str::to_owned));
+        mentioned.extend(texts.map(str::to_owned));
     }
 }
 
@@ -207,6 +210,7 @@ fn the_registry_page_is_up_to_date() {
     if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {
         std::fs::write(&path, &page).expect("the page is written");
     }
+
     let committed = std::fs::read_to_string(&path).expect("the page");
     assert!(committed == page, "registry.md is not up to date: HUSTINGS_REWRITE=1 rewrites it");
 }
@@ -216,16 +220,20 @@ fn the_registry_page_is_up_to_date() {
 fn the_page_of_alerts_names_values_that_exist() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/alerts.md");
     let page = std::fs::read_to_string(page).expect("the page");
+
     let values = ATTRIBUTES.iter().flat_map(|entry| entry.values).copied();
-    let of_agents = conventions::SPANS.iter().map(|span| span.name);
+    let agent_spans = conventions::SPANS.iter().map(|span| span.name);
     let conditions = hustings::observer::ConditionKind::ALL.iter().map(|kind| kind.code());
-    let known: BTreeSet<&str> = values.chain(of_agents).chain(conditions).collect();
+    let known: BTreeSet<&str> = values.chain(agent_spans).chain(conditions).collect();
+
     let is_code = |text: &&str| {
         text.contains('_') && text.chars().all(|c| c.is_ascii_lowercase() || c == '_')
     };
-    let named: Vec<&str> = page.split('`').skip(1).step_by(2).filter(is_code).collect();
-    assert!(named.contains(&"lease_lapsed"), "{named:?}");
-    let of_the_api = ["while_leader", "tolerate_pauses", "retry_for"];
-    let unknown = named.iter().filter(|name| !known.contains(*name) && !of_the_api.contains(name));
+    let mentioned: Vec<&str> = page.split('`').skip(1).step_by(2).filter(is_code).collect();
+    assert!(mentioned.contains(&"lease_lapsed"), "{mentioned:?}");
+
+    let api_names = ["while_leader", "tolerate_pauses", "retry_for"];
+    let unknown =
+        mentioned.iter().filter(|name| !known.contains(*name) && !api_names.contains(name));
     assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&&str>::new());
 }

@@ -1,5 +1,5 @@
-//! Exporting: what leaves the process, and that a collector which takes and never answers holds up
-//! nothing.
+//! A collector that reads requests but never responds receives all telemetry, and does not block
+//! the shutdown.
 
 use std::io::Read;
 use std::net::TcpListener;
@@ -15,39 +15,41 @@ use super::stage::{self, Player};
 
 use crate::support::process;
 
-/// Longer than anything here may take; a failure, not a measure.
+/// A timeout against hangs, far above any expected duration.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Takes whatever is sent, and never answers. Tells each piece.
+/// Starts a collector that never responds. Returns its address and a channel of the bytes it reads.
 fn silent_collector() -> (String, Receiver<Vec<u8>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let (told, heard) = mpsc::channel();
+    let (sender, received) = mpsc::channel();
     thread::spawn(move || {
         for stream in listener.incoming() {
-            let (mut stream, told) = (stream.unwrap(), told.clone());
+            let (mut stream, sender) = (stream.unwrap(), sender.clone());
             thread::spawn(move || {
-                let mut piece = vec![0; 1 << 16];
-                while let Ok(len @ 1..) = stream.read(&mut piece) {
-                    let _ = told.send(piece[..len].to_vec());
+                let mut chunk = vec![0; 1 << 16];
+                while let Ok(len @ 1..) = stream.read(&mut chunk) {
+                    let _ = sender.send(chunk[..len].to_vec());
                 }
             });
         }
     });
-    (address, heard)
+    (address, received)
 }
 
-fn wait_for(heard: &Receiver<Vec<u8>>, wanted: &[&str]) -> Vec<u8> {
-    let mut all = Vec::new();
-    let holds =
-        |all: &[u8], text: &str| all.windows(text.len()).any(|window| window == text.as_bytes());
-    while let Some(missing) = wanted.iter().find(|text| !holds(&all, text)) {
-        match heard.recv_timeout(LIMIT) {
-            Ok(piece) => all.extend(piece),
-            Err(_) => panic!("{missing} was not exported: {}", String::from_utf8_lossy(&all)),
+/// Reads until every text in `wanted` has arrived, and returns all the bytes.
+fn wait_for(received: &Receiver<Vec<u8>>, wanted: &[&str]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let contains = |bytes: &[u8], text: &str| {
+        bytes.windows(text.len()).any(|window| window == text.as_bytes())
+    };
+    while let Some(missing) = wanted.iter().find(|text| !contains(&bytes, text)) {
+        match received.recv_timeout(LIMIT) {
+            Ok(chunk) => bytes.extend(chunk),
+            Err(_) => panic!("{missing} was not exported: {}", String::from_utf8_lossy(&bytes)),
         }
     }
-    all
+    bytes
 }
 
 #[test]
@@ -55,7 +57,8 @@ fn a_silent_collector_gets_everything_and_delays_nothing() {
     if process::passed_in_child() {
         return;
     }
-    let (address, heard) = silent_collector();
+
+    let (address, received) = silent_collector();
     let guard = init(Init::new("planner").endpoint(&address)).unwrap();
     assert_eq!(guard.resolved().endpoint(), Some(format!("http://{address}").as_str()));
     tracing::info_span!("application.task").in_scope(|| tracing::info!("at work"));
@@ -67,8 +70,9 @@ fn a_silent_collector_gets_everything_and_delays_nothing() {
     a.end_election(20, Outcome::Cancelled, 1, None);
     a.emit(30, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
 
-    let (done, ended) = mpsc::channel();
-    thread::spawn(move || done.send(guard.shutdown()));
+    let (result_tx, result_rx) = mpsc::channel();
+    thread::spawn(move || result_tx.send(guard.shutdown()));
+
     let wanted = [
         "application.task",
         "raft.election",
@@ -78,16 +82,17 @@ fn a_silent_collector_gets_everything_and_delays_nothing() {
         "telemetry.sdk",
     ];
     let wanted = [&wanted[..], &["raft.elections", "raft.node.status"]].concat();
-    let all = wait_for(&heard, &wanted);
+    let bytes = wait_for(&received, &wanted);
+
     let complete =
-        ended.recv_timeout(LIMIT).expect("the shutdown ends, whatever the collector does");
+        result_rx.recv_timeout(LIMIT).expect("the shutdown ends, whatever the collector does");
     assert!(!complete, "nothing was acknowledged");
     assert!(
-        !all.windows(5).any(|window| window == b"noise"),
+        !bytes.windows(5).any(|window| window == b"noise"),
         "the exporter's own machinery is not traced"
     );
 
-    // After the shutdown events still go somewhere harmless.
+    // An event after the shutdown is harmless, and starts no span.
     a.start_election(40, 2);
     assert!(!a.spans.election(&stage::main_group()).is_valid());
 }

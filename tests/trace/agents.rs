@@ -1,5 +1,5 @@
-//! A request's way through a group of agents, by what `examples/agents` has exported to Jaeger: one
-//! task whose leader was killed, and one without trouble.
+//! Reports on agent requests, from a trace that `examples/agents` exported to Jaeger. It has one
+//! task whose leader was killed, and one that ran normally.
 
 use std::time::Duration;
 
@@ -18,11 +18,12 @@ mod steps;
 mod tasks;
 mod workers;
 
+/// Reads the sample `times` times, and returns its agent spans.
 fn acts(times: usize) -> Vec<Act> {
     let mut reader = Reader::new().with_acts();
     for _ in 0..times {
-        let mut none = |read: Result<_, _>| drop(read.expect("it can be read"));
-        reader.read_file(samples::path("delegation.json.gz"), &mut none);
+        let mut discard = |read: Result<_, _>| drop(read.expect("it can be read"));
+        reader.read_file(samples::path("delegation.json.gz"), &mut discard);
     }
     reader.take_acts()
 }
@@ -31,9 +32,10 @@ fn acts(times: usize) -> Vec<Act> {
 fn a_request_lists_its_steps_and_waiting_times() {
     let found = requests(&acts(1));
     assert_eq!(found.iter().map(|request| request.resumed).collect::<Vec<_>>(), [1, 0]);
-    let told = found[0].to_string();
+
+    let report = found[0].to_string();
     let steps: Vec<&str> =
-        told.lines().filter_map(|line| line.split_once(" ms  ")).map(|(_, step)| step).collect();
+        report.lines().filter_map(|line| line.split_once(" ms  ")).map(|(_, step)| step).collect();
     let expected = [
         "the task is announced",
         "assigns research to researcher (elected in T",
@@ -48,25 +50,29 @@ fn a_request_lists_its_steps_and_waiting_times() {
         "writer calls the model small: ",
         "reports: done (elected in T",
     ];
-    assert_eq!(steps.len(), expected.len(), "{told}");
+
+    assert_eq!(steps.len(), expected.len(), "{report}");
     for part in expected {
-        assert!(steps.iter().any(|step| step.contains(part)), "{part}: {told}");
+        assert!(steps.iter().any(|step| step.contains(part)), "{part}: {report}");
     }
     assert!(
-        told.contains("resumed by another leader") && told.contains("1910 tokens, 0.000880 EUR"),
-        "{told}"
+        report.contains("resumed by another leader")
+            && report.contains("1910 tokens, 0.000880 EUR"),
+        "{report}"
     );
+
     assert!(found[0].waited > Duration::from_millis(100) && found[0].worked < found[0].waited);
     let shares = found[1].shares();
     assert_eq!((shares.no_leader, shares.queued), (Duration::ZERO, found[1].waited));
 }
 
-/// Jaeger leaves out what a link says, and the span repeats it.
+/// Jaeger drops a link's attributes, so the relation is also an attribute of the span.
 #[test]
 fn span_links_are_read_from_every_format() {
     let mut otlp = Reader::new().with_acts();
-    let mut none = |read: Result<_, _>| drop(read.expect("it can be read"));
-    otlp.read_file(samples::path("agents.jsonl.gz"), &mut none);
+    let mut discard = |read: Result<_, _>| drop(read.expect("it can be read"));
+    otlp.read_file(samples::path("agents.jsonl.gz"), &mut discard);
+
     for acts in [acts(1), otlp.take_acts()] {
         let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
         assert!(awards.clone().count() > 1);
@@ -103,6 +109,7 @@ fn the_graph_shows_leaders_and_single_points_of_failure() {
             .any(|(from, to)| from.starts_with("orchestrator-") && *to == "researcher")
     );
     assert!(graph.single_points().any(|name| *name == "small"));
+
     let (mermaid, dot) = (graph.mermaid(), graph.dot());
     assert!(
         mermaid.contains("([\"small\"])")
@@ -110,23 +117,26 @@ fn the_graph_shows_leaders_and_single_points_of_failure() {
     );
 }
 
-/// Boxes that do not meet, each arrow to its end, and the findings with their evidence.
 #[test]
 fn the_svg_graph_has_separate_boxes_arrows_and_findings() {
     let graph = Graph::of(&acts(1));
     let leader = graph.leader.as_ref().expect("a leader");
     assert!(graph.nodes[leader].led > 0);
+
     let svg = graph.svg();
     let boxes: Vec<[f64; 4]> =
-        svg.lines().filter(|line| line.contains("class=\"box")).map(place).collect();
+        svg.lines().filter(|line| line.contains("class=\"box")).map(bounds).collect();
     assert_eq!(boxes.len(), graph.nodes.len());
     for (at, [x, y, width, height]) in boxes.iter().enumerate() {
-        for [left, top, wide, high] in &boxes[at + 1..] {
-            let apart =
-                x + width < *left || left + wide < *x || y + height < *top || top + high < *y;
+        for [left, top, other_width, other_height] in &boxes[at + 1..] {
+            let apart = x + width < *left
+                || left + other_width < *x
+                || y + height < *top
+                || top + other_height < *y;
             assert!(apart, "two boxes meet: {svg}");
         }
     }
+
     assert_eq!(svg.matches("class=\"way").count(), 2 * graph.edges.len(), "a line and its tip");
     assert!(svg.contains("class=\"box leads\"") && svg.contains("p99 "));
     let findings = graph.findings();
@@ -136,8 +146,8 @@ fn the_svg_graph_has_separate_boxes_arrows_and_findings() {
     );
 }
 
-/// x, y, width and height.
-fn place(line: &str) -> [f64; 4] {
+/// Parses the x, y, width and height of an SVG element.
+fn bounds(line: &str) -> [f64; 4] {
     ["x", "y", "width", "height"].map(|key| {
         let (_, value) = line.split_once(&format!(" {key}=\"")).expect(key);
         value.split('"').next().and_then(|value| value.parse().ok()).expect(key)
@@ -163,9 +173,11 @@ fn markup_cycles_and_huge_numbers_in_a_trace_break_no_report() {
     ];
     let spans = [span(1, 2, "chat x", &model.join(",")), span(2, 1, "chat x", &model.join(","))];
     let text = format!(r#"{{"data":[{{"spans":[{}]}}]}}"#, spans.join(",")).replace('\n', "");
+
     let mut reader = Reader::new().with_acts();
     reader.read("hostile", text.as_bytes(), &mut |read| drop(read.expect("it can be read")));
     let acts = reader.take_acts();
+
     assert_eq!(acts.iter().map(|act| act.kind).collect::<Vec<_>>(), [Kind::Model, Kind::Model]);
     assert!(requests(&acts)[0].to_string().contains("tokens"));
     let graph = Graph::of(&acts);

@@ -1,4 +1,4 @@
-//! The causes of incidents are found in what members wrote down.
+//! `explain` finds the cause of each simulated incident from the members' journals.
 
 mod incidents;
 mod plays;
@@ -10,7 +10,7 @@ use plays::play;
 
 const SEEDS: std::ops::Range<u64> = 1..5;
 
-/// The newest incident, by the journals of those members.
+/// Explains the newest incident in these journals, given as (node, text).
 fn explained<'j>(journals: impl Iterator<Item = (&'j String, &'j String)>) -> Explanation {
     let (mut reader, mut histories) = (Reader::new(), Histories::default());
     for (node, journal) in journals {
@@ -21,77 +21,84 @@ fn explained<'j>(journals: impl Iterator<Item = (&'j String, &'j String)>) -> Ex
 }
 
 /// The explanations of an incident from all journals, and with one journal missing.
-struct Said {
+struct Diagnosis {
     incident: &'static Incident,
     seed: u64,
-    whole: Explanation,
-    parts: Vec<Explanation>,
+    from_all: Explanation,
+    from_partial: Vec<Explanation>,
 }
 
-fn say(incident: &'static Incident, seed: u64) -> Said {
+fn diagnose(incident: &'static Incident, seed: u64) -> Diagnosis {
     let journals = play(&incident.story(seed), seed);
     let without = |missing| explained(journals.iter().filter(move |(node, _)| *node != missing));
-    Said {
+    Diagnosis {
         incident,
         seed,
-        whole: explained(journals.iter()),
-        parts: journals.keys().map(without).collect(),
+        from_all: explained(journals.iter()),
+        from_partial: journals.keys().map(without).collect(),
     }
 }
 
-impl Said {
-    fn told(&self, explanation: &Explanation) -> String {
-        let Said { incident, seed, .. } = self;
+impl Diagnosis {
+    fn describe(&self, explanation: &Explanation) -> String {
+        let Diagnosis { incident, seed, .. } = self;
         format!("{} ({}), seed {seed}:\n{}", incident.name, incident.cause, explanation.brief())
     }
 
     fn is_right(&self) -> bool {
-        self.whole.cause.cause.code() == self.incident.cause
+        self.from_all.cause.cause.code() == self.incident.cause
     }
 
-    /// A journal less may hide the direction of a cut, or the whole incident behind the one before.
+    /// Whether an explanation from incomplete journals is wrong. A missing journal may hide the
+    /// direction of a partition, or the whole incident, so that an earlier one is explained.
     fn is_wrong(&self, part: &Explanation) -> bool {
-        let less = match self.incident.cause {
+        let less_specific = match self.incident.cause {
             "one_way_cut" | "flapping_link" => Cause::Cut,
             // The votes split after a crash.
             "split_vote" => Cause::Crash,
             _ => Cause::Unknown,
         };
-        let former = [Cause::Unknown, Cause::ColdStart, Cause::Planned, less];
-        part.cause.cause.code() != self.incident.cause && !former.contains(&part.cause.cause)
+        let tolerated = [Cause::Unknown, Cause::ColdStart, Cause::Planned, less_specific];
+        part.cause.cause.code() != self.incident.cause && !tolerated.contains(&part.cause.cause)
     }
 }
 
-/// At least 95 of 100 are named, and none is named wrongly: the rest is unknown.
+/// The remaining causes must be reported as unknown.
 #[test]
 fn at_least_95_percent_of_injected_causes_are_named_and_none_wrongly() {
     let plays: Vec<_> =
         INCIDENTS.iter().flat_map(|incident| SEEDS.map(move |seed| (incident, seed))).collect();
-    let say_all = |plays: &[(&'static Incident, u64)]| -> Vec<Said> {
-        plays.iter().map(|(incident, seed)| say(incident, *seed)).collect()
+    let diagnose_all = |plays: &[(&'static Incident, u64)]| -> Vec<Diagnosis> {
+        plays.iter().map(|(incident, seed)| diagnose(incident, *seed)).collect()
     };
-    let said: Vec<Said> = std::thread::scope(|scope| {
+    let diagnoses: Vec<Diagnosis> = std::thread::scope(|scope| {
         let (one, other) = plays.split_at(plays.len() / 2);
-        let one = scope.spawn(|| say_all(one));
-        let other = say_all(other);
+        let one = scope.spawn(|| diagnose_all(one));
+        let other = diagnose_all(other);
         one.join().expect("no panic").into_iter().chain(other).collect()
     });
-    let is_unknown = |said: &&Said| said.whole.cause.cause == Cause::Unknown;
-    let mut wrong: Vec<String> = said
+
+    let is_unknown = |diagnosis: &&Diagnosis| diagnosis.from_all.cause.cause == Cause::Unknown;
+    let mut wrong: Vec<String> = diagnoses
         .iter()
-        .filter(|said| !said.is_right() && !is_unknown(said))
-        .map(|said| said.told(&said.whole))
+        .filter(|diagnosis| !diagnosis.is_right() && !is_unknown(diagnosis))
+        .map(|diagnosis| diagnosis.describe(&diagnosis.from_all))
         .collect();
-    for said in &said {
+    for diagnosis in &diagnoses {
         wrong.extend(
-            said.parts.iter().filter(|part| said.is_wrong(part)).map(|part| said.told(part)),
+            diagnosis
+                .from_partial
+                .iter()
+                .filter(|part| diagnosis.is_wrong(part))
+                .map(|part| diagnosis.describe(part)),
         );
     }
-    let right = said.iter().filter(|said| said.is_right()).count();
+
+    let right = diagnoses.iter().filter(|diagnosis| diagnosis.is_right()).count();
     #[expect(clippy::print_stdout, reason = "says how good it is")]
     {
-        println!("{right} of {} causes were found", said.len());
+        println!("{right} of {} causes were found", diagnoses.len());
     }
     assert!(wrong.is_empty(), "{} are wrong:\n\n{}", wrong.len(), wrong.join("\n\n"));
-    assert!(right * 100 >= said.len() * 95, "{right} of {}", said.len());
+    assert!(right * 100 >= diagnoses.len() * 95, "{right} of {}", diagnoses.len());
 }

@@ -1,4 +1,4 @@
-//! How far apart clocks are follows from what nodes say to each other.
+//! Clock offsets between nodes, estimated from their requests and replies.
 
 use hustings::trace::{Clocks, Record};
 
@@ -10,23 +10,28 @@ fn clocks(records: &[Record]) -> Clocks {
     clocks
 }
 
-fn middle(records: &[Record]) -> u64 {
+fn median_wall_time(records: &[Record]) -> u64 {
     let mut walls: Vec<u64> = records.iter().filter_map(|record| record.wall).collect();
     walls.sort_unstable();
     walls[walls.len() / 2]
 }
 
-/// In the spans of the samples the clock of b was 2 s ahead.
+/// In the sample spans, b's clock is 2 s ahead.
 #[test]
 fn a_clock_that_is_ahead_is_found_in_every_format() {
     for format in SPANS {
         let (records, _) = read(&[format]);
-        let offsets = clocks(&records).at(middle(&records));
+        let offsets = clocks(&records).at(median_wall_time(&records));
+
         let (node, offset) = offsets.largest().expect("one is off");
         assert_eq!(*node, "b", "{format}");
-        let off = offset.ahead - 2_000_000_000;
-        assert!(u128::from(off.unsigned_abs()) <= offset.error.as_nanos(), "{format}: {offset:?}");
+        let deviation = offset.ahead - 2_000_000_000;
+        assert!(
+            u128::from(deviation.unsigned_abs()) <= offset.error.as_nanos(),
+            "{format}: {offset:?}"
+        );
         assert!(offset.error.as_millis() < 50, "{format}: {offset:?}");
+
         let corrected = offsets.correct("b", 5_000_000_000).abs_diff(3_000_000_000);
         assert!(u128::from(corrected) <= offset.error.as_nanos(), "{format}: {corrected}");
         assert_eq!(offsets.correct("nobody", 7), 7);
@@ -36,7 +41,8 @@ fn a_clock_that_is_ahead_is_found_in_every_format() {
 #[test]
 fn synchronized_clocks_show_no_skew() {
     let (records, _) = read(JOURNALS);
-    let offsets = clocks(&records).at(middle(&records));
+    let offsets = clocks(&records).at(median_wall_time(&records));
+
     assert_eq!(offsets.largest(), None);
     for node in ["a", "b", "c"] {
         assert!(offsets.of(node).is_some_and(|offset| offset.error.as_millis() < 50), "{node}");
@@ -47,14 +53,17 @@ fn synchronized_clocks_show_no_skew() {
 #[test]
 fn a_clock_step_changes_the_offset_only_for_later_times() {
     let (records, _) = read(JOURNALS);
-    let late: Vec<Record> = records
+
+    // Repeats the records 100 hours later, with c's clock 5 s ahead.
+    let stepped: Vec<Record> = records
         .iter()
         .map(|record| {
             let hours = 3_600_000_000_000 * 100;
-            let set = if record.who.node == "c" { 5_000_000_000 } else { 0 };
-            let wall = record.wall.map(|wall| wall + hours + set);
+            let step = if record.who.node == "c" { 5_000_000_000 } else { 0 };
+            let wall = record.wall.map(|wall| wall + hours + step);
             let mut record = record.clone();
-            // Another term is another question.
+
+            // New terms keep these requests from being matched with the original replies.
             if let hustings::trace::Fact::VoteRequested { term, .. }
             | hustings::trace::Fact::VoteCast { term, .. }
             | hustings::trace::Fact::VoteCounted { term: Some(term), .. } = &mut record.fact
@@ -64,9 +73,11 @@ fn a_clock_step_changes_the_offset_only_for_later_times() {
             Record { wall, term: record.term.map(|term| term + 100), ..record }
         })
         .collect();
+
     let mut clocks = clocks(&records);
-    late.iter().for_each(|record| clocks.add(record));
+    stepped.iter().for_each(|record| clocks.add(record));
+
     let at = |wall| clocks.at(wall).of("c").expect("known").ahead / 100_000_000;
-    let (before, after) = (at(middle(&records)), at(middle(&late)));
+    let (before, after) = (at(median_wall_time(&records)), at(median_wall_time(&stepped)));
     assert_eq!((before, after), (0, 50));
 }

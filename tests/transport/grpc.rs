@@ -1,5 +1,5 @@
-//! The gRPC transport on real sockets: the contract of every transport, and what only sockets can
-//! do.
+//! The gRPC transport on real sockets: the common transport contract, lost connections and invalid
+//! clients.
 #![cfg(feature = "grpc")]
 
 mod slow_replies;
@@ -44,7 +44,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(50);
 // ---- the contract
 // -------------------------------------------------------------------------------------------------
 
-/// Three nodes, each with a port of its own that it keeps when it returns.
+/// Three nodes, each of which keeps its port across restarts.
 struct Loopback(BTreeMap<NodeId, SocketAddr>);
 
 impl Loopback {
@@ -112,6 +112,7 @@ impl Node {
         let transport = GrpcTransport::new(config);
         let (inbox, mut receiver) = contract::inbox();
         transport.start(inbox).await.expect("it starts");
+
         let (sender, news) = mpsc::unbounded_channel();
         let me = name(node);
         tokio::spawn(async move {
@@ -146,7 +147,7 @@ impl Node {
         self.transport.call(request, TraceContext::NONE, PATIENCE).await
     }
 
-    /// Sends a heartbeat as a driver does, and as a call where it has to be sent again.
+    /// Sends a heartbeat as the driver does, with a fallback to an ordinary call.
     async fn beat(&self, request: Request) -> Result<Reply, CallError> {
         let (heartbeat, outcome) = contract::heartbeat(request.clone());
         self.transport.send_heartbeat(heartbeat, PATIENCE);
@@ -156,6 +157,7 @@ impl Node {
         }
     }
 
+    /// Waits for the event `wanted`, and skips all others.
     async fn hear(&mut self, wanted: News) {
         let mut heard = Vec::new();
         let search = async {
@@ -294,7 +296,7 @@ async fn every_kind_of_request_arrives_whole() {
     every_kind_arrives(Speaks::Frames).await;
 }
 
-/// As an earlier release does, or a proxy that speaks HTTP/2.
+/// Such a peer is an earlier release, or is behind an HTTP/2 proxy.
 #[tokio::test]
 async fn a_peer_without_the_frame_protocol_is_called_by_grpc() {
     every_kind_arrives(Speaks::Grpc).await;
@@ -304,6 +306,7 @@ async fn every_kind_arrives(speaks: Speaks) {
     let mut b = Node::start("b", &[]).await;
     let a = Node::start("a", &[("b", relay(b.address(), speaks).await.0)]).await;
     a.reach("b").await;
+
     let bodies = [
         RequestBody::PreVote { last: None },
         RequestBody::RequestVote { last: Some(RecordId::default()), transfer: None },
@@ -319,6 +322,7 @@ async fn every_kind_arrives(speaks: Speaks) {
         assert_eq!(reply, Ok(answer(&b.node, &request)));
         b.hear(News::Request(Box::new(request), context)).await;
     }
+
     let (pending, outcome) = contract::heartbeat(request(&a.node, "b", heartbeat()));
     a.transport.send_heartbeat(pending, PATIENCE);
     assert_eq!(outcome.await.is_none(), speaks == Speaks::Grpc, "by gRPC a heartbeat is a call");
@@ -343,8 +347,10 @@ async fn the_reason_for_a_handover_reaches_the_successor_in_both_protocols() {
             let journal = directory.path().join(at.to_string());
             electors.push(builder.journal(journal).start().await.expect("it starts"));
         }
+
         let (leader, lead) = first_to_lead(&electors).await;
         lead.fail("no database");
+
         let journal = directory.path().join((1 - leader).to_string());
         let line = format!(r#""handover_from":"n{leader}","reason":"failure""#);
         until("the successor records the reason", || {
@@ -361,7 +367,8 @@ async fn heartbeats_of_several_groups_are_answered_one_by_one() {
     let b = Node::start("b", &[]).await;
     let a = Arc::new(Node::start("a", &[("b", b.address())]).await);
     a.reach("b").await;
-    // More than a stranger has slots for, and room.
+
+    // 600 groups exceed the slots and the budget of a non-member's connection.
     for _ in 0..2 {
         let mut calls = tokio::task::JoinSet::new();
         for at in 0..600_u64 {
@@ -396,11 +403,11 @@ pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Speaks {
     Frames,
-    /// The offer of frames arrives as that of a version which nobody knows.
+    /// The relay changes the offer of frames to an unknown version, which forces gRPC.
     Grpc,
 }
 
-/// Passes on what comes to its address, and counts the bytes on their way to `to`.
+/// Starts a TCP proxy to `to`. Returns its address and a count of the bytes that it forwards there.
 pub(super) async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let (address, count) = (listener.local_addr().expect("an address"), Arc::default());
@@ -416,6 +423,7 @@ pub(super) async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<At
         }
         std::io::Result::Ok(())
     };
+
     let counted = Arc::clone(&count);
     tokio::spawn(async move {
         while let Ok((near, _)) = listener.accept().await {
@@ -425,7 +433,7 @@ pub(super) async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<At
     (address, count)
 }
 
-/// Of more groups than a stranger has slots for.
+/// Uses more groups than a non-member's connection has slots for.
 #[tokio::test]
 async fn the_heartbeats_of_a_member_are_23_bytes_each() {
     let b = Node::start("b", &[]).await;
@@ -436,19 +444,21 @@ async fn the_heartbeats_of_a_member_are_23_bytes_each() {
     until_heartbeats_are_short(&a, &b, &bytes).await;
 }
 
-/// One connection from a member's address counts as that member's. Here it is first the wrong one,
-/// as when the member gave up an attempt to connect.
+/// Only one connection from a member's address counts as that member's. Here an abandoned
+/// connection attempt holds that slot first.
 #[tokio::test]
 async fn a_closed_connection_frees_the_members_slot_for_the_next() {
     let mut b = Node::start("b", &[]).await;
     let mut abandoned = TcpStream::connect(b.address()).await.expect("it listens");
     abandoned.write_all(OFFER).await.expect("an offer");
     patiently(abandoned.read_exact(&mut [0; ACCEPT.len()])).await.expect("it is accepted");
+
     let (address, bytes) = relay(b.address(), Speaks::Frames).await;
     let a = Node::start("a", &[("b", address)]).await;
     a.reach("b").await;
     b.transport.reach(&a.node, &a.address().to_string()).expect("an address");
     b.hear(News::Connected(name("a"))).await;
+
     abandoned.shutdown().await.expect("it closes");
     patiently(abandoned.read_to_end(&mut Vec::new())).await.expect("b closes, too");
     until_heartbeats_are_short(&a, &b, &bytes).await;
@@ -469,11 +479,12 @@ async fn until_heartbeats_are_short(a: &Node, b: &Node, bytes: &AtomicUsize) {
     .await;
 }
 
-/// A node never waits for a connection: what cannot be sent fails at once, whatever the deadline.
+/// A call never waits for a connection, whatever its timeout.
 #[tokio::test]
 async fn a_call_without_a_connection_fails_at_once() {
-    let nobody = Loopback::new().0[&name("a")];
-    let mut a = Node::start("a", &[("b", nobody)]).await;
+    let closed_address = Loopback::new().0[&name("a")];
+    let mut a = Node::start("a", &[("b", closed_address)]).await;
+
     assert!(matches!(
         a.call("b", RequestBody::Resign).await,
         Err(CallError::Unreachable(_) | CallError::Refused)
@@ -482,6 +493,7 @@ async fn a_call_without_a_connection_fails_at_once() {
         a.call("b", RequestBody::Resign).await == Err(CallError::Refused)
     })
     .await;
+
     assert!(matches!(
         a.call("stranger", RequestBody::Resign).await,
         Err(CallError::Unreachable(_))
@@ -490,18 +502,20 @@ async fn a_call_without_a_connection_fails_at_once() {
     assert!(a.news.try_recv().is_err());
 }
 
-/// A request that is too long for the peer's codec is refused with the field's name, and the
-/// connection stands.
+/// The error names the field that is too long.
 #[tokio::test]
 async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
     let b = Node::start("b", &[]).await;
     let mut a = Node::start("a", &[("b", b.address())]).await;
     a.hear(News::Connected(name("b"))).await;
+
     let field = a.call("b", append(PROCLAIMED_LEN_MAX + 1)).await;
-    let Err(CallError::Malformed(said)) = &field else { panic!("{field:?}") };
-    assert!(said.contains("record.proclaimed"), "{said}");
+    let Err(CallError::Malformed(message)) = &field else { panic!("{field:?}") };
+    assert!(message.contains("record.proclaimed"), "{message}");
+
     let frame = a.call("b", append(FRAME_LEN_MAX)).await;
     assert!(matches!(frame, Err(CallError::Malformed(_))), "{frame:?}");
+
     a.call("b", RequestBody::Resign).await.expect("the connection stands");
     assert!(a.news.try_recv().is_err(), "and was never replaced");
 }
@@ -509,13 +523,14 @@ async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
 // ---- deaths
 // -------------------------------------------------------------------------------------------------------
 
-/// A listener that accepts and says nothing, like a process that was stopped, or closes, like a
-/// proxy without its target: no connection, and its end no evidence.
+/// The listener either stays silent, like a suspended process, or closes, like a proxy without a
+/// target. Neither produces a connection event.
 #[tokio::test]
 async fn a_listener_that_never_answers_does_not_count_as_connected() {
     for keeps in [true, false] {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let mut a = Node::start("a", &[("b", silent.local_addr().expect("its address"))]).await;
+
         let mut kept = Vec::new();
         for _ in 0..6 {
             let accepted = tokio::time::timeout(PATIENCE, silent.accept())
@@ -526,6 +541,7 @@ async fn a_listener_that_never_answers_does_not_count_as_connected() {
                 kept.push(stream);
             }
         }
+
         assert!(matches!(a.call("b", RequestBody::Resign).await, Err(CallError::Unreachable(_))));
         assert!(a.news.try_recv().is_err(), "it never stood");
     }
@@ -549,6 +565,7 @@ async fn the_death_of_an_idle_process_is_reported_and_its_reconnect_refused() {
     if process::is_child() {
         return serve_until_killed().await;
     }
+
     for _ in 0..5 {
         let mut child = tokio::process::Command::from(process::child())
             .stdout(std::process::Stdio::piped())
@@ -562,8 +579,10 @@ async fn the_death_of_an_idle_process_is_reported_and_its_reconnect_refused() {
                 break address.parse().expect("an address");
             }
         };
+
         let mut a = Node::start("a", &[("b", address)]).await;
         a.hear(News::Connected(name("b"))).await;
+
         child.start_kill().expect("it can be killed");
         let next = tokio::time::timeout(PATIENCE, a.news.recv()).await.expect("the end is noticed");
         assert_eq!(next, Some(News::Closed(name("b"))));
@@ -591,8 +610,10 @@ async fn a_reaped_connection_is_replaced_at_once() {
             }
         }
     });
+
     let mut a = Node::start("a", &[("b", address)]).await;
     a.hear(News::Connected(name("b"))).await;
+
     for _ in 0..5 {
         reap.send(()).expect("the proxy runs");
         assert_eq!(a.news.recv().await, Some(News::Closed(name("b"))));
@@ -602,8 +623,7 @@ async fn a_reaped_connection_is_replaced_at_once() {
     }
 }
 
-/// A machine that vanished sends no end of file: its connection is replaced once calls time out in
-/// silence.
+/// A vanished machine does not close its connections, so only timeouts reveal the loss.
 #[tokio::test]
 async fn a_connection_that_drops_all_traffic_is_replaced() {
     let b = Node::start("b", &[]).await;
@@ -621,15 +641,18 @@ async fn a_connection_that_drops_all_traffic_is_replaced() {
             }
         }
     });
+
     let mut a = Node::start("a", &[("b", address)]).await;
     a.hear(News::Connected(name("b"))).await;
     a.call("b", RequestBody::Resign).await.expect("it is reached");
+
     swallow.send(()).expect("the proxy runs");
     until_told("calls get through again", async || {
         let request = request(&a.node, "b", RequestBody::Resign);
         a.transport.call(request, TraceContext::NONE, Duration::from_millis(20)).await.is_ok()
     })
     .await;
+
     a.hear(News::Closed(name("b"))).await;
     a.hear(News::Connected(name("b"))).await;
 }
@@ -653,12 +676,15 @@ async fn plaintext_beyond_loopback_is_refused_unless_explicitly_allowed() {
             "{listen} {peer}: {refused:?}"
         );
         assert_eq!(transport.local_addr(), None);
+
         config.security = Security::Insecure;
         GrpcTransport::new(config).start(contract::inbox().0).await.expect("it was spelled out");
     }
+
     let wrong =
         GrpcTransport::new(config("a", "127.0.0.1:0", [("b", "nonsense".to_owned())].into_iter()));
     assert!(matches!(wrong.start(contract::inbox().0).await, Err(TransportError::Address { .. })));
+
     let taken = StdListener::bind("127.0.0.1:0").expect("a free port");
     let address = taken.local_addr().expect("its address").to_string();
     let second = GrpcTransport::new(config("a", &address, std::iter::empty()));
@@ -666,28 +692,32 @@ async fn plaintext_beyond_loopback_is_refused_unless_explicitly_allowed() {
     assert!(refused.to_string().contains("another process, or another elector"), "{refused}");
 }
 
-/// Sockets that say nothing, garbage, HTTP/1, half a preface: the members talk on.
+/// The clients send HTTP/1, part or all of an HTTP/2 preface, garbage or nothing.
 #[tokio::test]
 async fn idle_and_invalid_clients_do_not_disturb_member_connections() {
     let b = Node::start("b", &[]).await;
     let mut a = Node::start("a", &[("b", b.address())]).await;
     a.hear(News::Connected(name("b"))).await;
+
     let mut strangers = Vec::new();
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     let garbage = [0xff; 4096];
-    for said in [&b"GET / HTTP/1.1\r\n\r\n"[..], &preface[..10], &preface[..], &garbage[..], b"\0"]
+    for payload in
+        [&b"GET / HTTP/1.1\r\n\r\n"[..], &preface[..10], &preface[..], &garbage[..], b"\0"]
     {
         let mut stranger = TcpStream::connect(b.address()).await.expect("b listens");
-        let _ = stranger.write_all(said).await;
+        let _ = stranger.write_all(payload).await;
         strangers.push(stranger);
     }
+
     for _ in 0..450 {
         strangers.push(TcpStream::connect(b.address()).await.expect("b listens"));
         if strangers.len() % 50 == 0 {
             a.call("b", RequestBody::Resign).await.expect("the members talk on");
         }
     }
-    // A member that comes now is let in, because the oldest strangers have made room.
+
+    // A new member can still connect, because the oldest idle clients are evicted.
     let c = Node::start("c", &[("b", b.address())]).await;
     c.reach("b").await;
     let mut oldest = strangers.swap_remove(5);
@@ -696,67 +726,72 @@ async fn idle_and_invalid_clients_do_not_disturb_member_connections() {
     assert!(a.news.try_recv().is_err(), "the member's connection was never touched");
 }
 
-/// A stranger that has agreed on frames.
-async fn framed(address: SocketAddr) -> TcpStream {
-    let (mut stream, mut said) = (TcpStream::connect(address).await.expect("it listens"), [0; 11]);
+/// Opens a non-member's connection, and negotiates the frame protocol.
+async fn connect_framed(address: SocketAddr) -> TcpStream {
+    let (mut stream, mut response) =
+        (TcpStream::connect(address).await.expect("it listens"), [0; 11]);
     stream.write_all(OFFER).await.expect("it reads");
-    stream.read_exact(&mut said).await.expect("it answers");
-    assert_eq!(said, ACCEPT);
+    stream.read_exact(&mut response).await.expect("it answers");
+    assert_eq!(response, ACCEPT);
     stream
 }
 
-/// A frame of the call 7, with `len` as its claimed length.
+/// Builds a frame with the call id 7, and with `len` as its claimed length.
 fn frame(kind: u8, slot: u16, len: usize, content: &[u8]) -> Vec<u8> {
     let len = u32::try_from(len).expect("32 bits").to_be_bytes();
     [&[kind][..], &slot.to_be_bytes(), &7_u64.to_be_bytes(), &len, content].concat()
 }
 
 #[tokio::test]
-async fn a_frame_that_is_no_request_gets_a_failure() {
+async fn an_invalid_request_frame_gets_a_failure_frame() {
     const FAILURE: u8 = 3;
     let mut b = Node::start("b", &[]).await;
-    let (mut stranger, mut good) = (framed(b.address()).await, Vec::new());
+    let (mut stranger, mut good) = (connect_framed(b.address()).await, Vec::new());
     encode_request(&request(&name("a"), "b", heartbeat()), &mut good);
+
     let cases = [
         (frame(1, 0, 2, b"\xff\xff"), "malformed"),
         (frame(1, 5, good.len(), &good), "slot cannot be 5"),
         (frame(2, 1, 8, &[0; 8]), "slot cannot be 1"),
     ];
+
     for (bad, expected) in cases {
-        let of_tomorrow = frame(99, 0, 3, b"new");
-        stranger.write_all(&[of_tomorrow, bad].concat()).await.expect("it reads");
+        let unknown_kind = frame(99, 0, 3, b"new");
+        stranger.write_all(&[unknown_kind, bad].concat()).await.expect("it reads");
         let mut head = [0; 15];
         patiently(stranger.read_exact(&mut head)).await.expect("it answers");
-        let mut said = vec![0; head[14].into()];
-        assert_eq!(head[..], frame(FAILURE, 0, said.len(), b""));
-        stranger.read_exact(&mut said).await.expect("it says why");
-        assert!(said[1..].starts_with(expected.as_bytes()), "{}", said.escape_ascii());
+        let mut response = vec![0; head[14].into()];
+        assert_eq!(head[..], frame(FAILURE, 0, response.len(), b""));
+        stranger.read_exact(&mut response).await.expect("it says why");
+        assert!(response[1..].starts_with(expected.as_bytes()), "{}", response.escape_ascii());
     }
+
     assert!(b.news.try_recv().is_err(), "none of them reached the node");
     stranger.write_all(&frame(1, 0, FRAME_LEN_MAX + 1, b"")).await.expect("it reads");
     patiently(stranger.read_u8()).await.expect_err("a frame that is too long ends it");
 }
 
-/// Together they have more than strangers may.
+/// Forty almost complete frames of the maximum size exceed the budget that non-members share.
 #[tokio::test]
 async fn unfinished_frames_over_the_budget_close_non_member_connections() {
     let b = Node::start("b", &[]).await;
     let mut strangers = tokio::task::JoinSet::new();
     for _ in 0..40 {
-        let mut stranger = framed(b.address()).await;
+        let mut stranger = connect_framed(b.address()).await;
         strangers.spawn(async move {
             stranger.write_all(&frame(1, 0, FRAME_LEN_MAX, &vec![0; FRAME_LEN_MAX - 1])).await?;
             stranger.read_u8().await
         });
     }
+
     let first = patiently(strangers.join_next()).await.expect("one").expect("no panic");
     first.expect_err("it is closed before any ping");
 }
 
 /// A request body of one piece.
-struct Piece(Option<Bytes>);
+struct OneChunkBody(Option<Bytes>);
 
-impl hyper::body::Body for Piece {
+impl hyper::body::Body for OneChunkBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -768,7 +803,8 @@ impl hyper::body::Body for Piece {
     }
 }
 
-/// Says `message`, with `len` as its claimed length, to a method; returns the number of the status.
+/// Sends `message` to a gRPC method, with `len` as its claimed length. Returns the `grpc-status`
+/// header.
 async fn grpc_status(
     address: SocketAddr,
     method: &str,
@@ -779,10 +815,11 @@ async fn grpc_status(
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.expect("HTTP/2");
     tokio::spawn(connection);
+
     let len = u32::try_from(len).expect("32 bits").to_be_bytes();
     let request = hyper::Request::post(format!("http://{address}/hustings.v1.Election/{method}"))
         .header("content-type", "application/grpc")
-        .body(Piece(Some([&[0], &len[..], message].concat().into())))
+        .body(OneChunkBody(Some([&[0], &len[..], message].concat().into())))
         .expect("a request");
     let response = tokio::time::timeout(PATIENCE, sender.send_request(request))
         .await
@@ -797,7 +834,7 @@ async fn an_invalid_grpc_request_gets_an_error_status() {
     let mut b = Node::start("b", &[]).await;
     let mut good = Vec::new();
     encode_request(&request(&name("a"), "b", RequestBody::Resign), &mut good);
-    let unknown = [&good[..good.len() - 2], &[0x82, 0x01, 0]].concat(); // a body of tomorrow
+    let unknown = [&good[..good.len() - 2], &[0x82, 0x01, 0]].concat(); // a future body kind
     let huge = usize::try_from(u32::MAX).expect("64 bits");
     let cases: [(&str, &str, usize, &[u8]); 6] = [
         ("3", "Resign", 5, b"\xff\xff\xff\xff\xff"),
@@ -807,12 +844,14 @@ async fn an_invalid_grpc_request_gets_an_error_status() {
         ("12", "Resign", unknown.len(), &unknown),
         ("12", "Depose", good.len(), &good),
     ];
+
     for (status, method, len, message) in cases {
         let found = grpc_status(b.address(), method, len, message).await;
         assert_eq!(found.as_deref(), Some(status), "{method} {len} {message:?}");
     }
     assert!(b.news.try_recv().is_err(), "none of them reached the node");
-    // And what is right passes: a status in the trailers, not in the headers.
+
+    // A valid request succeeds, so its status is in the trailers and not in the headers.
     assert_eq!(grpc_status(b.address(), "Resign", good.len(), &good).await, None);
     b.hear(News::Request(
         Box::new(request(&name("a"), "b", RequestBody::Resign)),

@@ -1,4 +1,4 @@
-//! The codec: every message survives the round trip, and no bytes do harm.
+//! The wire codec: round trips, malformed input, size limits and the pinned byte format.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -37,12 +37,12 @@ fn bytes_of_reply(reply: &Reply) -> Vec<u8> {
 // ---- arbitrary messages
 // -----------------------------------------------------------------------------------------
 
-/// Makes arbitrary messages, the extremes more often than chance would.
-struct Maker(StdRng);
+/// Generates random messages, with a bias towards extreme values.
+struct Generator(StdRng);
 
-impl Maker {
-    fn new(seed: u64) -> Maker {
-        Maker(StdRng::seed_from_u64(seed))
+impl Generator {
+    fn new(seed: u64) -> Generator {
+        Generator(StdRng::seed_from_u64(seed))
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -138,10 +138,10 @@ impl Maker {
             return None;
         }
         let members = [0, 1, 3, MEMBERS_MAX][self.below(4)];
-        let member = |maker: &mut Maker| Member {
-            node: maker.node(),
-            disk: maker.disk(),
-            voter: maker.chance(),
+        let member = |generator: &mut Generator| Member {
+            node: generator.node(),
+            disk: generator.disk(),
+            voter: generator.chance(),
         };
         let proclaimed = [0, 1, 40, PROCLAIMED_LEN_MAX][self.below(4)];
         Some(Arc::new(Record {
@@ -216,7 +216,7 @@ impl Maker {
                 promised: self.duration(),
                 durable: self.some_record_id(),
                 willingness: self.willingness(),
-                // Zero is "not told".
+                // On the wire, zero means that the clock is absent.
                 clock: Some(self.duration()).filter(|clock| !clock.is_zero()),
                 status: self
                     .chance()
@@ -255,18 +255,20 @@ const KINDS: [RequestKind; 5] = [
 
 #[test]
 fn arbitrary_messages_survive_the_round_trip() {
-    let mut maker = Maker::new(1);
+    let mut generator = Generator::new(1);
     let mut longest = 0;
     for _ in 0..3000 {
-        let request = maker.request();
+        let request = generator.request();
         let bytes = bytes_of_request(&request);
         longest = longest.max(bytes.len());
         assert_eq!(decode_request(&bytes).as_ref(), Ok(&request));
-        let reply = maker.reply();
+
+        let reply = generator.reply();
         let bytes = bytes_of_reply(&reply);
         longest = longest.max(bytes.len());
         assert_eq!(decode_reply(&bytes).as_ref(), Ok(&reply));
     }
+
     assert!(longest > PROCLAIMED_LEN_MAX, "the extremes were met: {longest}");
     assert!(longest <= FRAME_LEN_MAX, "the largest messages fit: {longest}");
 }
@@ -291,20 +293,23 @@ fn the_largest_record_fits_its_bound() {
         advertised: None,
         timing: None,
     };
+
     let without = bytes_of_request(&golden_request(append(None))).len();
     let request = golden_request(append(Some(Arc::new(record))));
     let bytes = bytes_of_request(&request);
+
     assert!(bytes.len() - without <= RECORD_LEN_MAX);
     assert_eq!(decode_request(&bytes), Ok(request));
 }
 
-/// A record that is absent and the first record (0,0) are two facts.
+/// An absent record must not decode as the first record (0, 0), nor an absent rank as rank 0.
 #[test]
 fn absent_and_zero_are_kept_apart() {
     for last in [None, Some(RecordId::default())] {
         let request = golden_request(RequestBody::PreVote { last });
         assert_eq!(decode_request(&bytes_of_request(&request)), Ok(request));
     }
+
     for rank in [None, Some(0)] {
         let body = RequestBody::AppendEntries {
             promise: Duration::ZERO,
@@ -334,13 +339,14 @@ fn unknown_fields() -> Vec<u8> {
 
 #[test]
 fn unknown_fields_are_ignored() {
-    let mut maker = Maker::new(2);
+    let mut generator = Generator::new(2);
     for _ in 0..200 {
-        let (request, reply) = (maker.request(), maker.reply());
+        let (request, reply) = (generator.request(), generator.reply());
         let mut bytes = unknown_fields();
         bytes.extend(bytes_of_request(&request));
         bytes.extend(unknown_fields());
         assert_eq!(decode_request(&bytes), Ok(request));
+
         let mut bytes = unknown_fields();
         bytes.extend(bytes_of_reply(&reply));
         bytes.extend(unknown_fields());
@@ -354,7 +360,8 @@ fn a_newer_version_is_decoded() {
     Arc::make_mut(&mut request.from).version = 999;
     let decoded = decode_request(&bytes_of_request(&request)).expect("it is decoded");
     assert_eq!(decoded.from.version, 999);
-    // field 1 of field 1: a version beyond 16 bits counts as the newest of all
+
+    // The version is field 1 of field 1. A value beyond 16 bits saturates.
     let bytes = bytes_of_request(&golden_request(RequestBody::Resign));
     let mut newer = vec![0x0a, bytes[1] + 3, 0x08, 0xff, 0xff, 0xff, 0x7f];
     assert_eq!(bytes[2..4], [0x08, 0x01], "the version is the first field");
@@ -365,17 +372,18 @@ fn a_newer_version_is_decoded() {
 
 #[test]
 fn a_message_cut_short_is_an_error_or_another_message_and_never_a_panic() {
-    let mut maker = Maker::new(3);
+    let mut generator = Generator::new(3);
     for _ in 0..40 {
-        let bytes = bytes_of_request(&maker.request());
+        let bytes = bytes_of_request(&generator.request());
         for len in 0..bytes.len().min(2000) {
             let _ = decode_request(&bytes[..len]);
         }
-        let bytes = bytes_of_reply(&maker.reply());
+        let bytes = bytes_of_reply(&generator.reply());
         for len in 0..bytes.len().min(2000) {
             let _ = decode_reply(&bytes[..len]);
         }
     }
+
     let whole = bytes_of_request(&golden_append());
     for len in 0..whole.len() {
         assert_ne!(decode_request(&whole[..len]), Ok(golden_append()), "cut at {len}");
@@ -384,20 +392,21 @@ fn a_message_cut_short_is_an_error_or_another_message_and_never_a_panic() {
 
 #[test]
 fn random_and_flipped_bytes_never_panic() {
-    let mut maker = Maker::new(4);
+    let mut generator = Generator::new(4);
     for _ in 0..20_000 {
-        let len = maker.below(120);
-        let bytes: Vec<u8> = (0..len).map(|_| maker.0.random()).collect();
+        let len = generator.below(120);
+        let bytes: Vec<u8> = (0..len).map(|_| generator.0.random()).collect();
         let _ = (decode_request(&bytes), decode_reply(&bytes));
     }
+
     let (request, reply) =
         (bytes_of_request(&golden_append()), bytes_of_reply(&golden_reply(golden_vote_body())));
     for _ in 0..20_000 {
         for good in [&request, &reply] {
             let mut bytes = good.clone();
-            for _ in 0..1 + maker.below(3) {
-                let at = maker.below(bytes.len());
-                bytes[at] = maker.0.random();
+            for _ in 0..1 + generator.below(3) {
+                let at = generator.below(bytes.len());
+                bytes[at] = generator.0.random();
             }
             let _ = (decode_request(&bytes), decode_reply(&bytes));
         }
@@ -408,14 +417,15 @@ fn random_and_flipped_bytes_never_panic() {
 fn a_request_of_an_unknown_kind_still_yields_its_sender_and_id() {
     let mut bytes = bytes_of_request(&golden_request(RequestBody::Resign));
     assert_eq!(bytes.split_off(bytes.len() - 2), [0x62, 0], "the body is the last field");
-    bytes.extend([0x82, 0x01, 0]); // 16: a body of tomorrow
+    bytes.extend([0x82, 0x01, 0]); // field 16: a body kind from a future version
     let Err(WireError::UnknownKind(unknown)) = decode_request(&bytes) else {
         panic!("an unknown kind")
     };
-    let asked = golden_request(RequestBody::Resign);
+
+    let original = golden_request(RequestBody::Resign);
     assert_eq!(
         (&unknown.from, &unknown.to, unknown.id, unknown.term),
-        (&*asked.from, &asked.to, asked.id, asked.term)
+        (&*original.from, &original.to, original.id, original.term)
     );
 }
 
@@ -424,6 +434,7 @@ fn an_unknown_verdict_is_a_refusal() {
     let reply = golden_reply(ReplyBody::None);
     let bytes = bytes_of_reply(&reply);
     let at = bytes.windows(2).position(|pair| pair == [0x30, 0x01]).expect("the verdict");
+
     for unknown in [0, 21, 100] {
         let mut bytes = bytes.clone();
         bytes[at + 1] = unknown;
@@ -445,6 +456,7 @@ fn varint(mut value: usize) -> Vec<u8> {
     bytes
 }
 
+/// Encodes a length-delimited protobuf field.
 fn field(number: usize, content: &[u8]) -> Vec<u8> {
     [varint(number << 3 | 2), varint(content.len()), content.to_vec()].concat()
 }
@@ -453,7 +465,8 @@ fn identity(cluster: &[u8], group: &[u8], node: &[u8]) -> Vec<u8> {
     field(1, &[field(2, cluster), field(4, group), field(5, node)].concat())
 }
 
-fn refused(bytes: &[u8]) -> (&'static str, String) {
+/// Returns the code and field of the error from decoding `bytes` as a request.
+fn decode_error(bytes: &[u8]) -> (&'static str, String) {
     let error = decode_request(bytes).expect_err("it is refused");
     (error.code(), error.field().unwrap_or_default().to_owned())
 }
@@ -462,57 +475,64 @@ fn refused(bytes: &[u8]) -> (&'static str, String) {
 fn an_exceeded_limit_names_its_field() {
     let (long, from) = (vec![b'n'; NAME_LEN_MAX + 1], identity(b"c", b"g", b"n"));
     let to = field(2, b"m");
-    let request = |from: &[u8], to: &[u8], body: &[u8]| refused(&[from, to, body].concat());
-    let is = |code, field: &str| (code, field.to_owned());
+    let request_error =
+        |from: &[u8], to: &[u8], body: &[u8]| decode_error(&[from, to, body].concat());
+    let error = |code, field: &str| (code, field.to_owned());
     let resign = field(12, b"");
 
     assert_eq!(
-        request(&identity(&long, b"g", b"n"), &to, &resign),
-        is("too_long", "request.from.cluster")
+        request_error(&identity(&long, b"g", b"n"), &to, &resign),
+        error("too_long", "request.from.cluster")
     );
     assert_eq!(
-        request(&identity(b"c", &long, b"n"), &to, &resign),
-        is("too_long", "request.from.group")
+        request_error(&identity(b"c", &long, b"n"), &to, &resign),
+        error("too_long", "request.from.group")
     );
     assert_eq!(
-        request(&identity(b"c", b"g", &long), &to, &resign),
-        is("too_long", "request.from.node")
+        request_error(&identity(b"c", b"g", &long), &to, &resign),
+        error("too_long", "request.from.node")
     );
-    assert_eq!(request(&identity(b"c", b"", b"n"), &to, &resign), is("name", "request.from.group"));
     assert_eq!(
-        request(&identity(b"c", b"g", b"a b"), &to, &resign),
-        is("name", "request.from.node")
+        request_error(&identity(b"c", b"", b"n"), &to, &resign),
+        error("name", "request.from.group")
     );
-    assert_eq!(request(&from, &field(2, &long), &resign), is("too_long", "request.to"));
-    assert_eq!(request(&from, &field(2, b"a/b"), &resign), is("name", "request.to"));
-    assert_eq!(request(&[], &to, &resign), is("missing", "request.from"));
-    assert_eq!(request(&[&*from, &from].concat(), &to, &resign), is("too_many", "request.from"));
-    assert_eq!(request(&from, &field(2, &[0xff, 0xfe]), &resign).0, "malformed");
+    assert_eq!(
+        request_error(&identity(b"c", b"g", b"a b"), &to, &resign),
+        error("name", "request.from.node")
+    );
+    assert_eq!(request_error(&from, &field(2, &long), &resign), error("too_long", "request.to"));
+    assert_eq!(request_error(&from, &field(2, b"a/b"), &resign), error("name", "request.to"));
+    assert_eq!(request_error(&[], &to, &resign), error("missing", "request.from"));
+    assert_eq!(
+        request_error(&[&*from, &from].concat(), &to, &resign),
+        error("too_many", "request.from")
+    );
+    assert_eq!(request_error(&from, &field(2, &[0xff, 0xfe]), &resign).0, "malformed");
 
-    let append = |record: &[u8]| request(&from, &to, &field(10, &field(2, record)));
+    let record_error = |record: &[u8]| request_error(&from, &to, &field(10, &field(2, record)));
     let (id, parent) = (field(1, b""), field(2, b""));
     let member = field(3, &field(1, b"m"));
     let value = field(4, &vec![0; PROCLAIMED_LEN_MAX + 1]);
     assert_eq!(
-        append(&[&*id, &parent, &value].concat()),
-        is("too_long", "request.append_entries.record.proclaimed")
+        record_error(&[&*id, &parent, &value].concat()),
+        error("too_long", "request.append_entries.record.proclaimed")
     );
     let many = [&*id, &parent, &member.repeat(MEMBERS_MAX + 1)].concat();
-    assert_eq!(append(&many), is("too_many", "request.append_entries.record.members"));
+    assert_eq!(record_error(&many), error("too_many", "request.append_entries.record.members"));
     let long = field(3, &field(1, &long));
     assert_eq!(
-        append(&[&*id, &parent, &long].concat()),
-        is("too_long", "request.append_entries.record.members.node")
+        record_error(&[&*id, &parent, &long].concat()),
+        error("too_long", "request.append_entries.record.members.node")
     );
     let nameless = field(3, b"");
     assert_eq!(
-        append(&[&*id, &parent, &nameless].concat()),
-        is("name", "request.append_entries.record.members.node")
+        record_error(&[&*id, &parent, &nameless].concat()),
+        error("name", "request.append_entries.record.members.node")
     );
-    assert_eq!(append(&parent), is("missing", "request.append_entries.record.id"));
-    assert_eq!(append(&id), is("missing", "request.append_entries.record.parent"));
-    let rank = request(&from, &to, &field(10, &[0x20, 0x80, 0x02]));
-    assert_eq!(rank, is("out_of_range", "request.append_entries.rank"));
+    assert_eq!(record_error(&parent), error("missing", "request.append_entries.record.id"));
+    assert_eq!(record_error(&id), error("missing", "request.append_entries.record.parent"));
+    let rank = request_error(&from, &to, &field(10, &[0x20, 0x80, 0x02]));
+    assert_eq!(rank, error("out_of_range", "request.append_entries.rank"));
 
     let bytes = vec![0; FRAME_LEN_MAX + 1];
     assert_eq!(
@@ -529,13 +549,13 @@ fn an_exceeded_limit_names_its_field() {
 fn a_length_beyond_the_input_is_malformed() {
     // `request.to` of 2^62 bytes, of which none follows
     let bytes = [0x12, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x40];
-    assert_eq!(refused(&bytes).0, "malformed");
+    assert_eq!(decode_error(&bytes).0, "malformed");
 }
 
 // ---- the format itself
 // --------------------------------------------------------------------------------------------
 
-fn golden_holder() -> Instance {
+fn golden_instance() -> Instance {
     Instance {
         node: NodeId::new("n1").expect("a name"),
         disk: DiskId(0x0102),
@@ -600,7 +620,7 @@ fn golden_append() -> Request {
 fn golden_reply(body: ReplyBody) -> Reply {
     Reply {
         from: golden_identity(),
-        to: golden_holder(),
+        to: golden_instance(),
         id: RequestId(7),
         kind: RequestKind::PreVote,
         term: Term(8),
@@ -641,7 +661,10 @@ fn the_bytes_of_one_message_of_each_kind_are_pinned() {
         ("pre-vote", request(RequestBody::PreVote { last })),
         (
             "vote",
-            request(RequestBody::RequestVote { last, transfer: Some((golden_holder(), Term(2))) }),
+            request(RequestBody::RequestVote {
+                last,
+                transfer: Some((golden_instance(), Term(2))),
+            }),
         ),
         ("append", hex(&bytes_of_request(&golden_append()))),
         ("timeout now", request(RequestBody::TimeoutNow)),
@@ -660,6 +683,7 @@ fn the_bytes_of_one_message_of_each_kind_are_pinned() {
         ),
         ("timeout now reply", reply(ReplyBody::TimeoutNow { election: GOLDEN_CONTEXT })),
     ];
+
     let found = pinned.map(|(name, hex)| format!("{name} {hex}")).join("\n");
     assert_eq!(found, include_str!("wire/golden.txt").trim());
 }
@@ -675,17 +699,18 @@ fn the_numbers_of_the_verdicts_are_pinned() {
             .expect("the verdict follows the term");
         bytes[at + 2]
     };
+
     assert_eq!(number(Verdict::Granted), 1);
     for (reason, expected) in Reason::ALL.iter().zip(2..) {
         assert_eq!(number(Verdict::Refused(*reason)), expected, "{reason:?}");
     }
 }
 
-/// A member that says nothing of contention is one of an earlier version: it contends. What a later
-/// version says stands back.
+/// Earlier versions send no willingness, and always contend. A value that only a later version
+/// knows is read as not contending.
 #[test]
 fn missing_willingness_reads_as_willing_and_unknown_as_idle() {
-    let of = |willingness| {
+    let encode = |willingness| {
         let body = ReplyBody::Append {
             promised: Duration::ZERO,
             durable: None,
@@ -695,28 +720,31 @@ fn missing_willingness_reads_as_willing_and_unknown_as_idle() {
         };
         bytes_of_reply(&golden_reply(body))
     };
-    let read = |bytes: &[u8]| match decode_reply(bytes).expect("a reply").body {
+    let decode = |bytes: &[u8]| match decode_reply(bytes).expect("a reply").body {
         ReplyBody::Append { willingness, .. } => willingness,
         other => panic!("{other:?}"),
     };
+
     assert_eq!(
-        of(Willingness::Willing).split_off(of(Willingness::Willing).len() - 2),
+        encode(Willingness::Willing).split_off(encode(Willingness::Willing).len() - 2),
         [0x4a, 0],
         "nothing is said"
     );
     // An older member reads no value and an unknown field here, and so takes it for willing.
-    assert_eq!(read(&of(Willingness::WorkFailed)), Willingness::WorkFailed);
-    assert!(of(Willingness::WorkFailed).ends_with(&[0x4a, 2, 0x30, 1]));
+    assert_eq!(decode(&encode(Willingness::WorkFailed)), Willingness::WorkFailed);
+    assert!(encode(Willingness::WorkFailed).ends_with(&[0x4a, 2, 0x30, 1]));
+
     let numbered = Willingness::ALL.iter().filter(|it| **it != Willingness::WorkFailed);
     for (number, willingness) in (0..).zip(numbered) {
-        assert_eq!(read(&of(*willingness)), *willingness);
+        assert_eq!(decode(&encode(*willingness)), *willingness);
         if number > 0 {
-            assert_eq!(of(*willingness).last(), Some(&number), "{willingness:?}");
+            assert_eq!(encode(*willingness).last(), Some(&number), "{willingness:?}");
         }
     }
-    let mut later = of(Willingness::StorageStalled);
-    *later.last_mut().expect("its number") = 9;
-    assert_eq!(read(&later), Willingness::Idle);
+
+    let mut from_later_version = encode(Willingness::StorageStalled);
+    *from_later_version.last_mut().expect("its number") = 9;
+    assert_eq!(decode(&from_later_version), Willingness::Idle);
 }
 
 #[test]
@@ -726,6 +754,7 @@ fn serde_writes_only_the_willingness_that_every_release_reads() {
         let body = ReplyBody::Append { promised, durable, willingness, clock: None, status: None };
         serde_json::to_value(body).expect("JSON")["Append"]["willingness"].take()
     });
+
     let released = ["willing", "idle", "unfit", "work_running", "storage_stalled"];
     assert_eq!(
         written.collect::<Vec<_>>(),

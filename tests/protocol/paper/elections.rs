@@ -21,6 +21,7 @@ fn a_server_starts_as_a_follower() {
 fn a_follower_that_receives_heartbeats_does_not_campaign() {
     let mut a = abc().start();
     a.follow("b", 1);
+
     for _ in 0..100 {
         let out = a.wait(ET_MIN - MS);
         assert!(
@@ -29,6 +30,7 @@ fn a_follower_that_receives_heartbeats_does_not_campaign() {
         );
         a.follow("b", 1);
     }
+
     assert_eq!((a.role(), a.term()), (Role::Follower, 1));
 }
 
@@ -37,6 +39,7 @@ fn a_follower_that_receives_heartbeats_does_not_campaign() {
 fn a_leader_sends_heartbeats_at_its_interval() {
     let mut a = Setup::of("abcde").start();
     a.lead();
+
     for _ in 0..20 {
         let before = a.now;
         let round = requests(&a.tick(), RequestKind::AppendEntries);
@@ -56,21 +59,23 @@ fn a_follower_without_a_leader_campaigns_at_its_timeout() {
     let mut a = abc().start();
     a.follow("b", 1);
     let contact = a.now;
+
     a.become_pre_candidate();
+
     let waited = a.now.since(contact);
     assert!((ET_MIN..=ET_MAX).contains(&waited), "{waited:?}");
     assert_eq!(a.leader(), None, "it has forgotten the leader");
 }
 
-/// §5.2: to begin an election it increments its term, becomes candidate, votes for itself and asks
-/// the others in parallel.
+/// §5.2: to begin an election, a follower increments its term, becomes a candidate, votes for
+/// itself and requests the others' votes in parallel.
 #[test]
 fn a_candidate_increments_its_term_votes_for_itself_and_asks_everyone() {
     let mut a = Setup::of("abcde").start();
-    let asked_votes = a.become_candidate();
+    let vote_requests = a.become_candidate();
     assert_eq!((a.term(), a.role(), a.voted_for()), (2, Role::Candidate, Some("a")));
-    assert_eq!(asked(&asked_votes), ["b", "c", "d", "e"]);
-    assert!(asked_votes.iter().all(|request| request.term.0 == 2));
+    assert_eq!(asked(&vote_requests), ["b", "c", "d", "e"]);
+    assert!(vote_requests.iter().all(|request| request.term.0 == 2));
 }
 
 /// §5.2: a candidate wins with the votes of a majority of the full cluster in the same term, and
@@ -81,8 +86,8 @@ fn a_candidate_wins_only_with_a_majority() {
         [("ab", 1), ("abc", 1), ("abcd", 2), ("abcde", 2), ("abcdef", 3), ("abcdefg", 3)]
     {
         let mut a = Setup::of(members).start();
-        let asked = a.become_candidate();
-        for (count, request) in asked.iter().enumerate().take(needed_of_others) {
+        let vote_requests = a.become_candidate();
+        for (count, request) in vote_requests.iter().enumerate().take(needed_of_others) {
             assert_eq!(a.role(), Role::Candidate, "{members} with {count} votes of others");
             a.grant(request);
         }
@@ -98,16 +103,18 @@ fn a_single_server_elects_itself() {
     assert_eq!((a.role(), a.term()), (Role::Leader, 2));
 }
 
-/// §5.2: a majority of refusals is no majority of votes.
+/// §5.2: a candidate gives up once a majority has refused it.
 #[test]
 fn a_candidate_refused_by_a_majority_is_not_elected() {
     let mut a = Setup::of("abcde").start();
-    let asked = a.become_candidate();
-    a.refuse(&asked[0], 2, Reason::AlreadyVoted);
-    a.grant(&asked[1]);
-    a.refuse(&asked[2], 2, Reason::AlreadyVoted);
+    let vote_requests = a.become_candidate();
+
+    a.refuse(&vote_requests[0], 2, Reason::AlreadyVoted);
+    a.grant(&vote_requests[1]);
+    a.refuse(&vote_requests[2], 2, Reason::AlreadyVoted);
     assert_eq!(a.role(), Role::Candidate);
-    a.refuse(&asked[3], 2, Reason::AlreadyVoted);
+
+    a.refuse(&vote_requests[3], 2, Reason::AlreadyVoted);
     assert_eq!(a.role(), Role::Follower);
 }
 
@@ -115,10 +122,12 @@ fn a_candidate_refused_by_a_majority_is_not_elected() {
 #[test]
 fn a_repeated_vote_counts_once() {
     let mut a = Setup::of("abcde").start();
-    let asked = a.become_candidate();
+    let vote_requests = a.become_candidate();
+
     for _ in 0..5 {
-        a.grant(&asked[0]);
+        a.grant(&vote_requests[0]);
     }
+
     assert_eq!(a.role(), Role::Candidate);
 }
 
@@ -146,15 +155,18 @@ fn a_candidate_does_not_vote_for_another_in_its_term() {
 fn a_restarted_server_remembers_its_vote() {
     let mut a = abc().start();
     a.request_vote("b", 2, id(1, 1));
+
     let state = a.node.hard_state().clone();
     let mut a = abc().with(|setup| setup.state = state).start();
+
     assert_eq!(verdict(&a.request_vote("c", 2, id(1, 1))), refused(Reason::AlreadyVoted));
-    // Stricter than the paper: which start of b it voted for is not on its disk, and b may have a
-    // twin on a copy of its own.
+
+    // Stricter than the paper: the disk does not store which incarnation of b got the vote, and a
+    // second b may be running from a copy of b's disk.
     assert_eq!(verdict(&a.request_vote("b", 2, id(1, 1))), refused(Reason::AlreadyVoted));
 }
 
-/// §5.2: whoever wins becomes leader, and at once sends its heartbeat to all others.
+/// §5.2: the winner becomes leader, and immediately sends a heartbeat to all others.
 #[test]
 fn a_new_leader_announces_itself_to_everyone_at_once() {
     let mut a = Setup::of("abcde").start();
@@ -169,7 +181,9 @@ fn a_new_leader_announces_itself_to_everyone_at_once() {
 fn a_candidate_recognizes_the_leader_of_its_own_term() {
     let mut a = abc().start();
     a.become_candidate();
+
     let out = a.heartbeat("c", 2);
+
     assert_eq!((a.role(), a.term(), a.leader()), (Role::Follower, 2, Some("c")));
     assert_eq!(a.voted_for(), Some("a"), "the vote of the term stays given");
     let lost_to_c = |kind: &EventKind| match kind {
@@ -197,13 +211,16 @@ fn an_undecided_candidate_times_out_and_campaigns_again() {
     let mut a = abc().start();
     a.become_candidate();
     let asked_at = a.now;
+
     let out = a.time_out();
+
     assert!(
         (ET_MIN..=ET_MAX).contains(&a.now.since(asked_at)),
         "a candidacy lasts an election timeout"
     );
     assert!(happened(&out, |kind| matches!(kind, EventKind::ElectionEnded { .. })));
     assert_eq!(a.term(), 2, "pre-vote first (dissertation §9.6)");
+
     a.become_candidate();
     assert_eq!(a.term(), 3);
 }
@@ -219,6 +236,7 @@ fn election_timeouts_are_drawn_from_the_interval() {
         assert!((ET_MIN..=ET_MAX).contains(&timeout), "{timeout:?}");
         drawn.insert(timeout);
     }
+
     assert!(drawn.len() > 190, "drawn in nanoseconds, they hardly ever meet: {}", drawn.len());
     let (low, high) = (drawn.first().expect("some"), drawn.last().expect("some"));
     assert!(
@@ -248,32 +266,38 @@ fn a_granted_vote_restarts_the_election_timeout() {
     let mut a = abc().record(1, 5).start();
     let deadline = a.node.deadline();
     a.pass(40 * MS);
+
     assert_eq!(verdict(&a.request_vote("b", 2, id(1, 1))), refused(Reason::RecordBehind));
     assert_eq!(a.node.deadline(), deadline);
+
     assert!(verdict(&a.request_vote("c", 2, id(1, 5))).is_granted());
     assert!((ET_MIN..=ET_MAX).contains(&a.node.deadline().since(a.now)));
 }
 
-/// Figure 2, rules for followers, for one that has begun to ask: who grants a vote stands back.
+/// Figure 2, rules for followers: a pre-candidate that grants a vote abandons its own campaign.
 #[test]
 fn a_pre_candidate_that_grants_a_vote_becomes_a_follower() {
     let mut a = abc().start();
-    let asked = a.become_pre_candidate();
+    let pre_votes = a.become_pre_candidate();
+
     assert!(verdict(&a.request_vote("b", 1, id(1, 1))).is_granted());
     assert_eq!((a.role(), a.voted_for()), (Role::Follower, Some("b")));
-    a.grant(&asked[1]);
+
+    a.grant(&pre_votes[1]);
     assert_eq!((a.role(), a.term()), (Role::Follower, 1), "its own round is over");
 }
 
-/// §5.2: votes of another term or another round are not votes of this one.
+/// §5.2: a vote counts only in the term and round in which it was requested.
 #[test]
 fn a_vote_of_an_earlier_round_does_not_count() {
     let mut a = abc().start();
-    let old = a.become_candidate();
+    let old_requests = a.become_candidate();
     a.time_out();
     a.become_candidate();
     assert_eq!((a.role(), a.term()), (Role::Candidate, 3));
-    a.grant(&old[0]);
-    a.grant(&old[1]);
+
+    a.grant(&old_requests[0]);
+    a.grant(&old_requests[1]);
+
     assert_eq!(a.role(), Role::Candidate);
 }

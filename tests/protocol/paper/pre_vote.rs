@@ -10,37 +10,43 @@ use hustings::node::Input;
 #[test]
 fn a_server_wins_a_pre_vote_before_it_increments_its_term() {
     let mut a = Setup::of("abcde").start();
-    let asked = a.become_pre_candidate();
+    let pre_votes = a.become_pre_candidate();
     assert_eq!((a.role(), a.term(), a.voted_for()), (Role::PreCandidate, 1, None));
-    a.grant(&asked[0]);
+
+    a.grant(&pre_votes[0]);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 1), "two of five");
-    let out = a.grant(&asked[1]);
+
+    let out = a.grant(&pre_votes[1]);
     assert_eq!((a.role(), a.term(), a.voted_for()), (Role::Candidate, 2, Some("a")));
     assert_eq!(requests(&out, RequestKind::RequestVote).len(), 4);
 }
 
-/// §9.6: asking writes nothing, at the server that asks.
+/// §9.6: a pre-vote does not change the hard state of the server that requests it.
 #[test]
 fn requesting_a_pre_vote_persists_nothing() {
     let mut a = abc().start();
     let before = a.node.hard_state().clone();
+
     let out = a.tick();
+
     assert!(out.persist.is_none());
     assert_eq!(a.node.hard_state(), &before);
 }
 
-/// §9.6: nor does it change anything at the one who is asked, granted or not.
+/// §9.6: a pre-vote does not change the voter's state, whether it is granted or refused.
 #[test]
 fn a_pre_vote_changes_nothing_at_the_voter() {
     let mut a = abc().start();
     let (before, deadline, promises) =
         (a.node.hard_state().clone(), a.node.deadline(), a.node.promises().clone());
+
     for (from, granted) in [("b", true), ("c", true), ("b", true)] {
         let out = a.pre_vote(from, 2, id(1, 1));
         assert_eq!(verdict(&out).is_granted(), granted);
         assert!(out.persist.is_none());
     }
     assert_eq!(verdict(&a.pre_vote("b", 9, id(0, 0))), refused(Reason::RecordBehind));
+
     assert_eq!(
         (a.node.hard_state(), a.node.deadline(), a.node.promises()),
         (&before, deadline, &promises)
@@ -53,13 +59,15 @@ fn a_pre_vote_changes_nothing_at_the_voter() {
 fn a_pre_vote_needs_an_up_to_date_record_and_no_active_leader() {
     let mut a = abc().record(1, 5).start();
     assert_eq!(verdict(&a.pre_vote("c", 2, id(1, 4))), refused(Reason::RecordBehind));
+
     a.follow("b", 1);
     assert_eq!(verdict(&a.pre_vote("c", 2, id(1, 5))), refused(Reason::LeaderAlive));
+
     a.pass(ET_MIN);
     assert!(verdict(&a.pre_vote("c", 2, id(1, 5))).is_granted());
 }
 
-/// §9.6: a partitioned server cannot raise its term, however often its time comes.
+/// §9.6: a partitioned server cannot raise its term, however often it times out.
 #[test]
 fn a_partitioned_server_keeps_its_term() {
     let mut a = abc().start();
@@ -73,7 +81,8 @@ fn a_partitioned_server_keeps_its_term() {
         }
         assert_eq!((a.role(), a.term()), (Role::Follower, 1));
     }
-    // Nor where calls bring nothing at all, not even a failure.
+
+    // The same holds if the calls neither return nor fail.
     for _ in 0..50 {
         a.become_pre_candidate();
         a.tick();
@@ -81,21 +90,22 @@ fn a_partitioned_server_keeps_its_term() {
     assert_eq!(a.term(), 1);
 }
 
-/// §9.6: when it rejoins, the others refuse it for their leader's sake; it takes no term from them
-/// and follows.
+/// §9.6: the others refuse a rejoining server because they have a leader. The server takes the term
+/// from that leader's heartbeat, not from the refusals.
 #[test]
 fn a_rejoining_server_follows_without_disrupting_the_leader() {
     let mut a = abc().start();
-    let asked = a.become_pre_candidate();
-    a.refuse(&asked[0], 7, Reason::LeaderAlive);
-    a.refuse(&asked[1], 7, Reason::LeaderAlive);
+    let pre_votes = a.become_pre_candidate();
+
+    a.refuse(&pre_votes[0], 7, Reason::LeaderAlive);
+    a.refuse(&pre_votes[1], 7, Reason::LeaderAlive);
     assert_eq!((a.role(), a.term()), (Role::Follower, 1), "a living leader raises no term");
+
     a.follow("b", 7);
     assert_eq!(a.term(), 7);
 }
 
-/// §9.6: a pre-vote granted promises nothing: the voter may grant another's too, and votes for one
-/// only.
+/// §9.6: a voter may grant several pre-votes for a term, but only one vote.
 #[test]
 fn granting_a_pre_vote_does_not_bind_the_vote() {
     let mut a = abc().start();
@@ -105,7 +115,7 @@ fn granting_a_pre_vote_does_not_bind_the_vote() {
     assert_eq!(verdict(&a.request_vote("b", 2, id(1, 1))), refused(Reason::AlreadyVoted));
 }
 
-/// §9.6: two pre-candidates can grant each other, or nobody would ever stand.
+/// §9.6: otherwise two pre-candidates would block each other forever.
 #[test]
 fn a_pre_candidate_grants_the_pre_vote_of_another() {
     let mut a = abc().start();
@@ -127,37 +137,42 @@ fn pre_vote_replies_carry_the_term_back() {
 #[test]
 fn a_pre_candidate_asks_again_above_a_larger_term() {
     let mut a = abc().start();
-    let asked = a.become_pre_candidate();
-    let out = a.refuse(&asked[0], 5, Reason::StaleTerm);
+    let pre_votes = a.become_pre_candidate();
+
+    let out = a.refuse(&pre_votes[0], 5, Reason::StaleTerm);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 5));
-    let again = requests(&out, RequestKind::PreVote);
-    assert!(again.len() == 2 && again.iter().all(|request| request.term.0 == 6));
-    a.grant(&asked[1]);
+    let new_round = requests(&out, RequestKind::PreVote);
+    assert!(new_round.len() == 2 && new_round.iter().all(|request| request.term.0 == 6));
+
+    a.grant(&pre_votes[1]);
     assert_eq!(
         a.role(),
         Role::PreCandidate,
         "a grant of the old round does not count in the new one"
     );
-    a.grant(&again[1]);
+
+    a.grant(&new_round[1]);
     assert_eq!((a.role(), a.term()), (Role::Candidate, 6));
 }
 
-/// §9.6: the real vote has the same checks. Whoever is granted the one is granted the other,
-/// nothing else having changed.
+/// §9.6: in the same state, a pre-vote and a vote get the same verdict.
 #[test]
 fn pre_vote_and_vote_apply_the_same_checks() {
     for last in [id(0, 0), id(1, 4), id(1, 5), id(2, 1)] {
         for term in 0..4 {
             for leader in [None, Some("b")] {
-                let fresh = || {
+                let new_voter = || {
                     let mut a = abc().term(2).record(1, 5).voted("b").start();
                     if let Some(leader) = leader {
                         a.follow(leader, 2);
                     }
                     a
                 };
-                let (pre_vote, vote) =
-                    (fresh().pre_vote("c", term, last), fresh().request_vote("c", term, last));
+
+                let (pre_vote, vote) = (
+                    new_voter().pre_vote("c", term, last),
+                    new_voter().request_vote("c", term, last),
+                );
                 assert_eq!(
                     verdict(&pre_vote),
                     verdict(&vote),
@@ -172,9 +187,11 @@ fn pre_vote_and_vote_apply_the_same_checks() {
 #[test]
 fn a_lost_pre_vote_reports_the_refusing_voters() {
     let mut a = abc().start();
-    let asked = a.become_pre_candidate();
-    a.refuse(&asked[0], 1, Reason::LeaderAlive);
-    let out = a.refuse(&asked[1], 1, Reason::LeaderAlive);
+    let pre_votes = a.become_pre_candidate();
+
+    a.refuse(&pre_votes[0], 1, Reason::LeaderAlive);
+    let out = a.refuse(&pre_votes[1], 1, Reason::LeaderAlive);
+
     let lost = |kind: &EventKind| {
         matches!(
             kind,

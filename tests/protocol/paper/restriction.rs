@@ -32,10 +32,11 @@ fn a_voter_refuses_a_candidate_whose_record_is_behind() {
         ((0, 0), (0, 0), true),
         ((1, 1), (0, 0), false),
     ];
-    for (mine, theirs, granted) in cases {
-        let mut a = abc().term(5).record(mine.0, mine.1).start();
+
+    for (voter_record, candidate_record, granted) in cases {
+        let mut a = abc().term(5).record(voter_record.0, voter_record.1).start();
         for pre_vote in [true, false] {
-            let last = id(theirs.0, theirs.1);
+            let last = id(candidate_record.0, candidate_record.1);
             let out =
                 if pre_vote { a.pre_vote("b", 6, last) } else { a.request_vote("b", 6, last) };
             let expected = if granted {
@@ -43,30 +44,31 @@ fn a_voter_refuses_a_candidate_whose_record_is_behind() {
             } else {
                 refused(Reason::RecordBehind)
             };
+
             assert_eq!(
                 verdict(&out),
                 expected,
-                "{mine:?} asked with {theirs:?}, pre-vote {pre_vote}"
+                "{voter_record:?} asked with {candidate_record:?}, pre-vote {pre_vote}"
             );
         }
     }
 }
 
-/// §5.4.1 with §5.1: a refused candidate's term counts all the same; the vote of that term is still
-/// to be given.
+/// §5.4.1 with §5.1: the voter adopts the refused candidate's term, and can still vote in it.
 #[test]
 fn a_voter_that_refuses_for_the_record_enters_the_term() {
     let mut a = abc().term(5).record(3, 5).start();
+
     a.request_vote("b", 8, id(3, 4));
     assert_eq!((a.term(), a.voted_for()), (8, None));
     assert!(verdict(&a.request_vote("c", 8, id(3, 5))).is_granted());
 }
 
-/// §5.4.1: the refusal carries the voter's record here, so that the candidate can learn it before
-/// it leads.
+/// §5.4.1, extended by this library: the candidate can adopt that record before it leads.
 #[test]
 fn a_record_behind_refusal_carries_the_voters_record() {
     let mut a = abc().term(5).record(3, 5).start();
+
     let out = a.pre_vote("b", 6, id(3, 4));
     let ReplyBody::Vote { record: Some(record), .. } = &reply(&out).body else { panic!("{out:?}") };
     assert_eq!(**record, record_of("abc", 3, 5));
@@ -78,8 +80,10 @@ fn a_leader_keeps_its_record() {
     let mut a = abc().start();
     a.lead();
     let last = a.last();
+
     a.append("b", 1, record_of("abc", 1, 9));
     a.append("b", 2, record_of("abc", 2, 9));
+
     assert_eq!((a.role(), a.last()), (Role::Leader, last));
 }
 
@@ -89,19 +93,21 @@ fn a_leader_keeps_its_record() {
 fn a_leader_commits_its_own_terms_record_only() {
     let mut a = abc().term(4).record(2, 7).start();
     let appends = a.become_leader();
-    let mut old = a.ack_reply(&appends[0]);
-    old.body = ReplyBody::Append {
+
+    let mut ack_of_old_record = a.ack_reply(&appends[0]);
+    ack_of_old_record.body = ReplyBody::Append {
         promised: PROMISE,
         durable: Some(id(2, 7)),
         willingness: Willingness::Willing,
         clock: None,
         status: None,
     };
-    a.step(hustings::node::Input::Reply(old));
+    a.step(hustings::node::Input::Reply(ack_of_old_record));
     assert!(
         a.node.committed().is_none(),
         "the record of term 2 is on a majority, and not committed by that"
     );
+
     a.ack(&appends[1]);
     assert_eq!(
         a.node.committed().map(|record| (record.id, record.parent)),

@@ -7,8 +7,7 @@ use hustings::message::{Reason, ReplyBody, RequestBody, RequestKind, Verdict, Wi
 use hustings::node::Input;
 use std::time::Duration;
 
-/// §5.1: a server whose term is smaller than the other's takes over the larger one. A follower
-/// does.
+/// §5.1: a server that sees a larger term than its own adopts it.
 #[test]
 fn a_follower_adopts_a_larger_term() {
     let mut a = abc().start();
@@ -17,7 +16,7 @@ fn a_follower_adopts_a_larger_term() {
     assert_eq!((a.term(), a.role(), a.voted_for()), (4, Role::Follower, None));
 }
 
-/// §5.1: so does a pre-candidate, which follows the leader of that term.
+/// §5.1: a pre-candidate adopts the term, and follows its leader.
 #[test]
 fn a_pre_candidate_adopts_a_larger_term() {
     let mut a = abc().start();
@@ -39,8 +38,10 @@ fn a_candidate_reverts_to_follower_on_a_request_of_a_larger_term() {
 #[test]
 fn a_candidate_reverts_to_follower_on_a_reply_of_a_larger_term() {
     let mut a = abc().start();
-    let asked = a.become_candidate();
-    let out = a.refuse(&asked[0], 9, Reason::StaleTerm);
+    let vote_requests = a.become_candidate();
+
+    let out = a.refuse(&vote_requests[0], 9, Reason::StaleTerm);
+
     assert_eq!((a.term(), a.role(), a.voted_for()), (9, Role::Follower, None));
     assert!(happened(&out, |kind| matches!(
         kind,
@@ -53,7 +54,9 @@ fn a_candidate_reverts_to_follower_on_a_reply_of_a_larger_term() {
 fn a_leader_reverts_to_follower_on_a_request_of_a_larger_term() {
     let mut a = abc().start();
     a.lead();
+
     let out = a.heartbeat("c", 4);
+
     assert_eq!((a.term(), a.role(), a.leader()), (4, Role::Follower, Some("c")));
     let ended = |kind: &EventKind| {
         matches!(kind, EventKind::LeadershipEnded { cause: LeadershipEnd::HigherTerm, .. })
@@ -77,8 +80,10 @@ fn a_leader_reverts_to_follower_on_a_reply_of_a_larger_term() {
             clock: None,
             status: None,
         };
+
         let reply = a.reply(&round[0], 9, verdict.clone(), body);
         a.step(Input::Reply(reply));
+
         assert_eq!((a.term(), a.role()), (9, Role::Follower), "{verdict:?}");
     }
 }
@@ -97,7 +102,9 @@ fn a_request_of_a_stale_term_is_rejected() {
         let mut a = abc().term(5).start();
         let (before, deadline) = (a.node.hard_state().clone(), a.node.deadline());
         let b = a.peer("b");
+
         let out = a.ask(&b, 4, body.clone());
+
         assert_eq!(verdict(&out), refused(Reason::StaleTerm), "{body:?}");
         assert_eq!(reply(&out).term.0, 5);
         assert_eq!(
@@ -117,10 +124,13 @@ fn every_message_carries_the_term() {
         a.become_pre_candidate().iter().all(|request| request.term.0 == 7),
         "a pre-vote names the term it would enter"
     );
+
     let mut a = abc().term(6).start();
     assert!(a.become_candidate().iter().all(|request| request.term.0 == 7));
+
     let mut a = abc().term(6).start();
     assert!(a.become_leader().iter().all(|request| request.term.0 == 7));
+
     let mut a = abc().term(6).start();
     assert_eq!(reply(&a.heartbeat("b", 6)).term.0, 6);
     assert_eq!(reply(&a.request_vote("c", 7, id(1, 1))).term.0, 6, "refused for the leader's sake");
@@ -148,6 +158,7 @@ fn a_split_vote_ends_the_term_without_a_leader() {
         a.refuse(&request, 2, Reason::AlreadyVoted);
     }
     assert_eq!((a.term(), a.role(), a.leader()), (2, Role::Follower, None));
+
     a.become_candidate();
     assert_eq!(a.term(), 3);
 }
@@ -158,10 +169,12 @@ fn a_failed_vote_request_is_retried() {
     let mut a = Setup::of("abcde").start();
     let first = a.become_candidate();
     assert_eq!(asked(&first), ["b", "c", "d", "e"]);
+
     let failed = &first[2];
     let error = hustings::message::CallError::Timeout;
     a.step(Input::CallFailed { id: failed.id, to: failed.to.clone(), error });
     let again = requests(&a.tick(), RequestKind::RequestVote);
+
     assert_eq!(
         (asked(&again), a.term()),
         (vec!["d"], 2),
@@ -177,6 +190,7 @@ fn a_term_has_one_leader() {
     let out = a.heartbeat("c", 3);
     assert!(!verdict(&out).is_granted());
     assert_eq!(a.leader(), Some("b"));
+
     let mut a = abc().start();
     a.lead();
     let out = a.heartbeat("c", 2);

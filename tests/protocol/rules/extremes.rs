@@ -1,5 +1,5 @@
-//! `Node::step` is total: whatever a transport hands over, built by hand or by a format of its own,
-//! no codec has checked it.
+//! `Node::step` must handle any input, because a custom transport can deliver messages that no
+//! codec has validated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,36 +20,43 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 /// Builds messages, each field at its extremes more often than not.
-struct Maker(StdRng);
+struct Generator(StdRng);
 
-impl Maker {
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
+impl Generator {
+    fn pick<T: Clone>(&mut self, of: &[T]) -> T {
         of[self.0.random_range(0..of.len())].clone()
     }
 
     fn number(&mut self) -> u64 {
-        self.one(&[0, 1, 2, 3, 4, 1 << 32, u64::MAX / 2, u64::MAX - 1, u64::MAX])
+        self.pick(&[0, 1, 2, 3, 4, 1 << 32, u64::MAX / 2, u64::MAX - 1, u64::MAX])
     }
 
     fn duration(&mut self) -> Duration {
         let nanos = Duration::from_nanos(u64::MAX);
-        self.one(&[Duration::ZERO, Duration::from_nanos(1), PROMISE, PROMISE, nanos, Duration::MAX])
+        self.pick(&[
+            Duration::ZERO,
+            Duration::from_nanos(1),
+            PROMISE,
+            PROMISE,
+            nanos,
+            Duration::MAX,
+        ])
     }
 
     fn node(&mut self) -> NodeId {
         let longest = "x".repeat(hustings::types::NAME_LEN_MAX);
-        let name = self.one(&["a", "b", "b", "c", "c", "stranger", &longest]);
+        let name = self.pick(&["a", "b", "b", "c", "c", "stranger", &longest]);
         node(name)
     }
 
     fn id(&mut self) -> Option<RecordId> {
         let id = RecordId { term: Term(self.number()), index: self.number() };
-        self.one(&[None, Some(id), Some(id), Some(RecordId { term: Term(1), index: 1 })])
+        self.pick(&[None, Some(id), Some(id), Some(RecordId { term: Term(1), index: 1 })])
     }
 
     fn record(&mut self) -> Option<Arc<Record>> {
         let mut record =
-            self.one(&[first_record("abc"), record_of("abc", 1, 1), record_of("abc", 2, 2)]);
+            self.pick(&[first_record("abc"), record_of("abc", 1, 1), record_of("abc", 2, 2)]);
         match self.0.random_range(0..12) {
             0 => return None,
             1 => record.members.clear(),
@@ -58,10 +65,10 @@ impl Maker {
             4 => {
                 let member =
                     |at| Member { node: node(&format!("n{at:05}")), disk: DiskId(at), voter: true };
-                record.members = (0..self.one(&[1, 64, 65, 5_000])).map(member).collect();
+                record.members = (0..self.pick(&[1, 64, 65, 5_000])).map(member).collect();
             }
             5 => {
-                let len = self.one(&[PROCLAIMED_LEN_MAX, PROCLAIMED_LEN_MAX + 1, 1 << 20]);
+                let len = self.pick(&[PROCLAIMED_LEN_MAX, PROCLAIMED_LEN_MAX + 1, 1 << 20]);
                 record.proclaimed = Bytes::from(vec![0; len]);
             }
             6 | 7 => record.id = self.id().unwrap_or_default(),
@@ -78,12 +85,12 @@ impl Maker {
             if known { a.peer(name.as_str()) } else { a.peer("b").with(|b| b.node = name) };
         let identity = &mut peer.0;
         match self.0.random_range(0..20) {
-            0 => identity.version = self.one(&[0, u16::MAX]),
+            0 => identity.version = self.pick(&[0, u16::MAX]),
             1 => identity.cluster_hash = ClusterHash(self.number()),
-            2 => identity.disk = self.one(&[DiskId::NONE, DiskId(u128::MAX)]),
+            2 => identity.disk = self.pick(&[DiskId::NONE, DiskId(u128::MAX)]),
             3 => identity.incarnation = Incarnation(self.number()),
             4 => identity.start_id = StartId(self.number()),
-            5 => identity.priority = self.one(&[0, u8::MAX]),
+            5 => identity.priority = self.pick(&[0, u8::MAX]),
             6 => identity.amnesiac = true,
             _ => {}
         }
@@ -92,20 +99,20 @@ impl Maker {
 
     fn instance(&mut self, a: &Bench) -> Instance {
         let peer = self.peer(a).instance();
-        self.one(&[a.node.identity().instance(), peer])
+        self.pick(&[a.node.identity().instance(), peer])
     }
 
     fn newer_start(&mut self, a: &Bench) -> Option<Box<NewerStart>> {
         let mut by = self.instance(a);
         (by.incarnation, by.start_id) = (Incarnation(self.number()), StartId(self.number()));
-        let told = Box::new(NewerStart { by, twin: self.one(&[false, true]) });
-        self.one(&[None, None, None, Some(told)])
+        let report = Box::new(NewerStart { by, twin: self.pick(&[false, true]) });
+        self.pick(&[None, None, None, Some(report)])
     }
 
     fn term(&mut self, a: &Bench) -> Term {
         let own = a.term();
         let (next, far) = (own.saturating_add(1), own.saturating_add(1 << 32));
-        Term(self.one(&[own, own, next, own.saturating_sub(1), 0, far, u64::MAX]))
+        Term(self.pick(&[own, own, next, own.saturating_sub(1), 0, far, u64::MAX]))
     }
 
     fn request(&mut self, a: &mut Bench) -> Request {
@@ -120,7 +127,7 @@ impl Maker {
                 promise: self.duration(),
                 record: self.record(),
                 committed: self.id(),
-                rank: self.one(&[None, Some(0), Some(u8::MAX)]),
+                rank: self.pick(&[None, Some(0), Some(u8::MAX)]),
                 election: TraceContext::NONE,
                 advertised: None,
                 timing: None,
@@ -128,6 +135,7 @@ impl Maker {
             6 => RequestBody::TimeoutNow,
             _ => RequestBody::Resign,
         };
+
         let (from, term) = (self.peer(a), self.term(a));
         Request {
             id: RequestId(self.number()),
@@ -136,49 +144,53 @@ impl Maker {
         }
     }
 
-    fn reply(&mut self, a: &Bench, asked: &[Request]) -> Reply {
+    fn reply(&mut self, a: &Bench, sent: &[Request]) -> Reply {
         let leader_hint =
             LeaderHint { leader: self.node(), term: self.term(a), age: self.duration() };
         let (remainder, promised) = (self.duration(), self.duration());
         let vote = ReplyBody::Vote {
             remainder,
             record: self.record(),
-            leader_hint: self.one(&[None, Some(leader_hint)]),
+            leader_hint: self.pick(&[None, Some(leader_hint)]),
             voted_for: None,
         };
         let ack = ReplyBody::Append {
             promised,
             durable: self.id(),
-            willingness: self.one(Willingness::ALL),
+            willingness: self.pick(Willingness::ALL),
             clock: None,
             status: None,
         };
-        let (id, kind) = match asked.len() {
-            0 => (RequestId(self.number()), self.one(&[RequestKind::PreVote, RequestKind::Resign])),
+
+        let (id, kind) = match sent.len() {
+            0 => {
+                (RequestId(self.number()), self.pick(&[RequestKind::PreVote, RequestKind::Resign]))
+            }
             _ => {
-                let request = &asked[self.0.random_range(0..asked.len())];
+                let request = &sent[self.0.random_range(0..sent.len())];
                 (request.id, request.body.kind())
             }
         };
-        let refusal = Verdict::Refused(self.one(Reason::ALL));
+
+        let refusal = Verdict::Refused(self.pick(Reason::ALL));
         Reply {
             from: Arc::new(self.peer(a).0),
             to: self.instance(a),
             id,
             kind,
             term: self.term(a),
-            verdict: self.one(&[Verdict::Granted, Verdict::Granted, refusal]),
+            verdict: self.pick(&[Verdict::Granted, Verdict::Granted, refusal]),
             processing_time: self.duration(),
-            body: self.one(&[vote.clone(), vote, ack.clone(), ack, ReplyBody::None]),
+            body: self.pick(&[vote.clone(), vote, ack.clone(), ack, ReplyBody::None]),
             newer_start: self.newer_start(a),
         }
     }
 
-    fn other(&mut self, asked: &[Request]) -> Input {
+    fn other_input(&mut self, sent: &[Request]) -> Input {
         let to = self.node();
-        let id = asked.last().map_or(RequestId(u64::MAX), |request| request.id);
+        let id = sent.last().map_or(RequestId(u64::MAX), |request| request.id);
         let paused = self.duration();
-        self.one(&[
+        self.pick(&[
             Input::Tick,
             Input::Tick,
             Input::Paused(paused),
@@ -194,24 +206,25 @@ impl Maker {
     }
 }
 
-/// No message makes a node panic, loop, or hold a record that it could not tell the others.
+/// The node's record must stay within the limits, so that it can still be sent to peers.
 #[test]
 fn extreme_messages_cause_no_panic_loop_or_oversized_record() {
     for seed in 0..600 {
-        let mut maker = Maker(StdRng::seed_from_u64(seed));
+        let mut generator = Generator(StdRng::seed_from_u64(seed));
         let mut a = if seed % 8 == 0 { abc().blank().start() } else { abc().start() };
         if seed % 3 == 0 && seed % 8 != 0 {
             a.lead();
         }
-        let mut asked = Vec::new();
+
+        let mut sent = Vec::new();
         for _ in 0..40 {
-            let out = match maker.0.random_range(0..5) {
+            let out = match generator.0.random_range(0..5) {
                 0 | 1 => {
-                    let request = maker.request(&mut a);
+                    let request = generator.request(&mut a);
                     a.receive(request, None)
                 }
                 2 | 3 => {
-                    let reply = maker.reply(&a, &asked);
+                    let reply = generator.reply(&a, &sent);
                     a.step(Input::Reply(reply))
                 }
                 _ if a.node.deadline() < Time(1 << 62) => {
@@ -219,11 +232,12 @@ fn extreme_messages_cause_no_panic_loop_or_oversized_record() {
                     a.step(Input::Tick)
                 }
                 _ => {
-                    let input = maker.other(&asked);
+                    let input = generator.other_input(&sent);
                     a.step(input)
                 }
             };
-            asked.extend(out.requests);
+            sent.extend(out.requests);
+
             let state = a.node.hard_state();
             assert!(
                 state.record.as_ref().is_none_or(|record| record.is_sound(state.term)),
@@ -233,7 +247,7 @@ fn extreme_messages_cause_no_panic_loop_or_oversized_record() {
     }
 }
 
-/// S13: the limits of a record are the core's own, in a request and in an answer.
+/// S13: the core itself enforces a record's limits, in requests and in replies.
 #[test]
 fn a_record_beyond_the_limits_is_refused() {
     let mut huge = record_of("abc", 2, 2);
@@ -243,33 +257,37 @@ fn a_record_beyond_the_limits_is_refused() {
         voter: false,
     }));
     let mut a = abc().start();
+
     let out = a.append("b", 2, huge.clone());
     assert_eq!((verdict(&out), a.last()), (refused(Reason::Unsupported), id(1, 1)));
     assert!(happened(&out, |kind| matches!(
         kind,
         hustings::event::EventKind::Alarmed { alarm: Alarm::ForeignRecord, .. }
     )));
-    let asked = a.become_pre_candidate();
+
+    let pre_votes = a.become_pre_candidate();
     let body = ReplyBody::Vote {
         remainder: Duration::ZERO,
         record: Some(Arc::new(huge)),
         leader_hint: None,
         voted_for: None,
     };
-    let reply = a.reply(&asked[0], 2, refused(Reason::RecordBehind), body);
+    let reply = a.reply(&pre_votes[0], 2, refused(Reason::RecordBehind), body);
     a.step(Input::Reply(reply));
     assert_eq!(a.last(), id(1, 1));
 }
 
-/// S11: a record of the last term would use up all terms, whatever term its teller says to be in.
+/// S11: adopting a record of term `u64::MAX` would exhaust the terms, whatever the sender's own
+/// term.
 #[test]
 fn a_record_of_an_absurd_term_is_refused() {
     let mut a = abc().start();
-    let asked = a.become_pre_candidate();
+    let pre_votes = a.become_pre_candidate();
     let record = Some(Arc::new(record_of("abc", u64::MAX, 2)));
     let body =
         ReplyBody::Vote { remainder: Duration::ZERO, record, leader_hint: None, voted_for: None };
-    let reply = a.reply(&asked[0], 2, refused(Reason::RecordBehind), body);
+    let reply = a.reply(&pre_votes[0], 2, refused(Reason::RecordBehind), body);
+
     a.step(Input::Reply(reply));
     assert_eq!((a.last(), a.term()), (id(1, 1), 1));
 }

@@ -1,5 +1,5 @@
-//! D1: two starts are never taken for each other, and who speaks as an earlier one of its disk
-//! learns it.
+//! Rule D1: two process starts on one disk are never confused, and the earlier start is informed of
+//! the later one. A *twin* is a later start that runs at the same time.
 
 use std::time::Duration;
 
@@ -20,15 +20,15 @@ fn vote() -> RequestBody {
     RequestBody::RequestVote { last: Some(id(1, 1)), transfer: None }
 }
 
-/// D1, E2: a copy of the leader's disk is started beside it, with the same incarnation. What was
-/// promised to the one is not promised to the other, and of the two the one that was heard first
-/// stands.
+/// D1, E2: a copy of the leader's disk starts with the same incarnation. The follower keeps the
+/// process that it heard first, and refuses the other.
 #[test]
 fn a_promise_to_a_leader_does_not_apply_to_its_clone() {
     for (start_id, twin) in [(7, 8), (8, 7)] {
         let mut a = abc().start();
         let leader = a.peer("b").with(|b| b.start_id = StartId(start_id));
         let twin = a.peer("b").with(|b| b.start_id = StartId(twin));
+
         assert!(verdict(&a.ask(&leader, 2, append_entries(None, None))).is_granted());
         assert_eq!(verdict(&a.ask(&twin, 3, vote())), refused(Reason::DuplicateNode));
         assert_eq!(a.term(), 2);
@@ -42,6 +42,7 @@ fn a_vote_for_a_candidate_does_not_apply_to_its_clone() {
     let mut a = abc().start();
     let one = a.peer("b").with(|b| b.start_id = StartId(7));
     let twin = a.peer("b").with(|b| (b.incarnation, b.start_id) = (Incarnation(2), StartId(8)));
+
     assert!(verdict(&a.ask(&one, 2, vote())).is_granted());
     assert!(verdict(&a.ask(&one, 2, vote())).is_granted(), "asked again");
     assert_eq!(verdict(&a.ask(&twin, 2, vote())), refused(Reason::AlreadyVoted));
@@ -49,7 +50,7 @@ fn a_vote_for_a_candidate_does_not_apply_to_its_clone() {
 }
 
 /// Returns `b`'s report of a later start of `a`'s disk.
-fn told(a: &Bench, twin: bool) -> NewerStart {
+fn newer_start_report(a: &Bench, twin: bool) -> NewerStart {
     let mut by = a.node.identity().instance();
     (by.incarnation, by.start_id) = (Incarnation(9), StartId(9));
     NewerStart { by, twin }
@@ -60,81 +61,89 @@ fn refusal(a: &Bench, request: &Request, newer_start: NewerStart) -> Reply {
     Reply { newer_start: Some(Box::new(newer_start)), ..reply }
 }
 
-/// `b`, which leads, says in a heartbeat that it knows a later start of `a`'s disk.
-fn hint(a: &mut Bench, twin: bool) -> Output {
-    let newer_start = told(a, twin);
-    say(a, newer_start)
+/// Delivers a heartbeat in which the leader `b` reports a later start of `a`'s disk.
+fn receive_report(a: &mut Bench, twin: bool) -> Output {
+    let newer_start = newer_start_report(a, twin);
+    heartbeat_with(a, newer_start)
 }
 
-fn say(a: &mut Bench, newer_start: NewerStart) -> Output {
+fn heartbeat_with(a: &mut Bench, newer_start: NewerStart) -> Output {
     let b = a.peer("b");
     let mut request = a.request(&b, 2, append_entries(None, None));
     request.newer_start = Some(Box::new(newer_start));
     a.receive(request, None)
 }
 
-/// D1: the leader drops what an earlier start answers, says so, and tells it; once it has heard
-/// both, it says that, too.
+/// D1: the leader raises an alarm, and reports the later start in its messages to that member. If
+/// both starts keep replying, it reports a twin.
 #[test]
 fn a_reply_from_an_earlier_start_is_dropped_and_its_sender_notified() {
     let mut a = abc().start();
     a.lead();
-    let later = |b: &mut hustings::message::Identity| {
+    let as_later_start = |b: &mut hustings::message::Identity| {
         (b.incarnation, b.start_id) = (Incarnation(5), StartId(5));
     };
-    let sample = a.round().swap_remove(0);
-    assert!(sample.newer_start.is_none());
-    let mut ack = a.ack_reply(&sample);
-    later(std::sync::Arc::make_mut(&mut ack.from));
+    let heartbeat = a.round().swap_remove(0);
+    assert!(heartbeat.newer_start.is_none());
+    let mut ack = a.ack_reply(&heartbeat);
+    as_later_start(std::sync::Arc::make_mut(&mut ack.from));
     a.step(Input::Reply(ack.clone()));
-    let sample = a.round().swap_remove(0);
+
+    let heartbeat = a.round().swap_remove(0);
     assert!(
-        !alarmed(&a.ack(&sample), Alarm::Outlived, "b"),
+        !alarmed(&a.ack(&heartbeat), Alarm::Outlived, "b"),
         "it may have been on its way for long"
     );
+
     a.pass(HEARTBEAT);
-    let sample = a.round().swap_remove(0);
-    assert!(alarmed(&a.ack(&sample), Alarm::Outlived, "b"));
-    let of_b = |round: Vec<Request>| {
+    let heartbeat = a.round().swap_remove(0);
+    assert!(alarmed(&a.ack(&heartbeat), Alarm::Outlived, "b"));
+
+    let request_to_b = |round: Vec<Request>| {
         round.into_iter().find(|request| request.to == node("b")).expect("one to b")
     };
-    let newer_start = of_b(a.round()).newer_start.expect("b is told");
+    let newer_start = request_to_b(a.round()).newer_start.expect("b is told");
     assert_eq!(
         (newer_start.by.incarnation, newer_start.by.start_id, newer_start.twin),
         (Incarnation(5), StartId(5), false)
     );
+
     let b = a.peer("b");
     let out = a.ask(&b, 2, vote());
     assert_eq!(
         (verdict(&out), reply(&out).newer_start.as_ref()),
         (refused(Reason::DuplicateNode), Some(&newer_start))
     );
-    // The later start speaks again: both live.
+
+    // The later start replies again, so both are running.
     a.step(Input::Reply(ack));
-    assert!(of_b(a.round()).newer_start.is_some_and(|newer_start| newer_start.twin));
+    assert!(request_to_b(a.round()).newer_start.is_some_and(|newer_start| newer_start.twin));
     let c = a.round().into_iter().find(|request| request.to == node("c"));
     assert!(c.is_some_and(|request| request.newer_start.is_none()), "c has one start");
 }
 
-/// D1, D2: whose disk is an older image of itself goes on under a new disk id, once it follows a
-/// leader that can name it.
+/// D1, D2: a member that runs from an old image of its disk takes a new disk id, once it follows a
+/// leader that can admit it.
 #[test]
 fn a_restored_image_gets_a_new_disk_id() {
     let mut a = abc().start();
     let old = a.node.identity().disk;
-    let out = hint(&mut a, false);
+
+    let out = receive_report(&mut a, false);
     assert!(!a.node.is_amnesiac(), "a request is no proof");
-    let question = requests(&out, RequestKind::PreVote).swap_remove(0);
-    assert_eq!((question.to.as_str(), &question.body), ("b", &RequestBody::PreVote { last: None }));
+    let probe = requests(&out, RequestKind::PreVote).swap_remove(0);
+    assert_eq!((probe.to.as_str(), &probe.body), ("b", &RequestBody::PreVote { last: None }));
     assert!(
-        requests(&hint(&mut a, false), RequestKind::PreVote).is_empty(),
+        requests(&receive_report(&mut a, false), RequestKind::PreVote).is_empty(),
         "asked at most so often"
     );
-    let out = a.step(Input::Reply(refusal(&a, &question, told(&a, false))));
+
+    let out = a.step(Input::Reply(refusal(&a, &probe, newer_start_report(&a, false))));
     assert!(alarmed(&out, Alarm::Outlived, "a"));
     assert!(a.node.is_amnesiac() && a.node.identity().amnesiac, "its disk counts for nothing");
     assert_eq!(acked(&a.heartbeat("b", 2)).0, Duration::ZERO, "no promise");
     assert_eq!(a.node.identity().disk, old);
+
     for _ in 0..13 {
         a.pass(HEARTBEAT);
         a.heartbeat("b", 2);
@@ -143,28 +152,30 @@ fn a_restored_image_gets_a_new_disk_id() {
     assert!(persist.afresh && persist.state.disk != old && persist.state.votes_above.is_none());
     let disk = a.node.identity().disk;
     assert_eq!((disk, a.node.is_amnesiac()), (persist.state.disk, true));
-    // Named as one that lost its disk, it votes in later terms, and not before every promise of its
-    // former lives is over.
+
+    // The new id is admitted like the replacement of a lost disk.
     let mut record = record_of("abc", 2, 2);
     record.members[0].disk = disk;
     let b = a.peer("b");
     a.ask(&b, 2, append_entries(Some(record), Some(id(2, 2))));
     assert!(!a.node.is_amnesiac());
-    let late = told(&a, false);
+
+    let late = newer_start_report(&a, false);
     let late = NewerStart { by: hustings::message::Instance { disk: old, ..late.by }, ..late };
     assert!(
-        requests(&say(&mut a, late), RequestKind::PreVote).is_empty(),
+        requests(&heartbeat_with(&mut a, late), RequestKind::PreVote).is_empty(),
         "what is said of the old disk is over"
     );
 }
 
-/// A twin that lives makes the earlier start stop, with a cause that a supervisor can act on.
+/// The stop has the cause `DuplicateNode`, which a supervisor can act on.
 #[test]
 fn the_earlier_of_two_running_clones_stops() {
     let mut a = abc().start();
-    let question = requests(&hint(&mut a, true), RequestKind::PreVote).swap_remove(0);
+    let probe = requests(&receive_report(&mut a, true), RequestKind::PreVote).swap_remove(0);
     assert_eq!(a.role(), Role::Follower, "one request stops nobody");
-    let out = a.step(Input::Reply(refusal(&a, &question, told(&a, true))));
+
+    let out = a.step(Input::Reply(refusal(&a, &probe, newer_start_report(&a, true))));
     assert!(alarmed(&out, Alarm::DuplicateNode, "a"));
     assert_eq!((a.role(), a.node.stopped()), (Role::Stopped, Some(StopCause::DuplicateNode)));
 }
@@ -174,39 +185,44 @@ fn the_earlier_of_two_running_clones_stops() {
 fn without_a_leader_the_disk_keeps_its_id_and_probes_for_a_running_clone() {
     let mut a = abc().start();
     let disk = a.node.identity().disk;
-    let asked = a.become_pre_candidate();
-    a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
+    let pre_votes = a.become_pre_candidate();
+
+    a.step(Input::Reply(refusal(&a, &pre_votes[0], newer_start_report(&a, false))));
     assert!(a.role() == Role::Follower && a.node.is_amnesiac());
+
     let out = a.wait(ET_MAX * 20);
     assert!(out.persist.is_none() && out.requests.len() == 20, "{out:?}");
     assert!(out.requests.iter().all(|it| it.body == RequestBody::PreVote { last: None }));
     assert_eq!(a.node.hard_state().disk, disk);
-    a.step(Input::Reply(refusal(&a, &out.requests[19], told(&a, true))));
+
+    a.step(Input::Reply(refusal(&a, &out.requests[19], newer_start_report(&a, true))));
     assert_eq!(a.node.stopped(), Some(StopCause::DuplicateNode));
 }
 
-/// A store that forgets counts its starts by the wall clock. Set back, it only has to count on from
-/// what the others know.
+/// A volatile member takes its incarnation from the wall clock. If that was set back, it continues
+/// above the incarnation that its peers know.
 #[test]
 fn an_outdated_volatile_member_raises_its_incarnation() {
     let mut a = abc().with(|setup| setup.config.volatile = true).start();
-    let asked = a.become_pre_candidate();
-    a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
+    let pre_votes = a.become_pre_candidate();
+
+    a.step(Input::Reply(refusal(&a, &pre_votes[0], newer_start_report(&a, false))));
     assert_eq!((a.node.identity().incarnation, a.node.is_amnesiac()), (Incarnation(10), false));
 }
 
-/// A member that refuses every heartbeat is told of, too.
+/// The leader raises an alarm for a member that refuses heartbeats because its timing differs.
 #[test]
 fn a_refused_heartbeat_is_reported() {
     let mut a = abc().start();
     a.lead();
-    let sample = a.round().swap_remove(0);
-    let mut reply = a.reply(&sample, 2, refused(Reason::Unsupported), ReplyBody::None);
+    let heartbeat = a.round().swap_remove(0);
+    let mut reply = a.reply(&heartbeat, 2, refused(Reason::Unsupported), ReplyBody::None);
     std::sync::Arc::make_mut(&mut reply.from).timing ^= 1;
+
     assert!(alarmed(&a.step(Input::Reply(reply)), Alarm::DifferentTiming, "b"));
 }
 
-/// An answer that is dropped is told.
+/// Each reason for dropping a reply has its own alarm.
 #[test]
 fn a_dropped_reply_is_reported() {
     type Change = fn(&mut Reply);
@@ -225,11 +241,12 @@ fn a_dropped_reply_is_reported() {
         (|reply| std::sync::Arc::make_mut(&mut reply.from).version = 0, Alarm::UnsupportedVersion),
         (|reply| reply.term = Term(u64::MAX), Alarm::AbsurdTerm),
     ];
+
     for (change, alarm) in changes {
         let mut a = abc().start();
         a.lead();
-        let sample = a.round().swap_remove(0);
-        let mut ack = a.ack_reply(&sample);
+        let heartbeat = a.round().swap_remove(0);
+        let mut ack = a.ack_reply(&heartbeat);
         change(&mut ack);
         assert!(alarmed(&a.step(Input::Reply(ack)), alarm, "b"), "{alarm:?}");
     }

@@ -1,4 +1,4 @@
-//! A service over HTTP that obeys the newest leader only.
+//! `FenceLayer`: an HTTP service that accepts requests only from the newest leader.
 
 use std::sync::Arc;
 
@@ -16,21 +16,21 @@ use tower_service::Service;
 #[derive(Clone)]
 struct Orders {
     begun: mpsc::UnboundedSender<u64>,
-    go_on: Arc<Notify>,
+    resume: Arc<Notify>,
 }
 
 async fn ship(Extension(fence): Extension<Fence>, State(orders): State<Orders>) -> &'static str {
     orders.begun.send(fence.get()).expect("the test listens");
-    orders.go_on.notified().await;
+    orders.resume.notified().await;
     "shipped"
 }
 
 fn service(newest: u64) -> (Router, mpsc::UnboundedReceiver<u64>, Arc<Notify>) {
-    let (begun, list) = mpsc::unbounded_channel();
-    let go_on = Arc::new(Notify::new());
-    let orders = Orders { begun, go_on: Arc::clone(&go_on) };
-    let door = FenceLayer::after(newest, "planner", "main");
-    (Router::new().route("/", post(ship)).with_state(orders).layer(door), list, go_on)
+    let (begun, begun_rx) = mpsc::unbounded_channel();
+    let resume = Arc::new(Notify::new());
+    let orders = Orders { begun, resume: Arc::clone(&resume) };
+    let fence_layer = FenceLayer::after(newest, "planner", "main");
+    (Router::new().route("/", post(ship)).with_state(orders).layer(fence_layer), begun_rx, resume)
 }
 
 fn order(baggage: &str) -> Request<Body> {
@@ -46,6 +46,7 @@ async fn ask(service: &Router, baggage: &str) -> Response<Body> {
 #[tokio::test]
 async fn a_missing_malformed_or_outdated_fence_is_refused() {
     let (service, mut begun, _) = service(4);
+
     for (baggage, status) in [
         ("", StatusCode::PRECONDITION_REQUIRED),
         ("user=alice", StatusCode::PRECONDITION_REQUIRED),
@@ -62,21 +63,24 @@ async fn a_missing_malformed_or_outdated_fence_is_refused() {
     assert!(begun.try_recv().is_err(), "none of them came through");
 }
 
-/// The old leader has asked, its request is handled slowly, and a newer one asks meanwhile: the two
-/// never act side by side, and afterwards the old one is refused.
+/// The requests of two leaders never run concurrently. Once the newer one has begun, the older
+/// fence is refused.
 #[tokio::test]
 async fn a_newer_fence_waits_for_the_running_request_of_an_older_one() {
-    let (service, mut begun, go_on) = service(0);
+    let (service, mut begun, resume) = service(0);
     let ask = |fence: u64| {
         let service = service.clone();
         tokio::spawn(async move {
             ask(&service, &format!("raft.fence.planner.main={fence}")).await.status()
         })
     };
+
     let old = [ask(1), ask(1)];
     assert_eq!([begun.recv().await, begun.recv().await], [Some(1), Some(1)]);
+
     let new = ask(2);
-    // On one thread, all that can go on has gone on by then.
+
+    // The runtime has one thread, so these yields let every runnable task finish its step.
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
@@ -84,12 +88,14 @@ async fn a_newer_fence_waits_for_the_running_request_of_an_older_one() {
         begun.try_recv().is_err(),
         "the newer leader acts while an order of the former one is open"
     );
-    go_on.notify_waiters();
+
+    resume.notify_waiters();
     for answer in old {
         assert_eq!(answer.await.expect("it ran"), StatusCode::OK);
     }
     assert_eq!(begun.recv().await, Some(2));
+
     assert_eq!(ask(1).await.expect("it ran"), StatusCode::CONFLICT);
-    go_on.notify_one();
+    resume.notify_one();
     assert_eq!(new.await.expect("it ran"), StatusCode::OK);
 }

@@ -15,52 +15,59 @@ use super::members::Members;
 use super::receiver::Receiver;
 use super::{By, to, to_failing};
 
-/// The default.
+/// The default heartbeat interval.
 const HEARTBEAT: Duration = Duration::from_millis(50);
-/// Ten seconds of them: the exports begin after five.
+/// Ten seconds of heartbeats, because exports begin only after five.
 const HEARTBEATS: u64 = 200;
 
-/// Heartbeats at followers under every kind of collector, in one run, every heartbeat a span.
+/// Prints the heartbeat intervals that followers see, with every heartbeat traced.
 #[test]
 #[ignore = "measures for minutes"]
 fn heartbeats_under_every_kind_of_collector() {
-    say("collector              by    p50 ms  p99 ms  max ms  shutdown s");
-    line("none", "", None);
+    print_line("collector              by    p50 ms  p99 ms  max ms  shutdown s");
+    measure("none", "", None);
     for by in [By::Grpc, By::Http] {
         let receiver = if by == By::Grpc { Receiver::grpc(None) } else { Receiver::http(None) };
-        line("good", name(by), Some(init(to(&receiver.address(), by)).expect("it is set up")));
+        measure(
+            "good",
+            protocol_name(by),
+            Some(init(to(&receiver.address(), by)).expect("it is set up")),
+        );
         for failure in Failure::ALL {
             let (collector, authority) = (Collector::start(failure), Authority::new());
             let guard = init(to_failing(&collector, by, &authority)).expect("it is set up");
-            line(&format!("{failure:?}"), name(by), Some(guard));
+            measure(&format!("{failure:?}"), protocol_name(by), Some(guard));
         }
     }
-    line("none, again", "", None);
+    measure("none, again", "", None);
 }
 
-fn name(by: By) -> &'static str {
+fn protocol_name(by: By) -> &'static str {
     if by == By::Grpc { "gRPC" } else { "HTTP" }
 }
 
-fn line(collector: &str, by: &str, guard: Option<Exporter>) {
+/// Runs a cluster with this exporter, and prints one row of the table.
+fn measure(collector: &str, by: &str, guard: Option<Exporter>) {
     let members = Members::start_with(guard.as_ref(), HEARTBEAT);
     members.wait_for_leader();
     let intervals = members.listen_to_heartbeats(HEARTBEATS);
     members.stop();
+
     let began = Instant::now();
     drop(guard);
-    let ended = began.elapsed().as_secs_f64();
-    let at = |percent: usize| {
+    let shutdown_secs = began.elapsed().as_secs_f64();
+
+    let percentile_ms = |percent: usize| {
         intervals[(intervals.len() * percent / 100).min(intervals.len() - 1)].as_secs_f64() * 1e3
     };
-    say(&format!(
-        "{collector:<22} {by:<5} {:6.2}  {:6.2}  {:6.2}  {ended:.2}",
-        at(50),
-        at(99),
-        at(100)
+    print_line(&format!(
+        "{collector:<22} {by:<5} {:6.2}  {:6.2}  {:6.2}  {shutdown_secs:.2}",
+        percentile_ms(50),
+        percentile_ms(99),
+        percentile_ms(100)
     ));
 }
 
-fn say(text: &str) {
+fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
