@@ -185,14 +185,14 @@ impl Service {
         spawn_isolated("hustings-work", leading.with_current_subscriber())?;
 
         // This does not wait for the work's thread, which may be stuck.
-        let was_asked = tokio::select! {
+        let was_told_to_stop = tokio::select! {
             () = self.elector.stopped() => self.elector.is_leaving(),
             () = &mut self.until => true,
         };
         self.close(StopReason::Shutdown).await;
 
         match last_error.try_recv() {
-            _ if !was_asked => Err(LeadError::Stopped.into()),
+            _ if !was_told_to_stop => Err(LeadError::Stopped.into()),
             Ok(error) => Err(LeadError::Work(error).into()),
             Err(_) => Ok(()),
         }

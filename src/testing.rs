@@ -265,7 +265,7 @@ impl TestCluster {
     /// Ends all partitions, and every other fault that was set on a single link.
     #[track_caller]
     pub fn heal(&self) {
-        self.check();
+        self.propagate_panic();
         self.network.heal_all();
     }
 
@@ -301,7 +301,7 @@ impl TestCluster {
             }
         }
         self.network.kill(&member.name);
-        self.check();
+        self.propagate_panic();
     }
 
     async fn wait_for_leader(&self, except: Option<&NodeId>) -> NodeId {
@@ -316,7 +316,7 @@ impl TestCluster {
                     None => leaders.extend(service.elector.leadership()),
                 }
             }
-            self.check();
+            self.propagate_panic();
             if let Some(lead) = leaders.iter().max_by_key(|lead| lead.fence().get()) {
                 return lead.node().clone();
             }
@@ -343,13 +343,13 @@ impl TestCluster {
             panic = self.host.panic.wait() => panic!("{panic}"),
             output = future => output,
         };
-        self.check();
+        self.propagate_panic();
         output
     }
 
     /// Raises the first panic of any member again, in the test.
     #[track_caller]
-    fn check(&self) {
+    fn propagate_panic(&self) {
         if let Some(panic) = self.host.panic.get() {
             panic!("{panic}");
         }
@@ -357,7 +357,7 @@ impl TestCluster {
 
     #[track_caller]
     fn member(&self, name: &str) -> &Member {
-        self.check();
+        self.propagate_panic();
         let Some(member) = self.members.iter().find(|member| member.name.as_str() == name) else {
             let last = self.members.len() - 1;
             panic!("no member is named {name:?}: the members are node-0 to node-{last}");
@@ -371,7 +371,7 @@ impl Member {
         lock(&self.service).clone()
     }
 
-    /// Its service, whose main loop may have returned.
+    /// Returns the service, even if its main loop has ended. `verb` is for the panic's message.
     #[track_caller]
     fn service(&self, verb: &str) -> Arc<Service> {
         match self.state() {
@@ -416,7 +416,7 @@ impl Drop for TestCluster {
         self.network_process.kill();
         self.members.iter().for_each(|member| self.network.kill(&member.name));
         if !std::thread::panicking() {
-            self.check();
+            self.propagate_panic();
         }
     }
 }

@@ -22,18 +22,18 @@ pub struct Backlog {
 impl Backlog {
     /// Sets the number of open tasks.
     pub fn set(&mut self, open: usize) {
-        let (open, to) = (i64::try_from(open).unwrap_or(i64::MAX), instruments());
+        let (open, metrics) = (i64::try_from(open).unwrap_or(i64::MAX), instruments());
         // A new provider's counter starts at zero.
-        let before = self.reported.take().filter(|(_, reported)| Arc::ptr_eq(reported, &to));
-        to.open.add(open - before.map_or(0, |(before, _)| before), &[]);
-        self.reported = Some((open, to));
+        let before = self.reported.take().filter(|(_, reported)| Arc::ptr_eq(reported, &metrics));
+        metrics.open.add(open - before.map_or(0, |(before, _)| before), &[]);
+        self.reported = Some((open, metrics));
     }
 }
 
 impl Drop for Backlog {
     fn drop(&mut self) {
-        if let Some((open, to)) = self.reported.take() {
-            to.open.add(-open, &[]);
+        if let Some((open, metrics)) = self.reported.take() {
+            metrics.open.add(-open, &[]);
         }
     }
 }

@@ -44,8 +44,8 @@ impl Content {
 
     /// Whether `value` has the structure that the conventions require for this kind of content.
     fn has_shape(self, value: &Value) -> bool {
-        let list_of = |is: fn(&Value) -> bool| {
-            value.as_array().is_some_and(|list| !list.is_empty() && list.iter().all(is))
+        let list_of = |is_item: fn(&Value) -> bool| {
+            value.as_array().is_some_and(|list| !list.is_empty() && list.iter().all(is_item))
         };
         match self {
             Content::Prompt | Content::Answer => list_of(is_message),

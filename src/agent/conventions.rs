@@ -280,7 +280,7 @@ const fn of_own(name: &'static str, says: &'static str) -> Attribute {
 }
 
 impl Origin {
-    fn shown(self) -> String {
+    fn label(self) -> String {
         match self {
             Origin::GenAi => format!("GenAI {GENAI_VERSION}"),
             Origin::General => format!("OpenTelemetry {GENERAL_VERSION}"),
@@ -300,7 +300,7 @@ pub fn page() -> String {
         );
         for Entry { name, origin, when, attributes } in entries {
             let _ =
-                writeln!(page, "| `{name}` | {} | {when} | {} |", origin.shown(), list(attributes));
+                writeln!(page, "| `{name}` | {} | {when} | {} |", origin.label(), list(attributes));
         }
     }
     let _ = writeln!(page, "\nAny span can have {} as well.", list(ANY_SPAN));
@@ -308,7 +308,7 @@ pub fn page() -> String {
     metric_rows(&mut page);
     page.push_str("\n## Attributes\n\n| name | defined by | meaning |\n|---|---|---|\n");
     for Attribute { name, origin, says } in ATTRIBUTES {
-        let _ = writeln!(page, "| `{name}` | {} | {says} |", origin.shown());
+        let _ = writeln!(page, "| `{name}` | {} | {says} |", origin.label());
     }
     page
 }
@@ -319,7 +319,7 @@ fn metric_rows(page: &mut String) {
     );
     page.push_str("|---|---|---|---|---|---|\n");
     for Metric { name, origin, instrument, unit, attributes, says, .. } in METRICS {
-        let (by, kind, attributes) = (origin.shown(), instrument.code(), list(attributes));
+        let (by, kind, attributes) = (origin.label(), instrument.code(), list(attributes));
         let _ = writeln!(page, "| `{name}` | {by} | {kind} | {unit} | {says} | {attributes} |");
     }
     page.push_str("\n| bucket upper bounds | metrics |\n|---|---|\n");
@@ -329,10 +329,10 @@ fn metric_rows(page: &mut String) {
     for Metric { buckets, .. } in METRICS {
         if !known.contains(buckets) {
             known.push(buckets);
-            let ends: Vec<String> = buckets.iter().map(ToString::to_string).collect();
-            let of = METRICS.iter().filter(|metric| metric.buckets == *buckets);
-            let of: Vec<&str> = of.map(|metric| metric.name).collect();
-            let _ = writeln!(page, "| {} | {} |", ends.join(", "), list(&of));
+            let bounds: Vec<String> = buckets.iter().map(ToString::to_string).collect();
+            let names = METRICS.iter().filter(|metric| metric.buckets == *buckets);
+            let names: Vec<&str> = names.map(|metric| metric.name).collect();
+            let _ = writeln!(page, "| {} | {} |", bounds.join(", "), list(&names));
         }
     }
 }

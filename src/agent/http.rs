@@ -23,7 +23,7 @@ use completion::Completion;
 use store::Store;
 
 /// The header by which a refused leader learns of the newer fence.
-const NEWEST: &str = "raft-fence";
+const NEWEST_FENCE_HEADER: &str = "raft-fence";
 
 /// A `tower` layer that admits only requests with the fencing token of a group's newest leader
 /// ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or any
@@ -183,14 +183,14 @@ impl FenceLayer {
         request.extensions_mut().insert(fence);
         request.extensions_mut().insert(Superseded(pass.superseded.clone()));
         // The body also fails when the client is gone, so that a truncated one never looks complete.
-        let body_ends = pass.superseded.child_token();
-        let body_has_failed = body::fail_on(&body_ends, request.body_mut());
+        let cancel_body = pass.superseded.child_token();
+        let body_has_failed = body::fail_on(&cancel_body, request.body_mut());
         let handler = inner.call(request);
         let holding_the_pass = async move {
             let _pass = pass;
             handler.await
         };
-        let response = Completion::of(holding_the_pass, body_ends).await?;
+        let response = Completion::of(holding_the_pass, cancel_body).await?;
 
         // A handler that failed because a newer leader cut off its body is answered with 409.
         let error = OutdatedFence { fence: fence.get(), newest: self.admission.newest() };
@@ -245,31 +245,31 @@ fn unfenced<A: From<String>>(error: &CarrierError) -> Response<A> {
         CarrierError::Missing { .. } => StatusCode::PRECONDITION_REQUIRED,
         _ => StatusCode::BAD_REQUEST,
     };
-    refusal(status, error.to_string())
+    text_response(status, error.to_string())
 }
 
 fn refused<A: From<String>>(error: OutdatedFence) -> Response<A> {
     let text = error.to_string();
     match error.kind() {
         FenceRefusal::Outdated => {
-            let mut response = refusal(StatusCode::CONFLICT, text);
-            response.headers_mut().insert(NEWEST, error.newest.into());
+            let mut response = text_response(StatusCode::CONFLICT, text);
+            response.headers_mut().insert(NEWEST_FENCE_HEADER, error.newest.into());
             response
         }
         FenceRefusal::Busy => unavailable(text),
         FenceRefusal::Implausible | FenceRefusal::WrongGroup => {
-            refusal(StatusCode::BAD_REQUEST, text)
+            text_response(StatusCode::BAD_REQUEST, text)
         }
     }
 }
 
 fn unavailable<A: From<String>>(text: String) -> Response<A> {
-    let mut response = refusal(StatusCode::SERVICE_UNAVAILABLE, text);
+    let mut response = text_response(StatusCode::SERVICE_UNAVAILABLE, text);
     response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     response
 }
 
-fn refusal<A: From<String>>(status: StatusCode, text: String) -> Response<A> {
+fn text_response<A: From<String>>(status: StatusCode, text: String) -> Response<A> {
     let mut response = Response::new(A::from(text + "\n"));
     *response.status_mut() = status;
     let text = HeaderValue::from_static("text/plain; charset=utf-8");

@@ -53,32 +53,32 @@ impl Progress {
 
     /// Counts a step's assignment to `worker`. The first one ends the scheduling delay.
     pub(super) fn award(&self, worker: &str) {
-        let (mut state, to) = (self.lock(), instruments());
-        to.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);
+        let (mut state, metrics) = (self.lock(), instruments());
+        metrics.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);
         if !std::mem::replace(&mut state.is_scheduled, true)
             && !state.is_retry
             && let Some(since) = state.until
         {
-            to.scheduling.record(elapsed(since), &[]);
+            metrics.scheduling.record(elapsed(since), &[]);
         }
-        state.account(&to);
+        state.record_phase(&metrics);
         state.with_workers += 1;
     }
 
     pub(super) fn answered(&self) {
         let mut state = self.lock();
-        state.account(&instruments());
+        state.record_phase(&instruments());
         state.with_workers = state.with_workers.saturating_sub(1);
     }
 
     /// Ends the measurement, and records the duration of the task.
     pub(super) fn report(&self, outcome: &str) {
-        let (mut state, to) = (self.lock(), instruments());
-        state.account(&to);
+        let (mut state, metrics) = (self.lock(), instruments());
+        state.record_phase(&metrics);
         state.until = None;
         if let Some(announced) = state.announced.take() {
             let outcome = KeyValue::new("agent.task.outcome", outcome.to_owned());
-            to.task.record(elapsed(announced), &[outcome]);
+            metrics.task.record(elapsed(announced), &[outcome]);
         }
     }
 
@@ -89,10 +89,10 @@ impl Progress {
 
 impl State {
     /// Adds the time since `until` to the current phase.
-    fn account(&mut self, to: &Instruments) {
+    fn record_phase(&mut self, metrics: &Instruments) {
         if let Some(until) = &mut self.until {
             let phase = if self.with_workers > 0 { "work" } else { "coordination" };
-            to.task_time.add(elapsed(*until), &[KeyValue::new("agent.task.phase", phase)]);
+            metrics.task_time.add(elapsed(*until), &[KeyValue::new("agent.task.phase", phase)]);
             *until = clock::wall();
         }
     }

@@ -62,7 +62,7 @@ impl Retry {
         Retry { first, longest, ..self }
     }
 
-    /// The number of lost attempts that are retried. The first may have had any cause.
+    /// The number of lost attempts to retry. At least one, since a loss may be an ordinary failover.
     pub(super) fn losses_max(self) -> u32 {
         self.retries.max(1)
     }

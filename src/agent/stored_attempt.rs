@@ -181,7 +181,7 @@ fn has_survived(start: Start, lead: &Leadership) -> bool {
     lost.term.0 == start.term && lost.cause == LossOfLeader::Resigned
 }
 
-/// Returns `None` if the step is to run without a turn of its own.
+/// Locks `running_steps`, exclusively if `is_alone`. `None` for a nested step, or after a timeout.
 async fn wait_for_turn(lead: &Leadership, is_alone: bool) -> Result<Option<Turn<'_>>, StepError> {
     if INSIDE_STEP.try_with(|()| ()).is_ok() {
         return Ok(None);

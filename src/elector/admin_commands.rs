@@ -14,8 +14,9 @@ use crate::types::{GroupId, NodeId};
 /// How long a membership change waits for a new leader to be exclusive, on top of one lease grant.
 const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// A trial renews its order, so these end its effects soon after it has ended or was killed.
+/// How long `Order::Trial` keeps the work here. Its sender repeats it for as long as it needs that.
 const TRIAL_PIN: Duration = Duration::from_secs(10);
+/// How long `Order::Trial` waits for a run to end before a handover.
 const TRIAL_WAIT: Duration = Duration::from_secs(2);
 
 /// Executes `order` in the group of `elector`. `is_named` is whether the operator named that group,
@@ -118,8 +119,8 @@ async fn transfer(
     })
 }
 
-/// Keeps the work on `member`, or gives it the work without cutting off a run. An obstacle is no
-/// refusal, because the trial waits for its end.
+/// Keeps the work on `member`, or gives it the work without cutting off a run. An obstacle is
+/// returned as a message and not as an error, because the sender repeats the order.
 async fn trial(elector: &Elector, member: &NodeId) -> String {
     let me = &elector.shared.handle.node;
     let clock = &elector.shared.clock;
@@ -131,7 +132,7 @@ async fn trial(elector: &Elector, member: &NodeId) -> String {
         return format!("{me} keeps its work");
     }
 
-    // The gate holds runs back, so ask it only for a move that can succeed.
+    // `may_move` delays new runs, so call it only for a handover that can succeed.
     if let Some(obstacle) = describe_obstacles(elector, Some(member)).await {
         return obstacle;
     }

@@ -80,8 +80,7 @@ pub struct ElectorBuilder {
     transport: Option<Arc<dyn AnyTransport>>,
     /// The custom transport is a `MemoryTransport`, so warnings about a network do not apply.
     is_in_memory: bool,
-    /// Why the built-in transport cannot use the addresses of the settings.
-    /// It comes with the code for a failed start.
+    /// The reason code and the message, if the built-in transport cannot use the given addresses.
     address_error: Option<(&'static str, String)>,
     observers: Vec<Box<dyn Observer>>,
     /// Clones of the application's telemetry, which outlast a driver that fails to start.

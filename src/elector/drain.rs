@@ -243,7 +243,7 @@ fn has_successor(state: &CollectiveState, since: Time, may_refuse: bool) -> bool
         target::candidates(state, None).filter(|other| heard_since(state, other, since));
     heard.any(|other| match Obstacle::of(state, other) {
         None => true,
-        // Such a member does try the work, if the drain happens anyway.
+        // It would still try the work, so it counts if the drain cannot be refused.
         Some(Obstacle::Unfit | Obstacle::Failed) => !may_refuse,
         Some(_) => false,
     })

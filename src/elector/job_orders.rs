@@ -17,7 +17,7 @@ use crate::status::{JobOrder, JobOrderStatus};
 use crate::types::NodeId;
 
 const ID_LEN_MAX: usize = 64;
-const BY_LEN_MAX: usize = 96;
+const OPERATOR_LEN_MAX: usize = 96;
 /// How long an order waits for a scheduler and its commit, on top of one lease grant.
 const COMMIT_WAIT: Duration = RETRY_MAX.saturating_mul(2);
 /// How long a committed order may take to reach a member that knows a leader.
@@ -113,7 +113,7 @@ impl Elector {
             match table.as_ref().and_then(|table| table.order(id)) {
                 Some(order) if !order.is_open() => return Ok(JobOrderStatus::new(order)),
                 None if self.leader().is_some() => {}
-                // The run goes on, or this member may be cut off from the order.
+                // Restart the wait: the order is open, or there is no leader to replicate it.
                 _ => deadline = clock.now() + REPLICATION_WAIT,
             }
             if clock.now() >= deadline {
@@ -136,12 +136,12 @@ impl Elector {
         let id = id.unwrap_or_else(|| format!("{:016x}", self.shared.clock.random()));
         let mut by = by.unwrap_or_else(|| "unnamed".to_owned());
         check_text("id", &id, ID_LEN_MAX)?;
-        check_text("operator", &by, BY_LEN_MAX)?;
+        check_text("operator", &by, OPERATOR_LEN_MAX)?;
 
         // The proven name comes first, so that the claimed one can neither imitate nor displace it.
         if let Some(name) = certified {
             by = format!("certificate {name}: {by}");
-            while by.len() > BY_LEN_MAX {
+            while by.len() > OPERATOR_LEN_MAX {
                 by.pop();
             }
         }
@@ -171,7 +171,7 @@ impl Elector {
             () = clock.sleep(COMMIT_WAIT + state.promise) => {}
         }
 
-        // Withdrawing drops the sender. If that lives on, another call's copy was withdrawn.
+        // Calls may share an id. This call's order was withdrawn only if its channel has closed.
         let is_withdrawn = orders.withdraw(&id);
         match reply.try_recv() {
             Ok(reply) => reply.map_err(JobOrderError::Refused),

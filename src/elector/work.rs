@@ -74,8 +74,8 @@ impl Elector {
         self.lead(work, &WorkEnd::Finished).await
     }
 
-    /// `finished` is the outcome of work that returns `Ok` while it leads. With
-    /// `FinishedUntilNextTerm`, this keeps the leadership, and waits for the next.
+    /// The loop of `while_leader`. `finished` is recorded if the work returns `Ok` while it leads.
+    /// With `FinishedUntilNextTerm`, the node keeps leading, and this waits for its next term.
     async fn lead<F, Fut>(&self, mut work: F, finished: &WorkEnd) -> Result<(), LeadError>
     where
         F: FnMut(Leadership) -> Fut,

@@ -262,8 +262,7 @@ impl Common {
         let id = self.next_request;
         self.next_request.0 += 1;
 
-        // If an outdated start of the receiver's disk was recently active, tell it of the newer
-        // one.
+        // If an outdated start of the receiver's disk was recently active, report the newer one.
         let newer_start = self.newer_start_of(&to);
         let from = self.identity.clone();
         self.out.requests.push(Request { from, to, id, term, body, newer_start });

@@ -279,8 +279,7 @@ impl Leader {
 
         if let ReplyBody::Append { promised, durable, willingness, .. } = reply.body {
             self.record_answer(common, reply, willingness, promised, durable);
-            // An *amnesiac* disk is not admitted yet. Note the record that it has stored, to tell
-            // it when that is committed.
+            // Note the record that an unadmitted disk has stored, to tell it of the commit.
             if answers_record && let Some(durable) = durable {
                 self.record_amnesiac(common, reply, durable);
             }

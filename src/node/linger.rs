@@ -2,7 +2,7 @@
 //! are stopped together, the work can then finish instead of losing its lease.
 //!
 //! The follower keeps asking the leader whether it may leave, with a pre-vote that has no record and
-//! term 0. Every transport and release carries that. The reason of the refusal is the answer:
+//! term 0. That needs no new message type. The reason of the refusal is the answer:
 //!
 //! | reason | meaning | the follower |
 //! |---|---|---|

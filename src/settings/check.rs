@@ -106,8 +106,8 @@ impl Settings {
         }
 
         // A single member has no port to protect unless `listen` is set.
-        let of_port = [("tls", "listen"), ("insecure", "listen")];
-        let mut needs = DEPENDENCIES.iter().chain(of_port.iter().filter(|_| self.single));
+        let port_keys = [("tls", "listen"), ("insecure", "listen")];
+        let mut needs = DEPENDENCIES.iter().chain(port_keys.iter().filter(|_| self.single));
         match needs.find(|(key, needed)| self.has(key) && !self.has(needed)) {
             Some((key, needed)) => {
                 let error = self.error(key, format!("it needs {needed}"));
@@ -167,6 +167,7 @@ impl Settings {
 
     /// Returns the valid name for `key`. Only single mode has a default.
     pub(super) fn name(&self, key: &str, given: Option<&str>) -> Result<String, SettingsError> {
+        // Without `listen`, the id must be among the peers, so an error suggests the first of them.
         let listed = self.peers.first().filter(|_| key == "id" && self.listen.is_none());
         let example = listed.map_or(example(key), |(id, _)| id);
         let name = given.or(self.single.then_some(SINGLE));
@@ -222,8 +223,9 @@ impl Settings {
             _ if self.statefulset.service.is_some() => {}
             (Some(listen), None) => peers.push((id.to_owned(), listen.clone())),
             (None, None) if !self.single => {
-                let (id_at, peers_at) = (self.source_of("id"), self.cite("peers"));
-                let problem = format!("it is required, as id {id} ({id_at}) is not in {peers_at}");
+                let (id_from, peers_from) = (self.source_of("id"), self.cite("peers"));
+                let problem =
+                    format!("it is required, as id {id} ({id_from}) is not in {peers_from}");
                 return Err(self.missing("listen", &problem));
             }
             _ => {}
@@ -257,9 +259,9 @@ impl Settings {
                 return invalid(format!("{other} and {peer} have the same address, {address}"));
             }
             if peer != id && listen.as_ref().is_some_and(|listen| same_socket(listen, address)) {
-                let (id_at, peers_at) = (self.source_of("id"), self.cite("peers"));
+                let (id_from, peers_from) = (self.source_of("id"), self.cite("peers"));
                 let problem = format!(
-                    "{address} is the address of {peer} in {peers_at}, but id is {id} ({id_at})"
+                    "{address} is the address of {peer} in {peers_from}, but id is {id} ({id_from})"
                 );
                 let error = self.error("listen", problem);
                 return Err(error.advise("Give each member its own address, or set", "id", peer));
@@ -304,7 +306,7 @@ pub(super) fn example(key: &str) -> &'static str {
 
 /// Whether two addresses certainly lead to one socket. No name is resolved.
 fn same_socket(one: &str, other: &str) -> bool {
-    let plain = |address: &str| {
+    let host_and_port = |address: &str| {
         let address = address.trim_start_matches("http://").trim_end_matches('/');
         let (host, port) = address.rsplit_once(':')?;
         let host = match host.to_ascii_lowercase() {
@@ -313,5 +315,5 @@ fn same_socket(one: &str, other: &str) -> bool {
         };
         Some((host, port.parse::<u16>().ok()?))
     };
-    plain(one).is_some_and(|one| Some(one) == plain(other))
+    host_and_port(one).is_some_and(|one| Some(one) == host_and_port(other))
 }

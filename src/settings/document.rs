@@ -1,9 +1,5 @@
 //! `Deserialize` and `Serialize` for [`Settings`]. Errors are raised while their key is read, so
 //! that the format can add the line number.
-//!
-//! Both directions use the list of keys in `keys.rs`. A key's name is a dotted path, such as
-//! `timing.promise`, whose first part is a *table* (a nested map). `Key::named` also accepts
-//! aliases, and `Key::in_table` returns the first key of a table, if there is such a table.
 
 use std::fmt;
 
@@ -84,17 +80,17 @@ impl<'de> Visitor<'de> for Entry<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<(), A::Error> {
-        while let Some(name) = table.next_key_seed(NameIn(&self.name))? {
+        while let Some(name) = table.next_key_seed(KeyInTable(&self.name))? {
             table.next_value_seed(Entry { settings: self.settings, name })?;
         }
         Ok(())
     }
 }
 
-/// Reads a key of this table, and returns its whole name.
-struct NameIn<'a>(&'a str);
+/// Reads a key of the named table, and returns its dotted path, such as `timing.promise`.
+struct KeyInTable<'a>(&'a str);
 
-impl<'de> DeserializeSeed<'de> for NameIn<'_> {
+impl<'de> DeserializeSeed<'de> for KeyInTable<'_> {
     type Value = String;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {

@@ -50,7 +50,7 @@ impl Settings {
         let mut ours: BTreeMap<String, OsString> = ours.collect();
         ours.retain(|_, value| !trim_and_unquote(&value.to_string_lossy()).is_empty());
 
-        // `hustings run` sets these for its child.
+        // A child of `hustings run` inherits CLUSTER and NODE, which must not override its settings.
         let is_child = ours.contains_key("FENCE") || ours.contains_key("SOCKET");
         let mut set_by = BTreeMap::new();
         for (name, value) in &ours {

@@ -84,7 +84,7 @@ impl SettingsError {
 
     /// Appends `value` as an example of a valid value.
     pub(super) fn suggest(mut self, value: &str) -> SettingsError {
-        // The text quotes the wrong value. An example could reverse what stands before its comment.
+        // The value has a comment, as in `false # why`. An example could contradict the value.
         if matches!(self.origin, Source::Variable(_)) && self.text.contains('#') {
             self.text += ". Remove the # and the text after it";
             return self;

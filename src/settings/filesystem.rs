@@ -1,8 +1,4 @@
 //! Checks the data directory and the journal's path. Nothing is written.
-//!
-//! `Member` has the validated names of the cluster and the node. `error` blames a key, `suggest`
-//! and `advise` add a value to set, and `cite` names a key with its source. The setting `single`
-//! runs a cluster of one member.
 
 use std::path::Path;
 
@@ -66,7 +62,8 @@ impl Settings {
         let Some(file) = &self.journal else { return Ok(()) };
         let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
         let parent = parent.unwrap_or(Path::new("."));
-        // The data directory is created first.
+
+        // The start creates the data directory and its parents before it opens the journal.
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
         let will_be_created = |path: &Path| {
             !path.exists()

@@ -16,7 +16,9 @@ pub struct Key {
     pub default: &'static str,
     /// A one-line description.
     pub meaning: &'static str,
+    /// Parses a value, and assigns it to the key's field.
     pub(super) read: fn(&mut Settings, &Value) -> Result<(), String>,
+    /// Returns the field as JSON, or `None` if it is unset.
     pub(super) write: fn(&Settings) -> Option<serde_json::Value>,
 }
 
@@ -168,6 +170,7 @@ impl Key {
         KEYS.iter().find(|key| normalize(key.name) == name)
     }
 
+    /// Returns the first key of a table such as `timing`, or `None` if there is no such table.
     pub(super) fn in_table(table: &str) -> Option<&'static Key> {
         KEYS.iter().find(|key| key.name.split_once('.').is_some_and(|(own, _)| own == table))
     }

@@ -27,7 +27,7 @@ impl Settings {
         let (host, port) = plain.rsplit_once(':').unwrap_or_default();
         let port = port.parse().unwrap_or(STATEFULSET_PORT);
         let everywhere = if self.insecure || self.tls.is_some() { "0.0.0.0" } else { "127.0.0.1" };
-        let (remedy, other) = match error.kind() {
+        let (remedy, suggested) = match error.kind() {
             ErrorKind::AddrInUse | ErrorKind::PermissionDenied => {
                 let is_free =
                     |port: &u16| std::net::TcpListener::bind(format!("{host}:{port}")).is_ok();
@@ -40,7 +40,7 @@ impl Settings {
         };
         let mut error = self.error(key, format!("cannot listen on {address}: {error}"));
         error.reason = "transport";
-        Err(error.advise(remedy, "listen", &other))
+        Err(error.advise(remedy, "listen", &suggested))
     }
 
     /// Checks every address, and returns how connections are protected.
@@ -55,12 +55,13 @@ impl Settings {
         };
         #[cfg(feature = "tls-no-provider")]
         let security = self.certificates(member)?.map_or(security, Security::Tls);
+
         let service = self.statefulset.service.iter();
-        let pod =
+        let pod_address =
             service.map(|service| format!("{}.{service}:{}", member.id, self.statefulset_port()));
         let addresses = (self.listen.iter().map(|address| ("listen", address.clone())))
             .chain(self.peers.iter().map(|(_, address)| ("peers", address.clone())))
-            .chain(pod.map(|address| ("statefulset.service", address)));
+            .chain(pod_address.map(|address| ("statefulset.service", address)));
         for (key, address) in addresses {
             if transport == TransportKind::Custom && key != "listen" {
                 continue;

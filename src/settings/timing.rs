@@ -28,7 +28,7 @@ impl Settings {
         pause.filter(|pause| !pause.is_zero())
     }
 
-    /// Warns if a key has turned the default tolerance off, and the lease now bears less.
+    /// Warns if a key has turned the default tolerance off, and only shorter pauses are survived.
     pub(super) fn warn_of_lost_tolerance(&self) {
         let Some(key) = LEASE_KEYS.into_iter().find(|key| self.has(key)) else { return };
         let is_short = self.derived_timing().is_ok_and(|it| it.tolerated_pause() < TOLERATE_PAUSES);

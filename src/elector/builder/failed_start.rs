@@ -35,7 +35,7 @@ impl ElectorBuilder {
         started
     }
 
-    /// Ignores its own errors, because the caller has one to return.
+    /// Reports `StartFailed` for each group. Ignores its own errors: the caller has one to return.
     pub(crate) async fn record_failed_start(mut self, reason: &'static str, error: &str) {
         let error = error_text::without_middle(error, ERROR_LEN_MAX).to_string();
         let clock = self.clock.clone();
@@ -45,13 +45,13 @@ impl ElectorBuilder {
             lock = lock_directory(&directory, &clock).await;
         }
 
-        // The stored names come first, because a wrong name may be what has failed.
+        // Prefer the stored names to the configured ones, which may have caused the failure.
         if lock.is_none() || members.is_empty() {
             members = Vec::from_iter(self.configured_member());
         }
 
-        let default = self.journal_space.as_ref().map(|space| space.current());
-        let file = self.journal.as_deref().or(default);
+        let default_file = self.journal_space.as_ref().map(|space| space.current());
+        let file = self.journal.as_deref().or(default_file);
         let limit = self.journal_limit();
         if lock.is_none()
             || !file.is_some_and(|file| journal::takes_failed_start(file, limit, &error))
@@ -60,7 +60,7 @@ impl ElectorBuilder {
             self.journal_space = None;
         }
 
-        // A start with a wrong limit must not rotate the history away.
+        // Turn rotation off, or a wrongly configured limit could delete the journal's history.
         self.journal_bytes_max = Some(u64::MAX);
         self.observers = std::mem::take(&mut self.own_telemetry);
         self.has_default_telemetry &= self.observers.is_empty();
@@ -126,7 +126,7 @@ fn identity(cluster: ClusterId, node: NodeId) -> Identity {
     Identity { incarnation: Incarnation(0), ..Identity::of(&config, &state, StartId(0)) }
 }
 
-/// Waits a moment, because the storage of the failed start may still be closing.
+/// Locks the data directory. Retries briefly, as the failed start's storage may still be closing.
 async fn lock_directory(directory: &Path, clock: &Clock) -> Option<LockedFile> {
     let deadline = clock.now() + FORK_LOCK_WAIT;
     loop {

@@ -23,7 +23,7 @@ pub(super) fn risky_settings(config: &Config) {
 
 /// Logs the grace period that the platform must allow, if the usual 30 s are too few.
 pub(super) fn time_to_stop(drain_limit: Duration, tolerance: Option<Duration>) {
-    // An unanswered handover, a hung disk, and a stuck collector or log.
+    // The margin covers an unanswered handover, a hung disk, and a stuck collector or log.
     let longer_pauses = tolerance.unwrap_or_default().saturating_sub(TOLERANCE_RECOMMENDED);
     let needed = drain_limit.saturating_add(Duration::from_secs(20) + longer_pauses * 3);
 

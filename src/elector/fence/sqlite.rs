@@ -15,6 +15,7 @@ pub(super) async fn fence(
     if resource.wait_max.is_some() {
         return Err(Misuse("SQLite has no wait_max. Set the connection's busy_timeout"));
     }
+    // Check the caller: `fetch` must return rows, and `BEGIN` fails inside an open transaction.
     if db.fetch("SELECT 'text'".into()).await.map_err(Database)?.is_none() {
         return Err(NO_RESULT);
     }
@@ -38,6 +39,7 @@ pub(super) async fn fence(
         return Ok(());
     }
 
+    // The token was refused: it is either below the stored one, or too far above it.
     let newer =
         format!("SELECT resource FROM raft_fence WHERE resource = {name} AND newest > {token}");
     let reason = match db.fetch(newer).await.map_err(Database)? {
@@ -47,8 +49,8 @@ pub(super) async fn fence(
     Err(resource.refused(lead, reason))
 }
 
-/// Creates the table only if it is missing. Looking for it first would begin a read, after which
-/// SQLite does not wait for the write lock.
+/// Runs `statement`, and returns whether it changed a row. A missing table is created only after
+/// the error: looking first would begin a read, after which SQLite does not wait for the write lock.
 async fn changes_row(
     db: &mut impl Fetch,
     statement: String,

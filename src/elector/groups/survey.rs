@@ -1,9 +1,5 @@
 //! Collects the state of this member's groups (independent elections), and finds the members that
 //! each group's leadership may move to. It asks only the local event loop, and sends no message.
-//!
-//! `balancer.rs` uses the result. Each `GroupReport` (`driver/policy/spread.rs`) has a group's view
-//! of all members in `state`, where `state.who.node` is this member. An `Obstacle` is a reason why
-//! a member cannot take over the work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +8,8 @@ use crate::driver::{Caller, Command, Handle, Obstacle, target};
 use crate::message::Willingness;
 use crate::types::{NodeId, Time};
 
-/// The most questions in the event loop's mailbox, so that a survey delays no heartbeat.
-const QUESTIONS_MAX: usize = 32;
+/// The most requests in the event loop's mailbox, so that a survey delays no heartbeat.
+const PENDING_MAX: usize = 32;
 
 /// The reports of a member's running groups, by their index.
 pub(super) struct Survey(BTreeMap<usize, GroupReport>);
@@ -27,12 +23,12 @@ impl Survey {
         };
 
         let mut reports = BTreeMap::new();
-        for (batch, handles) in groups.chunks(QUESTIONS_MAX).enumerate() {
+        for (batch, handles) in groups.chunks(PENDING_MAX).enumerate() {
             let pending: Vec<_> = handles.iter().map(ask).collect();
             for (offset, report) in pending.into_iter().enumerate() {
                 // A group that has stopped does not answer.
                 if let Ok(report) = report.await {
-                    reports.insert(batch * QUESTIONS_MAX + offset, report);
+                    reports.insert(batch * PENDING_MAX + offset, report);
                 }
             }
         }
