@@ -25,9 +25,9 @@ pub(crate) const VERSION: u64 = 1;
 /// The bounds of the wait before a retry, which doubles. Readers need them to tell what is overdue.
 pub(crate) const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(300);
-/// The longest time that a last attempt is kept for another member.
+/// The longest time that a run's last attempt is delayed so that another member can make it.
 pub(crate) const MOVE_WAIT_MAX: Duration = Duration::from_secs(3600);
-/// The longest time that a job which keeps crashing waits for one of its victims.
+/// The longest time that a job which keeps crashing waits for a crashed member to return.
 pub(crate) const VICTIM_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Fields that a later release added, which are written back unchanged.

@@ -137,8 +137,7 @@ impl Calls {
                 }
             }
 
-            // Only a pre-vote has a timer. It stays open past its deadline, to measure a late
-            // reply.
+            // Only a pre-vote has a timer. It outlasts its deadline, to measure a late reply.
             let limit = if timer.is_some() { deadline * LATE_REPLY_FACTOR } else { deadline };
             let mut call = pin!(transport.call(request, context, limit));
             let result = clock.timeout(deadline + GRACE, call.as_mut()).await;

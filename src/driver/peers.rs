@@ -113,8 +113,7 @@ impl Peer {
     }
 }
 
-/// Returns each member and whether it votes: from the latest record, or else from the
-/// configuration.
+/// Returns each member and whether it votes, from the latest record or else the configuration.
 pub(super) fn members(node: &Node) -> impl Iterator<Item = (&NodeId, bool)> + Clone {
     let record = node.hard_state().record.as_ref();
     let configured = if record.is_none() { &node.config().members[..] } else { &[] };

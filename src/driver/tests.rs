@@ -108,12 +108,12 @@ async fn next(mailbox: &mut Mailbox) -> Option<Mail> {
 }
 
 /// Reports how many states each save holds, and waits for a permission before it saves.
-struct Gated {
+struct GatedStorage {
     saves: mpsc::Sender<usize>,
     gate: Arc<Mutex<mpsc::Receiver<()>>>,
 }
 
-impl Storage for Gated {
+impl Storage for GatedStorage {
     fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
         Ok(None)
     }
@@ -138,7 +138,7 @@ async fn waiting_writes_share_one_sync() {
     let (saves, saved) = mpsc::channel();
     let (open, gate) = mpsc::channel();
     open.send(()).expect("the recovery's save");
-    let storage = Gated { saves, gate: Arc::new(Mutex::new(gate)) };
+    let storage = GatedStorage { saves, gate: Arc::new(Mutex::new(gate)) };
     let started = Writer::start(
         Box::new(storage),
         vec![config("g", "a", &["a"])],
@@ -197,7 +197,7 @@ async fn waiting_writes_share_one_sync() {
     assert!(writer.finish().await);
 }
 
-/// A storage whose first `verify` reports a deleted directory.
+/// A storage whose first `verify` reports a deleted directory. The field says that it has.
 #[cfg(feature = "sim")]
 struct LostStorage(bool);
 

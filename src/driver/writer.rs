@@ -221,7 +221,7 @@ async fn serve(
         writes: (0..configs.len()).map(|group| (group, WriteId(0))).collect(),
         hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
     };
-    latest.check(|| storage.settle(), SETTLE, mail, clock).await;
+    latest.check(|| storage.settle(), SETTLE_FAILED, mail, clock).await;
 
     let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
     // The number of batches saved since the second copy was last written.
@@ -249,7 +249,7 @@ async fn serve(
         }
 
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
-            latest.check(|| storage.settle(), SETTLE, mail, clock).await;
+            latest.check(|| storage.settle(), SETTLE_FAILED, mail, clock).await;
             unsettled = 0;
             if waiting.is_none() {
                 waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
@@ -285,7 +285,7 @@ async fn next_job(
 
         queue.save_drains(storage, mail);
         let began = clock.now();
-        latest.check(|| storage.verify(), VERIFY, mail, clock).await;
+        latest.check(|| storage.verify(), VERIFY_FAILED, mail, clock).await;
         mail.send(Mail::DiskCheck(DiskCheck::Took(clock.now().since(began))));
     }
 }
@@ -296,7 +296,7 @@ async fn next_job(
 async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
-    watch: impl Fn() -> Arc<RunningCheck>,
+    watch: impl Fn() -> Arc<HangWatch>,
     clock: &Clock,
 ) -> Vec<Completion> {
     let mut answered = Vec::new();
@@ -324,8 +324,8 @@ async fn save(
     answered
 }
 
-const SETTLE: &str = "the second copy of the state could not be written";
-const VERIFY: &str = "the periodic storage check failed";
+const SETTLE_FAILED: &str = "the second copy of the state could not be written";
+const VERIFY_FAILED: &str = "the periodic storage check failed";
 
 /// The id of each group's latest write. A failed check is reported as a failure of those writes.
 struct LatestWrites {
@@ -356,15 +356,15 @@ impl LatestWrites {
     }
 
     /// Reports a hang unless the result is dropped within `hang_max`.
-    fn watch(&self, mail: &MailSender, clock: &Clock) -> Arc<RunningCheck> {
-        let running = Arc::new(RunningCheck {
+    fn watch(&self, mail: &MailSender, clock: &Clock) -> Arc<HangWatch> {
+        let running = Arc::new(HangWatch {
             hang_max: self.hang_max,
             has_hung: AtomicBool::new(false),
             mail: mail.clone(),
         });
         // A simulated call returns at once.
         if clock.is_real() {
-            let watched: Weak<RunningCheck> = Arc::downgrade(&running);
+            let watched: Weak<HangWatch> = Arc::downgrade(&running);
             watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
         running
@@ -372,13 +372,13 @@ impl LatestWrites {
 }
 
 /// A running check or write. A hang blocks the thread, so the watchdog reports it.
-struct RunningCheck {
+struct HangWatch {
     hang_max: Duration,
     has_hung: AtomicBool,
     mail: MailSender,
 }
 
-impl Watched for RunningCheck {
+impl Watched for HangWatch {
     /// Called on the watchdog's thread if the operation outlasts `hang_max`.
     fn check(&self, _: Time) -> Time {
         self.has_hung.store(true, Ordering::Relaxed);
@@ -388,7 +388,7 @@ impl Watched for RunningCheck {
 }
 
 /// The watchdog holds a reference while it reports the hang, so this cannot overtake that report.
-impl Drop for RunningCheck {
+impl Drop for HangWatch {
     fn drop(&mut self) {
         if *self.has_hung.get_mut() {
             self.mail.send(Mail::DiskCheck(DiskCheck::Resumed));

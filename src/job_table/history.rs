@@ -32,15 +32,16 @@ pub(crate) struct Loss {
 }
 
 impl Entry {
-    /// The last success. `None` also if an older release may have had a later one.
+    /// Returns the last success, or `None` if it is unknown. A leader of release 0.1.2 does not
+    /// update `success`, so that field is trusted only if no such leader can have had a later one.
     pub(crate) fn last_success(&self) -> Option<Success> {
-        let is_current = self.due.is_none() || self.attempt_details().is_some();
+        let is_up_to_date = self.due.is_none() || self.attempt_details().is_some();
         match (self.outcome, self.success) {
-            (_, Some(success)) if is_current || Some(success.due) == self.due => Some(success),
+            (_, Some(success)) if is_up_to_date || Some(success.due) == self.due => Some(success),
             (Some(Outcome::Succeeded), _) => {
                 Some(Success { due: self.due?, term: self.term, at: self.at?, ran_ms: None })
             }
-            // The older release has only retried a run that this one began.
+            // An older release has retried the last run, but has not begun or completed a run.
             _ if self.run_details().is_some() => self.success,
             // A full table drops the details of a run that this release has recorded as lost.
             _ if self.lost.iter().any(|loss| Some(loss.due) == self.due) => self.success,

@@ -59,7 +59,8 @@ pub(crate) struct RunDetails {
     pub(crate) victims: Vec<NodeId>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) cancelled: bool,
-    /// If set, `Entry::gave_up` only prevents retries, and `gave_up` below has the true value.
+    /// The run was closed without giving up, as by a cancellation. `Entry::gave_up` then names it
+    /// only to prevent retries, and `gave_up` below holds the last run that did give up.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) excused: bool,
     #[serde(skip_serializing_if = "is_default")]

@@ -16,8 +16,8 @@ use crate::elector::{Leadership, WorkFailure};
 use crate::job_table::{Outcome, Reason, WallTime};
 use crate::types::{Time, TraceContext};
 
-/// A run without a limit may hang too, so it delays the handover for a stuck attempt only this long.
-const SPARE_LIMIT: Duration = Duration::from_secs(300);
+/// How long a run without a timeout, which may hang too, delays the handover for a stuck attempt.
+const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
@@ -150,7 +150,7 @@ impl Running {
         }
 
         // The watchdog thread moves leadership if the job blocks the scheduler's thread too.
-        let backstop = match limit {
+        let watchdog_timeout = match limit {
             Some(Limit::Duration(limit) | Limit::Silence(limit)) => {
                 Some((limit.saturating_add(lead.session.cancel_limit()), OnStall::HandOver))
             }
@@ -171,9 +171,10 @@ impl Running {
             job,
             name,
             on_handover,
-            backstop,
+            watchdog_timeout,
             silence_limit,
         )?;
+
         let session = owner.session().clone();
         let attempt = Attempt {
             job: start.job,
@@ -211,14 +212,15 @@ impl Running {
 
     /// Whether the handover for another attempt, which got stuck at `stuck_at`, waits for this one.
     ///
-    /// Waiting for every later run could go on for ever. Such a run gets the drain limit, as in a
-    /// deploy. Its retry starts before anything is stuck on the next leader, and so is spared.
-    pub(super) fn is_spared(&self, stuck_at: Time, now: Time) -> bool {
+    /// A run that began after `stuck_at` is awaited only on its last attempt, or the wait might
+    /// never end. Otherwise it gets the drain limit, and its retry starts on the next leader before
+    /// anything is stuck there.
+    pub(super) fn delays_handover(&self, stuck_at: Time, now: Time) -> bool {
         let (Stage::Running { since }, Some(_)) = (self.stage, self.start.due) else {
             return false;
         };
 
-        let is_recent = now.since(stuck_at) < SPARE_LIMIT;
+        let is_recent = now.since(stuck_at) < HANDOVER_DELAY_MAX;
         if since <= stuck_at {
             is_recent || self.limit.is_some()
         } else {
@@ -321,6 +323,7 @@ impl Running {
             None if outcome == Outcome::Interrupted => self.interruption().map(str::to_owned),
             None => None,
         };
+
         let is_late = has_returned && !is_continuous && outcome != Outcome::Succeeded;
         let is_unseen = self.stuck_since().is_some();
         let has_died = failure.as_ref().is_some_and(WorkFailure::is_death);

@@ -67,27 +67,26 @@ impl Risk {
     /// Whether this attempt must wait for another, which has run for `elapsed`. If this is a
     /// retry, it has `waited` so far.
     pub(super) fn waits_for(self, running: Risk, elapsed: Duration, waited: Duration) -> bool {
-        let has_turn = elapsed < TURN_MAX;
+        let other_has_turn = elapsed < TURN_MAX;
 
         // Two scheduled suspects do not overlap, so that the next crash hits only one. If either
         // has no attempt to spare, the wait outlasts `TURN_MAX`.
         if self.suspicion >= Suspicion::Once && running.suspicion >= Suspicion::Once {
-            return has_turn || self.is_last_attempt || running.is_last_attempt;
+            return other_has_turn || self.is_last_attempt || running.is_last_attempt;
         }
 
-        // A continuous job never ends its turn early, so a frequent job would miss its next run.
+        // A continuous job uses all of `TURN_MAX`, in which a frequent job would miss a run.
         if running.suspicion == Suspicion::Continuous && elapsed >= self.period / 2 {
             return false;
         }
 
-        // Another job's last attempts may follow each other without a gap.
+        // Limit the total wait, since other jobs' last attempts may follow each other forever.
         let gives_way = self.avoids(running) && waited < TURN_MAX;
-        has_turn && (gives_way || running.avoids(self))
+        other_has_turn && (gives_way || running.avoids(self))
     }
 
-    /// Whether this job has crashed repeatedly, and so must not overlap with `other`: an
-    /// interrupted continuous job may be the real cause, and a last attempt would be lost in the
-    /// next crash.
+    /// Whether this job has crashed repeatedly, and must not overlap with `other`: a continuous
+    /// suspect may be the real cause, and a last attempt would be lost in the next crash.
     fn avoids(self, other: Risk) -> bool {
         self.suspicion == Suspicion::Repeated
             && (other.suspicion == Suspicion::Continuous || other.is_last_attempt)

@@ -22,7 +22,7 @@ pub(super) fn info(session: &Session, text: String) {
     });
 }
 
-/// `job report (due 2026-01-01T02:30:00Z, attempt 2)`
+/// Names an attempt, as in `job report (due 2026-01-01T02:30:00Z, attempt 2)`.
 pub(super) fn describe(job: &str, due: Option<WallTime>, attempt: u32) -> String {
     match due {
         Some(due) => format!("job {job} (due {due}, attempt {attempt})"),
@@ -128,7 +128,7 @@ pub(super) fn dropped_jobs(session: &Session, table: &Table, plan: &Plan) {
     }
 }
 
-/// Warns of a run without a timeout, if no other will soon be overdue behind it.
+/// Warns if a job without a timeout is due so rarely that a hang would long go unnoticed.
 pub(super) fn unlimited_run(session: &Session, job: &super::plan::Spec) {
     if job.schedule.as_ref().is_some_and(super::plan::is_always_rare) {
         let text = format!(

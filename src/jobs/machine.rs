@@ -160,7 +160,7 @@ pub(super) struct Report {
 }
 
 impl Machine {
-    /// A stuck job starts no attempt. It has a handover of its own, so it is no reason for a `Move`.
+    /// Marks a job as stuck or not. Clears its failure streak: a stuck job has its own handover.
     pub(super) fn set_stuck(&mut self, job: usize, is_stuck: bool) {
         self.slots[job].is_stuck = is_stuck;
         self.slots[job].streak = None;
@@ -171,7 +171,7 @@ impl Machine {
         std::mem::take(&mut self.is_dirty).then(|| self.table.encode())
     }
 
-    /// The time until the next job becomes ready. A job that is ready now waits for an event.
+    /// The time until the next job becomes ready. Ignores jobs that are ready but held back.
     pub(super) fn next_ready_in(&self, now: Now) -> Option<Duration> {
         let waits = self.jobs().filter_map(|(slot, entry)| Some(slot.next_start(entry, now)?.1));
         waits.filter(|wait| !wait.is_zero()).min()
@@ -242,7 +242,7 @@ impl Slot {
 }
 
 impl Lane {
-    /// The lane whose turn it is. A run that has begun finishes first, and else the earlier one.
+    /// The lane of the next attempt: that of an unfinished run, or else the one that was due first.
     fn next(entry: &Entry) -> Option<Lane> {
         let is_paused = entry.paused.is_some();
         let Some(ordered) = &entry.ordered else { return (!is_paused).then_some(Lane::Schedule) };

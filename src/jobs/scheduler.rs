@@ -325,7 +325,7 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Only another process can retry a stuck attempt.
+    /// Hands over, or records a deferred hang: only another process can retry a stuck attempt.
     fn hand_over_if_stuck(&self, now: Now) {
         let session = &self.lead.session;
         let stuck = self.stuck_attempt(now);
@@ -345,11 +345,11 @@ impl<'a> Scheduler<'a> {
         let stuck = self.running.values().filter_map(|it| Some((it.stuck_since()?, it)));
         let (stuck_at, stuck) = stuck.min_by_key(|(since, _)| *since)?;
 
-        let must_wait = self.running.values().any(|it| it.is_spared(stuck_at, now.monotonic));
+        let must_wait = self.running.values().any(|it| it.delays_handover(stuck_at, now.monotonic));
         (!must_wait).then(|| (stuck_at, name_attempt(self.plan, stuck, stuck.timeout_failure())))
     }
 
-    /// Returns whether no attempt is left to wait for. Waiting for stuck ones would stop all jobs.
+    /// Returns whether the drain is over. Stuck attempts are abandoned, or no job would run again.
     fn finish_drain(&self) -> bool {
         if self.running.values().any(|running| running.stuck_since().is_none()) {
             return false;

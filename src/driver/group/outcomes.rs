@@ -33,8 +33,7 @@ impl Waiter {
             }
             Waiter::Change { lease, change, node, caller } => caller
                 .answer_if_decided(change_outcome(group, lease.as_ref(), *change, node, events)),
-            // A change of a member's address is complete once the record proclaimed with it
-            // commits.
+            // An address change is complete once the record proclaimed with it commits.
             Waiter::Move { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
                 let ended = |_| MembershipError::LeadershipEnded;

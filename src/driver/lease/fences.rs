@@ -1,4 +1,5 @@
-//! The resources that one attempt or one run of the work has entered.
+//! Remembers the PostgreSQL resources whose fence an attempt or a run of the work has entered, so
+//! that later transactions can share the lock. Also names the blocker in timeout errors.
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -9,11 +10,11 @@ use std::time::Duration;
 use crate::observer::WorkFailure;
 use crate::types::Time;
 
-/// Forgetting a resource only costs another entry.
+/// At this size `entered` is cleared, which only makes the work enter its fences again.
 const ENTERED_MAX: usize = 10_000;
-/// After this, a session that held row locks may be doing something else.
+/// How long `blockers` is trusted. Later, those database sessions may be doing something else.
 const BLOCKERS_LIFETIME: Duration = Duration::from_secs(30);
-const SOURCES_MAX: usize = 16;
+const ERROR_CHAIN_MAX: usize = 16;
 /// PostgreSQL's code for a statement that has timed out.
 const TIMED_OUT: &str = "57014";
 
@@ -35,7 +36,7 @@ pub(crate) enum FenceEntry<'a> {
     Begun(Entering<'a>),
 }
 
-/// If it is dropped without `complete`, the next transaction enters.
+/// An entry in progress. If it is dropped without `complete`, the next transaction enters.
 pub(crate) struct Entering<'a> {
     fences: &'a Fences,
     resource: &'a str,
@@ -53,13 +54,13 @@ impl Fences {
         }
     }
 
-    /// Returns whether these are the first.
+    /// Stores lines of a table name, a tab and its blocker. Returns `true` on the first call.
     pub(crate) fn record_blockers(&self, now: Time, lines: String) -> bool {
         self.state().blockers.replace((now, lines)).is_none()
     }
 
-    /// Records an error of the work. If a statement has timed out on a table that an entry has just
-    /// found locked, it adds the session that held the locks.
+    /// Converts an error of the work. If a statement has timed out on a table in `blockers`, the
+    /// text also names the database session that held the locks.
     pub(crate) fn failure(&self, now: Time, error: &(dyn Error + 'static)) -> WorkFailure {
         let failure = WorkFailure::with_causes(error);
         let blockers = self.state().blockers.clone();
@@ -67,8 +68,8 @@ impl Fences {
             return failure;
         };
 
-        // Drivers show the server's code and context only in this form.
-        let chain = successors(Some(error), |error| (*error).source()).take(SOURCES_MAX);
+        // Database clients show the server's error code and context only in `Debug` output.
+        let chain = successors(Some(error), |error| (*error).source()).take(ERROR_CHAIN_MAX);
         let details = format!("{:?}", Vec::from_iter(chain)).replace('\\', "");
 
         let mut found = lines.lines().filter_map(|line| line.split_once('\t'));

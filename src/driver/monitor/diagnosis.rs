@@ -99,7 +99,7 @@ impl Diagnosis {
         self.next_at.min(self.readiness.next_at(node)).min(probe_at).min(self.jobs.next_at())
     }
 
-    /// From when a step checks the jobs. This may be before [`Diagnosis::next_at`].
+    /// The earliest time at which a step checks the jobs. It may precede [`Diagnosis::next_at`].
     pub(crate) fn jobs_due_at(&self) -> Time {
         self.jobs.due_at()
     }
@@ -216,11 +216,11 @@ impl Diagnosis {
         self.symptoms.has_slow_disk(node)
     }
 
-    /// Records whether the work is stalled or silent. Call last, once it is known what is due.
+    /// Records whether the work is stalled or silent. Call after all that may set `is_stale`.
     pub(crate) fn record_work(&mut self, now: Time, work: &RunningWork) {
         self.is_stale |= self.symptoms.record_work(work.stalled_since());
 
-        // The search takes a lock, so a heartbeat leaves it out.
+        // Looking for silent work takes a lock, so it is not done for every heartbeat.
         if self.is_due(now) || now >= self.reports.alive_at() {
             self.is_stale |= self.silence.update(now, work);
         }
@@ -344,7 +344,7 @@ impl Diagnosis {
         reports
     }
 
-    /// Whether the condition is less serious here than its row in the table says.
+    /// Whether the condition is less serious on this member than its kind is by default.
     fn is_minor(&self, kind: ConditionKind, node: &Node) -> bool {
         // Nothing depends on the application of a drained member.
         let is_drained = node.willingness() == Willingness::Drained;

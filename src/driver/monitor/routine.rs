@@ -38,8 +38,7 @@ struct Kept {
 }
 
 impl RoutineSteps {
-    /// Takes the events of one step. If all are routine, returns the marker that tells observers
-    /// so.
+    /// Returns a marker for the observers if all `events` of one step are routine.
     pub(super) fn classify(&mut self, node: &Node, events: &[Event]) -> Option<RoutineEvents> {
         let last = events.last()?;
         let record = node.hard_state().record.as_ref()?;

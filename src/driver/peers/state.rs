@@ -202,8 +202,7 @@ impl Peers {
             restarted_at: None,
         });
 
-        // Only a granted request (see `record_reply`) or a restart shows that a failed disk has
-        // recovered.
+        // Only a granted request (see `record_reply`) or a restart clears a disk failure.
         let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
         if !failed {
             state.disk = if from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };

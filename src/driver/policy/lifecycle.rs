@@ -22,7 +22,7 @@ use crate::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
-/// A trial ends within this time of a failure, so an older failure is from before it.
+/// An operator's trial of a release ends this soon after a failure, so an older one predates it.
 const TRIAL_REACTION: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -145,8 +145,8 @@ impl Lifecycle {
         Some(verdict)
     }
 
-    /// Names the stuck work, which is `tracked` and that of former clients, and publishes whether
-    /// there is any.
+    /// Returns the names of all stuck work, and publishes whether there is any. `tracked` names the
+    /// stuck sessions, to which the work of former socket clients is added.
     pub(crate) fn judge_stuck(&mut self, now: Time, tracked: Option<String>) -> Option<String> {
         let stuck = self.application.stuck_work(now, tracked);
         if self.summary.is_stuck != stuck.is_some() {
@@ -193,7 +193,8 @@ impl Lifecycle {
         self.last_run = Some(LastRun { term, ran, end, progress, restart_at });
     }
 
-    /// Lets the member take over despite an earlier failure. A sidecar outlives the bad release.
+    /// Lets the member take over for a trial of a new release, despite an earlier failure. A member
+    /// that runs as a sidecar is not restarted with its application, and still has that failure.
     pub(crate) fn allow_trial(&mut self, now: Time) {
         let last = self.summary.last_failure.as_ref();
         self.has_recovered |= last.is_some_and(|run| now.since(run.at) >= TRIAL_REACTION);

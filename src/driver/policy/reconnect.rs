@@ -23,8 +23,7 @@ pub(crate) struct Reconnect {
 }
 
 impl Reconnect {
-    /// A reconnect begins with `PeerClosed`. `PeerConnected` is its success, `PeerLost` its
-    /// failure.
+    /// A reconnect begins with `PeerClosed`, and ends with `PeerConnected` or `PeerLost`.
     pub(crate) fn record_input(&mut self, now: Time, input: &Input) {
         match input {
             Input::PeerClosed(peer) => self.to = Some((peer.clone(), now)),
@@ -40,8 +39,8 @@ impl Reconnect {
     /// after a refusal, the next follower would campaign that much later anyway.
     pub(crate) fn holds_until(&self, node: &Node, request: &Request) -> Option<Time> {
         let (to, since) = self.to.as_ref()?;
-        let decides = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();
-        if decides { Some(*since + node.timing().succession_slot) } else { None }
+        let must_hold = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();
+        if must_hold { Some(*since + node.timing().succession_slot) } else { None }
     }
 
     pub(crate) fn hold(&mut self, request: InboundRequest, until: Time) {

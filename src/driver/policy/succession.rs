@@ -1,5 +1,4 @@
-//! Chooses the member that a leader hands over to, by how likely it is to run the application's
-//! work.
+//! Chooses a leader's successor, by how likely each member is to run the work.
 
 use std::cmp::Reverse;
 
@@ -32,8 +31,7 @@ pub(crate) fn best_of<'a>(
     peers: &Peers,
     voters: impl Iterator<Item = &'a NodeId>,
 ) -> Option<NodeId> {
-    // Without a target, `can_transfer` returns the core's choice. It fails if no transfer can
-    // begin.
+    // Without a target, `can_transfer` returns the core's choice, if a transfer can begin.
     let by_core = node.can_transfer(None).ok()?;
     let able = voters.filter_map(|name| {
         let rank = (suitability(node, peers, name)?, *name == by_core);

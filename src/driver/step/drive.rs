@@ -48,8 +48,7 @@ impl GroupMut<'_> {
             self.step(Input::Tick)?;
         }
 
-        // Forget old failures of the work. `drive_maintenance` then begins any handover that is
-        // due.
+        // Forget old failures of the work before `drive_maintenance` decides on a handover.
         self.group.lifecycle.expire(now);
         self.drive_maintenance()?;
         self.drive_willingness()?;

@@ -191,7 +191,6 @@ impl GroupMut<'_> {
             }
         }
 
-        // The sign of life is the member's periodic report of its state, due at `alive_at`.
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
             let progress = heartbeats.gauges().running_work().progress(now);

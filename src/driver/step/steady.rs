@@ -105,8 +105,7 @@ impl GroupMut<'_> {
             && self.group.node.willingness() == steady.willingness
     }
 
-    /// The short step: the parts of [`GroupMut::process_output`] that an output of only messages
-    /// needs.
+    /// The short step: [`GroupMut::process_output`] for an output that has only messages.
     fn process_heartbeats(&mut self, now: Time, steady: Steady) {
         let mut out = std::mem::take(&mut self.io.out);
         self.group.publish_lease(&[]);

@@ -1,8 +1,8 @@
 //! Acts on stuck work: raises the condition, asks the other members for their state, and fails the
-//! probes when `policy/restart.rs` says so.
+//! health checks when `policy/restart.rs` says that it is this member's turn to restart.
 //!
-//! The question is a probe with its own id. The answer has the body of a heartbeat's reply, which
-//! every transport carries. An older release answers as to any probe.
+//! The state query is a pre-vote probe with a reserved id. Its answer is JSON in the status field
+//! of a heartbeat reply, which every transport carries. An older release sends a plain vote reply.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::message::{Reply, ReplyBody, Request, RequestId, Willingness};
 use crate::transport::StuckProbes;
 use crate::types::{Term, Time};
 
-/// The core never uses this id.
-const QUESTION: RequestId = RequestId(u64::MAX - 1);
+/// The request id of a state query. The core never uses it.
+const STATE_QUERY: RequestId = RequestId(u64::MAX - 1);
 
 impl GroupMut<'_> {
     pub(super) fn drive_stuck_work(&mut self, now: Time) {
-        let running = self.group.heartbeats.gauges().running_work().stuck();
-        let Some(mut detail) = self.group.lifecycle.judge_stuck(now, running) else {
+        let stuck_names = self.group.heartbeats.gauges().running_work().stuck();
+        let Some(mut detail) = self.group.lifecycle.judge_stuck(now, stuck_names) else {
             if self.group.survey.take().is_some() {
                 self.io.inbox.condition().set_stuck(self.group.index, None);
             }
@@ -75,8 +75,8 @@ impl GroupMut<'_> {
         if survey.take_due(now) {
             for voter in &own.other_voters {
                 let Some(probe) = self.probe_request(voter) else { continue };
-                let question = Request { id: QUESTION, ..probe };
-                self.io.calls.probe(self.group.index, question, self.group.node.timing());
+                let query = Request { id: STATE_QUERY, ..probe };
+                self.io.calls.probe(self.group.index, query, self.group.node.timing());
             }
         }
         turn
@@ -84,12 +84,12 @@ impl GroupMut<'_> {
 
     /// Puts this member's state into the reply, if a stuck member has asked for it.
     pub(super) fn answer_stuck_member(&mut self, now: Time, reply: &mut Reply) {
-        let is_question = reply.id == QUESTION && matches!(reply.body, ReplyBody::Vote { .. });
-        if !is_question || !is_member(&self.group.node, &reply.to.node) {
+        let is_query = reply.id == STATE_QUERY && matches!(reply.body, ReplyBody::Vote { .. });
+        if !is_query || !is_member(&self.group.node, &reply.to.node) {
             return;
         }
 
-        // It stepped down without a message, so only this shows why it may soon be away.
+        // The sender stepped down without a message, so only its query shows that its work failed.
         self.group.peers.record_failed_work(now, &reply.to.node);
 
         let willingness = self.group.node.willingness();
@@ -109,9 +109,9 @@ impl GroupMut<'_> {
             ReplyBody::Append { promised, durable: None, willingness, clock: None, status };
     }
 
-    /// Records the reply to a probe, if that was this member's question.
+    /// Records the reply to a probe, if that was this member's state query.
     pub(super) fn record_answer(&mut self, now: Time, reply: &Reply) {
-        let (Some(survey), QUESTION) = (&mut self.group.survey, reply.id) else { return };
+        let (Some(survey), STATE_QUERY) = (&mut self.group.survey, reply.id) else { return };
         let answer = match &reply.body {
             ReplyBody::Append { status: Some(json), .. } => serde_json::from_str(json).ok(),
             ReplyBody::Vote { .. } => None,
@@ -119,7 +119,7 @@ impl GroupMut<'_> {
             _ => return,
         };
 
-        // Of a member with another release, only its leadership shows that it can work.
+        // Another release may send no readable state. Assume that it can work only if it leads.
         let leads = self.group.node.leader() == Some(&reply.from.node);
         let work = if leads { Ability::Able } else { Ability::Barred };
         let assumed = Answer { is_ready: !reply.from.amnesiac, work };

@@ -7,9 +7,10 @@ use crate::jobs::machine::Now;
 use crate::observer::order_box::OrderReply;
 use crate::types::TraceContext;
 
+/// An order that is applied to the table, and whose reply waits for the commit.
 pub(super) struct Accepted {
     record: OrderRecord,
-    /// It is not the repetition of an order that the table had already.
+    /// `false` if the sender has repeated an order that the table already has.
     is_new: bool,
     caller: TraceContext,
     reply: OrderReply,

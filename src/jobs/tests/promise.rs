@@ -41,8 +41,7 @@ struct World {
     runs: BTreeMap<(usize, WallTime), RunLog>,
 }
 
-/// Returns a plan with the first `jobs` jobs. With 2, it models an older release of the
-/// application.
+/// Returns a plan with the first `jobs` jobs. With 2, it models an older application.
 fn release(jobs: usize) -> Plan {
     let mut plan = Plan::default();
     for (name, schedule, _, attempts) in &JOBS[..jobs] {
@@ -240,6 +239,7 @@ fn a_job_that_kills_its_process_gives_up_alone() {
         }
     }
 
+    // The other two jobs succeed on their second attempt.
     assert_eq!(finished, [(1, 2), (2, 2)]);
     assert!(leaders.committed.jobs["deadly"].gave_up.is_some());
 }
@@ -262,6 +262,7 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
         seconds.push(start.due.unwrap().since(began).as_secs());
     }
 
+    // The three held due times run late. After that, only the newest due time runs.
     assert_eq!(seconds, [1, 2, 3, 9, 11]);
 }
 
@@ -313,6 +314,7 @@ fn a_hung_retry_holds_up_another_for_half_a_minute_unless_that_is_its_last() {
     leaders.advance(HOUR * 2);
     leaders.start();
 
+    // Each election interrupts both runs. After the second, both are on their last attempt.
     for later_starts in [1, 0] {
         leaders.elect(&plan);
         leaders.advance(SECOND);

@@ -90,7 +90,7 @@ fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
 }
 
 #[test]
-fn other_values_are_told_apart() {
+fn decoding_distinguishes_foreign_newer_and_damaged_values() {
     assert_eq!(Table::decode(b"{}"), Err(Unreadable::Foreign(2)));
     assert_eq!(Table::decode(br#"{"hustings_jobs":2,"jobs":7}"#), Err(Unreadable::Version(2)));
     assert!(matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_))));

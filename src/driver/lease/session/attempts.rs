@@ -68,9 +68,8 @@ impl Session {
         self.invalidate(LossCause::WorkEnded);
     }
 
-    /// Lets a handover proceed without waiting for the attempts that are stuck, whose number is
-    /// `stuck`. Returns `false`, and does nothing, if no stop was requested or other work still
-    /// runs.
+    /// Lets a handover proceed without waiting for the stuck attempts, which `stuck` counts.
+    /// Returns `false`, and does nothing, if no stop was requested or other work still runs.
     pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
         // The count includes this session, which schedules the attempts.
         if self.lease.stop_cause().is_none() || self.running_work.count() > stuck + 1 {

@@ -17,7 +17,7 @@ impl Session {
         let now = self.lease.now();
         self.liveness.renew(now);
         self.liveness.pace.record(now);
-        self.run().liveness.reported.record_progress(now);
+        self.root().liveness.reported.record_progress(now);
     }
 
     /// Applies an event of work that `hustings run` supervises in another process.
@@ -27,11 +27,10 @@ impl Session {
             WorkEvent::Progressed(at) => {
                 self.liveness.renew(now);
                 self.liveness.pace.record(at);
-                self.run().liveness.reported.record_progress(at);
+                self.root().liveness.reported.record_progress(at);
             }
-            // The work need not show progress at present.
             WorkEvent::Excused => self.liveness.renew(now),
-            // The user has set no timeout, so the session's limits only the time between renewals.
+            // Without a work timeout, the session's timeout applies to the time between renewals.
             WorkEvent::Untimed => {
                 self.liveness.restart_timeout(now);
                 self.liveness.purpose().tolerates_silence = false;
@@ -39,7 +38,6 @@ impl Session {
             WorkEvent::Sleeps(length) => self.liveness.pace.expect_gap(length),
             // The holder has renewed its lease. That is no progress, so the timeout runs on.
             WorkEvent::Renewed => self.liveness.reported.record_renewal(now),
-            // The holder has let its lease run out while the member still leads, or renews again.
             WorkEvent::FellSilent | WorkEvent::Resumed => {
                 self.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
@@ -51,10 +49,8 @@ impl Session {
                 self.lease.end_drain();
                 self.hand_over_stalled(WorkFailure::Stalled);
             }
-            // The holder leaves without being asked to.
             WorkEvent::Released => self.resign(HandoverReason::Released),
-            // The work was ended because the member did not extend its lease in time. `Recheck`
-            // makes the driver notice the lost lease, and end the leadership.
+            // `Recheck` makes the driver notice the lost lease, and end the leadership.
             WorkEvent::LeaseRanOut => {
                 self.lease.lose(LossCause::LeaseLapsed);
                 self.send(Command::Recheck);
@@ -64,7 +60,7 @@ impl Session {
 
     /// Returns how long before `now` the run reported progress and renewed its lease.
     pub(super) fn progress(&self, now: Time) -> Progress {
-        self.run().liveness.reported.before(now)
+        self.root().liveness.reported.before(now)
     }
 
     /// Reports that a stall of the work has begun or ended.
@@ -77,9 +73,8 @@ impl Session {
         }));
     }
 
-    /// Returns the session that progress is reported for: the parent of a job's attempt, else
-    /// `self`.
-    fn run(&self) -> &Session {
+    /// Returns the session that progress is reported for: an attempt's parent, or else `self`.
+    fn root(&self) -> &Session {
         self.parent.as_deref().unwrap_or(self)
     }
 }

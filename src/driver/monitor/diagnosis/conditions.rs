@@ -18,7 +18,7 @@ pub(super) const REPORT_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Finding {
     pub(super) kind: ConditionKind,
-    /// Lowers the table's row to a ticket that blocks no rollout.
+    /// Overrides the kind's defaults: the severity is `Ticket`, and no rollout is blocked.
     pub(super) is_minor: bool,
     since: Option<Time>,
     grace: Duration,
@@ -78,7 +78,7 @@ impl Finding {
         Finding { jobs, blocked_jobs, ..self }
     }
 
-    /// Rates the finding by the table of conditions.
+    /// Builds the condition, with the severity of its kind unless it `is_minor`.
     fn into_condition(self, since: Time) -> Condition {
         let Finding { kind, is_minor, peers, detail, jobs, blocked_jobs, cause, .. } = self;
         let severity = if is_minor { Severity::Ticket } else { kind.severity() };

@@ -18,20 +18,20 @@ use crate::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, Stored
 use crate::record::RecordId;
 use crate::types::{Term, Time, truncated};
 
-/// The time from a commit to its scan, in which the commit is acknowledged and its run starts.
+/// A scan waits this long after a commit, so that the committed run can start first.
 const SCAN_DELAY: Duration = Duration::from_millis(100);
 /// The wall clock is read this often, because it may step.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A leader may lack a job or ignore an order for this long, as while its scheduler starts.
 const MISMATCH_GRACE: Duration = Duration::from_secs(30);
-/// The failures of one run from which it is reported. By default it would have given up by then.
+/// A run is reported as retrying after this many failures, at which it gives up by default.
 const RETRYING_FROM: u32 = 3;
 /// A longer pause is reported, so that it is not forgotten.
 const PAUSE_GRACE: Duration = Duration::from_secs(3600);
-/// Work that fails within this time of a scheduled attempt has handed over for that run. The move
-/// may wait until the retry is due.
+/// A failure of the work this soon after a failed scheduled attempt is taken for a handover on
+/// behalf of that run. Such a handover may wait for up to the longest backoff.
 const MOVE_AFTER_FAILURE: Duration = BACKOFF_MAX.saturating_add(Duration::from_secs(30));
-/// These conditions can last for days.
+/// The log interval is long, because these conditions can last for days.
 const REPORT_EVERY: Duration = Duration::from_secs(3600);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
 const DETAIL_LIFETIME: Duration = Duration::from_secs(600);
@@ -83,7 +83,7 @@ impl Jobs {
         node: &Node,
         work: &RunningWork,
     ) -> bool {
-        let has_new_table = self.follow(node, work);
+        let has_new_table = self.sync_table(node, work);
         let has_changed = work.take_jobs_changed() || has_new_table;
         if has_changed && self.summary.stored.is_none() {
             self.check = Check::Scan { at: now };
@@ -134,15 +134,15 @@ impl Jobs {
         })
     }
 
-    /// `[job_undeclared] job backup`. Only a member's status text reaches the leader, whose port may
-    /// be the only one that an operator can reach.
+    /// Returns a status text such as `[job_undeclared] job backup`. Unlike a condition, it is sent
+    /// to the leader, which may be the only member that an operator can reach.
     pub(super) fn status_text(&self) -> Option<Arc<str>> {
         let JobProblem { kind, detail, .. } = self.summary.problem(ConditionKind::JobUndeclared)?;
         Some(truncated(&format!("[{kind}] {detail}"), STATUS_LEN_MAX).into())
     }
 
     /// Publishes a new table, unparsed. Returns whether a table or its leader has changed.
-    fn follow(&mut self, node: &Node, work: &RunningWork) -> bool {
+    fn sync_table(&mut self, node: &Node, work: &RunningWork) -> bool {
         // After a restart, only a leader can tell what is committed, and there may be none.
         let Some(record) = node.committed().or(node.hard_state().record.as_deref()) else {
             return false;
@@ -209,7 +209,7 @@ impl Jobs {
             problems.extend(self.describe(ConditionKind::JobOrderIgnored, &ignored, date));
         }
 
-        // Nothing announces that a list of jobs was dropped, or that a backoff has ended.
+        // No event follows a dropped job list or an ended backoff, so scan at every check.
         let has_ordered_run = self.summary.declared().any(|(_, entry)| entry.ordered.is_some());
         if !undeclared.is_empty() || !ignored.is_empty() || has_ordered_run {
             scan_date = WallTime(0);
@@ -265,7 +265,7 @@ impl Jobs {
             if active.is_some() && self.keeps_failing(name, entry) {
                 failing.push((name.clone(), String::new()));
             }
-            if let Some(Loss { due, reason, .. }) = active.and_then(open_miss) {
+            if let Some(Loss { due, reason, .. }) = active.and_then(unresolved_miss) {
                 missed.push((name.clone(), format!(", due {due}, {}", reason.code())));
             }
 
@@ -316,20 +316,21 @@ impl Jobs {
     fn ignored_orders(&self, date: WallTime) -> Vec<Affected> {
         let Some(Term(term)) = self.summary.leader_term else { return Vec::new() };
 
-        // A leader that knows orders starts the run, or one that it waits for, and leaves details.
-        let knows_orders =
+        // Only a release that supports orders stores attempt details, so look for any in this term.
+        let supports_orders =
             self.summary.runs().filter_map(Entry::attempt_details).any(|last| last.term >= term);
-        let waits = |run: &Entry| {
+        let backs_off = |run: &Entry| {
             let retry_at = run.attempt_details().and_then(|last| last.retry_at);
             retry_at.max(overdue::victim_awaited_until(run)) > Some(date)
         };
 
         let mut ignored = Vec::new();
         for (name, entry) in self.summary.declared() {
-            let is_ready = entry.ordered.as_ref().is_some_and(|run| !waits(run) && !waits(entry));
+            let is_ready =
+                entry.ordered.as_ref().is_some_and(|run| !backs_off(run) && !backs_off(entry));
             if entry.paused.as_ref().is_some_and(|pause| pause.term < term) {
                 ignored.push((name.clone(), ", pause".to_owned()));
-            } else if is_ready && !knows_orders {
+            } else if is_ready && !supports_orders {
                 ignored.push((name.clone(), ", ordered run".to_owned()));
             }
         }
@@ -373,7 +374,7 @@ impl Jobs {
 }
 
 impl Mismatch {
-    /// It begins only under a leader, but an election does not end it.
+    /// Whether the grace is over. It starts only under a known leader, and runs through elections.
     fn has_lasted(&mut self, affected: &[Affected], now: Time, node: &Node) -> bool {
         if affected.is_empty() {
             self.since = None;
@@ -385,7 +386,7 @@ impl Mismatch {
 }
 
 /// Returns the latest missed due times, unless the job has recovered since.
-fn open_miss(entry: &Entry) -> Option<&Loss> {
+fn unresolved_miss(entry: &Entry) -> Option<&Loss> {
     use Reason::{Delayed, Downtime, Overrun, Retrying};
     let mut losses = entry.lost.iter();
     let loss =
@@ -404,8 +405,8 @@ fn open_miss(entry: &Entry) -> Option<&Loss> {
 }
 
 fn only_single_runs_failed(jobs: &JobSummary, work: &RunningWork) -> bool {
-    // More failures than starts reach back into an earlier run. Planned stops add starts and can
-    // hide that, but not from `job_failing`.
+    // If a job has more failures than its run has starts, an earlier run failed too. Planned stops
+    // add starts and can hide that, so `job_failing` is checked as well.
     let mut active = jobs.declared().filter(|(_, entry)| entry.pause().is_none());
     jobs.declared().any(|(_, entry)| entry.next.is_some())
         && jobs.problem(ConditionKind::JobFailing).is_none()

@@ -15,7 +15,7 @@ use crate::reports::ALIVE_INTERVAL;
 use crate::types::{Time, whole_millis};
 
 /// The delay between a change and the sign of life that shows the resulting state.
-const SETTLING: Duration = Duration::from_secs(1);
+const SETTLE_DELAY: Duration = Duration::from_secs(1);
 /// The journal budget for the signs of life of a whole process.
 const BYTES_PER_HOUR: u64 = 300_000;
 /// The longest interval between signs of life, even if they then exceed the budget.
@@ -30,7 +30,7 @@ pub(crate) struct Reports {
     /// When the next sign of life is due.
     alive_at: Time,
     /// When round trips are measured next.
-    timed_at: Time,
+    next_sample_at: Time,
     /// The longest delay in serving a deadline since the last sign of life.
     stall: Duration,
     /// The conditions that hold, as they were reported last.
@@ -43,7 +43,7 @@ impl Reports {
             groups,
             has_finished: false,
             alive_at: Time::ZERO,
-            timed_at: Time::ZERO,
+            next_sample_at: Time::ZERO,
             stall: Duration::ZERO,
             conditions: Vec::new(),
         }
@@ -56,18 +56,18 @@ impl Reports {
     /// Brings the next sign of life forward if an event changes what it would show.
     pub(super) fn record_events(&mut self, now: Time, events: &[Event]) {
         if events.iter().any(changes_state) {
-            self.alive_at = self.alive_at.min(now + SETTLING);
+            self.alive_at = self.alive_at.min(now + SETTLE_DELAY);
         }
     }
 
     /// Returns whether the round trips of the heartbeats among `requests` are to be measured.
     pub(crate) fn starts_timing(&mut self, now: Time, node: &Node, requests: &[Request]) -> bool {
-        let is_timed = now >= self.timed_at && requests.iter().any(Request::is_heartbeat);
+        let is_timed = now >= self.next_sample_at && requests.iter().any(Request::is_heartbeat);
         if is_timed {
-            // Take up to `ROUND_TRIPS_MAX` samples for each sign of life. Only one heartbeat per
-            // peer can be timed at once, so wait at least a lease grant: no reply is delivered
-            // later.
-            self.timed_at = now + (self.interval() / ROUND_TRIPS_MAX).max(node.timing().promise);
+            // Take up to `ROUND_TRIPS_MAX` samples per sign of life. Only one heartbeat per peer is
+            // timed at once, so wait at least a lease grant, after which no reply is delivered.
+            self.next_sample_at =
+                now + (self.interval() / ROUND_TRIPS_MAX).max(node.timing().promise);
         }
         is_timed
     }
@@ -87,7 +87,7 @@ impl Reports {
         active: &[Condition],
     ) -> Vec<ReportKind> {
         if !kinds.is_empty() {
-            self.alive_at = self.alive_at.min(now + SETTLING);
+            self.alive_at = self.alive_at.min(now + SETTLE_DELAY);
         }
 
         for update in updates.iter().filter(|update| update.stage != ConditionStage::Lasts) {
@@ -139,7 +139,7 @@ impl Reports {
             election_timeout: whole_millis(node.timing().election_timeout_min),
             stall: whole_millis(std::mem::take(&mut self.stall)),
             conditions: self.conditions.iter().map(|condition| condition.kind).collect(),
-            minor_conditions: self.conditions.iter().filter_map(lowered).collect(),
+            minor_conditions: self.conditions.iter().filter_map(kind_if_minor).collect(),
         };
 
         // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
@@ -149,7 +149,7 @@ impl Reports {
             let needed = Duration::from_secs((bytes * 3600).div_ceil(BYTES_PER_HOUR));
             if needed.min(INTERVAL_MAX) <= sign.interval || node.leader().is_none() {
                 self.alive_at = now + sign.interval;
-                self.timed_at = now;
+                self.next_sample_at = now;
                 return report;
             }
 
@@ -176,8 +176,8 @@ pub(crate) fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
     }
 }
 
-/// Returns the kind of a condition that this member rates lower than the table does.
-fn lowered(condition: &Condition) -> Option<ConditionKind> {
+/// Returns the condition's kind if this member rates it lower than that kind's default.
+fn kind_if_minor(condition: &Condition) -> Option<ConditionKind> {
     let Condition { kind, severity, blocks_rollout, .. } = *condition;
     ((severity, blocks_rollout) != (kind.severity(), kind.blocks_rollout())).then_some(kind)
 }

@@ -6,7 +6,7 @@ use super::conditions::Finding;
 use crate::observer::{ConditionKind, RunningWork, SilentWork};
 use crate::types::Time;
 
-/// Progress wakes nobody, so silent work is checked this often.
+/// A progress report does not wake the loop, so silent work is polled at this interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The detail names this many jobs.
 const NAMED_MAX: usize = 5;

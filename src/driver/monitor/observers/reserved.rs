@@ -13,7 +13,7 @@ use crate::types::{NodeId, TraceContext};
 pub(super) struct ReservedIds {
     pub(super) reservation: Option<Reservation>,
     /// The kind of request that the election sends at present.
-    sends: Option<RequestKind>,
+    phase: Option<RequestKind>,
     /// The newest of those requests to each peer.
     requests: BTreeMap<NodeId, Sent>,
 }
@@ -27,6 +27,7 @@ struct Sent {
 }
 
 impl ReservedIds {
+    /// Reserves ids when an election starts, and assigns a context to each request that it sends.
     pub(super) fn follow(&mut self, event: &Event, reserver: &dyn Reserver) {
         match event.kind {
             EventKind::ElectionStarted { .. } => self.reservation = reserver.reserve(event),
@@ -48,8 +49,8 @@ impl ReservedIds {
             }
             EventKind::RoundEnded { .. }
             | EventKind::Established { .. }
-            | EventKind::ElectionEnded { .. } => self.sends = None,
-            EventKind::RequestSent { id, to, kind, .. } if self.sends == Some(*kind) => {
+            | EventKind::ElectionEnded { .. } => self.phase = None,
+            EventKind::RequestSent { id, to, kind, .. } if self.phase == Some(*kind) => {
                 let failed = self.requests.get(to).filter(|sent| sent.is_failed_vote);
                 let context = failed.map_or(reservation.request(*id), |sent| sent.context);
                 self.requests.insert(to.clone(), Sent { id: *id, context, is_failed_vote: false });
@@ -63,13 +64,13 @@ impl ReservedIds {
         }
     }
 
-    /// Returns the context of a request that was just announced, if it is part of the election.
+    /// Returns the context of a request of the election, once `follow` has seen its `RequestSent`.
     pub(super) fn request(&self, id: RequestId) -> Option<TraceContext> {
         self.requests.values().find(|sent| sent.id == id).map(|sent| sent.context)
     }
 
-    fn begin_phase(&mut self, sends: RequestKind) {
-        self.sends = Some(sends);
+    fn begin_phase(&mut self, phase: RequestKind) {
+        self.phase = Some(phase);
         self.requests.clear();
     }
 }

@@ -34,7 +34,7 @@ pub(crate) struct Application {
     is_service: bool,
     /// The former holders whose work runs on.
     stuck_clients: Vec<String>,
-    /// The holder's stuck attempts, and until when they count.
+    /// The names of the holder's stuck attempts, and their expiry: `NEVER` while they are tracked.
     stuck_attempts: Option<(String, Time)>,
     is_socket_lost: bool,
     /// When this member killed a client whose work hung. The command may exit as a result.
@@ -50,7 +50,7 @@ pub(crate) struct Application {
     command: Option<CommandSummary>,
     /// When the command last started.
     started_at: Time,
-    record: CommandRecord,
+    health: CommandHealth,
 }
 
 /// The application's demand for leadership at one moment.
@@ -90,17 +90,17 @@ enum Presence {
 /// The recent crashes of waiting clients soon after their starts.
 #[derive(Debug, Clone, Copy)]
 struct ClientCrash {
-    /// The time of the first.
+    /// The time of the first crash.
     at: Time,
     /// A client that connected after the first has crashed. Workers that die together count once.
     is_repeated: bool,
-    /// By then a replacement has outlasted them.
+    /// When a replacement client will have run long enough to count as healthy.
     recovers_at: Time,
 }
 
-/// The conclusion from the command's exits. It is `Good` again once a run has lasted `must_last`.
+/// The command's health, judged by its exits. It is `Good` again once a run has lasted `must_last`.
 #[derive(Debug, Default)]
-enum CommandRecord {
+enum CommandHealth {
     #[default]
     Good,
     ExitedOnce {
@@ -157,7 +157,7 @@ impl Application {
             }
             ApplicationEvent::CommandFinished => {
                 let report = self.record_exit(now, term, WorkFailure::Exit(0));
-                self.record = CommandRecord::Finished;
+                self.health = CommandHealth::Finished;
                 return Some(report);
             }
         }
@@ -214,7 +214,7 @@ impl Application {
 
     /// Records an exit of the command, and how long its next run must last to count as healthy.
     fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> ReportKind {
-        // The command's own record covers the clients that end with it.
+        // Clients that end with the command count as its exit, and not as crashes of their own.
         self.client_crash = None;
 
         let command = self.command.get_or_insert_default();
@@ -224,17 +224,17 @@ impl Application {
         command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone() });
 
         let was_killed = self.holder_killed_at.take().is_some_and(|at| now < at + RECONNECT_TIME);
-        self.record = if was_killed {
-            // Calls hang on all members alike, which must not take them all out of a load balancer.
-            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME }
+        self.health = if was_killed {
+            // A hang may hit every member. As a crash loop it would make them all unready.
+            CommandHealth::ExitedOnce { must_last: RECONNECT_TIME }
         } else if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
             // The next run must outlast this one, or the probe would pass between two crashes.
-            CommandRecord::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
+            CommandHealth::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
         } else if ran < STABLE_PERIOD {
             // It did not start properly, so the next run must get further than this one.
-            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran }
+            CommandHealth::ExitedOnce { must_last: RECONNECT_TIME + ran }
         } else {
-            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME }
+            CommandHealth::ExitedOnce { must_last: RECONNECT_TIME }
         };
 
         ReportKind::CommandExited { ran: whole_millis(ran), exit }
@@ -256,14 +256,14 @@ impl Application {
             demand == Demand::Present || (demand == Demand::Finished && !self.has_clients);
         self.update_presence(now, is_present);
         if now >= self.recovers_at() {
-            self.record = CommandRecord::Good;
+            self.health = CommandHealth::Good;
         }
 
         let client_crash = self.client_crash.filter(|crash| now < crash.recovers_at);
-        let fault = match &self.record {
-            CommandRecord::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
+        let fault = match &self.health {
+            CommandHealth::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
             _ if is_on_standby => None,
-            CommandRecord::Finished => Some(ApplicationFault::CommandFinished),
+            CommandHealth::Finished => Some(ApplicationFault::CommandFinished),
             _ if client_crash.is_some_and(|it| it.is_repeated) => {
                 Some(ApplicationFault::ClientsCrash)
             }
@@ -273,13 +273,13 @@ impl Application {
             _ => Some(ApplicationFault::NoClient),
         };
 
-        let unready = match self.record {
-            CommandRecord::Good if self.absent_since.is_some() => Some(Unready::WorkAbsent),
-            CommandRecord::Good if client_crash.is_none() => None,
+        let unready = match self.health {
+            CommandHealth::Good if self.absent_since.is_some() => Some(Unready::WorkAbsent),
+            CommandHealth::Good if client_crash.is_none() => None,
             _ => Some(Unready::CommandExited),
         };
         let is_failing =
-            matches!(self.record, CommandRecord::Failing { .. } | CommandRecord::Finished)
+            matches!(self.health, CommandHealth::Failing { .. } | CommandHealth::Finished)
                 || client_crash.is_some_and(|it| it.is_repeated);
         let state = match unready {
             _ if is_failing => "failing",
@@ -325,8 +325,8 @@ impl Application {
     /// When the running command has lasted long enough to make up for its exits.
     fn recovers_at(&self) -> Time {
         let is_running = self.command.as_ref().is_some_and(|command| command.is_running);
-        match self.record {
-            CommandRecord::ExitedOnce { must_last } | CommandRecord::Failing { must_last, .. }
+        match self.health {
+            CommandHealth::ExitedOnce { must_last } | CommandHealth::Failing { must_last, .. }
                 if is_running =>
             {
                 self.started_at + must_last

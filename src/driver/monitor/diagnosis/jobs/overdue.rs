@@ -18,7 +18,7 @@ const GRACE_MAX: Duration = Duration::from_secs(60);
 /// The last part of the grace. It is measured on the monotonic clock, so that the scheduler can
 /// catch up after a clock step or an election.
 const CONFIRMATION: Duration = Duration::from_secs(3);
-/// An ordered run may hold up the schedule for at least this long. One that hangs must show.
+/// An ordered run excuses a late schedule for this long, or for twice the last successful run.
 const ORDERED_RUN_MIN: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
@@ -50,13 +50,14 @@ impl Overdue {
             return (Vec::new(), WallTime::MAX);
         }
 
-        let is_busy = jobs.runs().any(|run| run.due.is_some() && run.runs_under(jobs.leader_term));
+        let any_run_active =
+            jobs.runs().any(|run| run.due.is_some() && run.runs_under(jobs.leader_term));
         let mut late = Vec::new();
         let mut first_deadline = WallTime::MAX;
         let mut skips_confirmation = false;
         for (name, entry) in jobs.declared().filter(|(_, entry)| entry.pause().is_none()) {
             let Some(next) = entry.next else { continue };
-            let changed = unless_future(entry.at, date).unwrap_or(next);
+            let outcome_at = unless_future(entry.at, date).unwrap_or(next);
 
             // The table also says `running` while an attempt's start or end is being committed.
             let is_running = entry.unfinished().is_some() && entry.runs_under(jobs.leader_term);
@@ -66,22 +67,22 @@ impl Overdue {
             // The run that should start next, when it should, and why it may not have.
             let (due, expected, cause) = match entry.unfinished() {
                 None if entry.ordered.is_some() => {
-                    (next, next.max(changed), ", waits for an ordered run")
+                    (next, next.max(outcome_at), ", waits for an ordered run")
                 }
-                None => (next, next.max(changed), ""),
-                Some(_) if overruns => (next, next.max(changed), ", waits for the run before"),
-                Some(_) if is_running => (next, next.max(changed), ", waits for a commit"),
+                None => (next, next.max(outcome_at), ""),
+                Some(_) if overruns => (next, next.max(outcome_at), ", waits for the run before"),
+                Some(_) if is_running => (next, next.max(outcome_at), ", waits for a commit"),
                 // The run's leader is gone.
                 Some(due) if entry.outcome == Some(Outcome::Running) => {
                     self.orphaned_at = Some(orphaned_at);
                     (due, orphaned_at, ", is not retried")
                 }
                 // A move or a handover may hold the retry while it waits for another job's run.
-                Some(due) if is_busy => {
-                    let held_until = next.min(changed + MOVE_WAIT_MAX);
-                    (due, retry_at(entry, changed).max(held_until), ", is not retried")
+                Some(due) if any_run_active => {
+                    let held_until = next.min(outcome_at + MOVE_WAIT_MAX);
+                    (due, retry_at(entry, outcome_at).max(held_until), ", is not retried")
                 }
-                Some(due) => (due, retry_at(entry, changed), ", is not retried"),
+                Some(due) => (due, retry_at(entry, outcome_at), ", is not retried"),
             };
 
             let excused_until = excused_until(entry, jobs.leader_term, date).unwrap_or(WallTime(0));
@@ -121,26 +122,26 @@ impl Overdue {
 fn excused_until(entry: &Entry, leader_term: Option<Term>, date: WallTime) -> Option<WallTime> {
     let begun = entry.ordered.as_deref().filter(|run| run.outcome.is_some());
     let ordered = begun.and_then(|run| {
-        let changed = unless_future(run.at, date)?;
+        let outcome_at = unless_future(run.at, date)?;
         if !run.runs_under(leader_term) {
-            return Some(retry_at(run, changed)).max(victim_awaited_until(run));
+            return Some(retry_at(run, outcome_at)).max(victim_awaited_until(run));
         }
 
         let usual_ms = entry.last_success().and_then(|success| success.ran_ms).unwrap_or(0);
-        Some(changed + ORDERED_RUN_MIN.max(Duration::from_millis(usual_ms) * 2))
+        Some(outcome_at + ORDERED_RUN_MIN.max(Duration::from_millis(usual_ms) * 2))
     });
 
     let victim = unless_future(entry.at, date).and(victim_awaited_until(entry));
     unless_future(entry.held, date).max(victim).max(ordered)
 }
 
-/// The latest end of the wait that follows two crashes in a row.
+/// After two crashes in a row: until when the retry may wait for a crashed member to return.
 pub(super) fn victim_awaited_until(run: &Entry) -> Option<WallTime> {
     let is_repeated = run.reason()? == Reason::Crashed && run.run_details()?.victims.len() > 1;
     is_repeated.then_some(run.at? + VICTIM_WAIT_MAX)
 }
 
-/// A stored time in the future is from a wrong clock.
+/// Discards a stored time that is well ahead of `date`, since a wrong clock has written it.
 fn unless_future(stored: Option<WallTime>, date: WallTime) -> Option<WallTime> {
     stored.filter(|at| *at <= date + GRACE_MAX)
 }
