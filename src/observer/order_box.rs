@@ -1,7 +1,7 @@
 //! Carries an operator's orders to the scheduler of jobs.
 //!
-//! An order waits here while no scheduler runs. So it reaches one that fails or crashes at once,
-//! before that has started anything.
+//! Orders are queued while no scheduler runs. A new scheduler thus gets them before it starts any
+//! job, even if that job would crash it at once.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -24,8 +24,8 @@ pub(crate) struct OrderRequest {
     pub(crate) context: TraceContext,
 }
 
-/// The committed order, or the cause and the remedy of a refusal, which has changed nothing.
-/// Dropping it means that the order may or may not be committed.
+/// Sends the committed order, or the message of a refusal, which has changed nothing. If it is
+/// dropped, the order may or may not be committed.
 pub(crate) type OrderReply = oneshot::Sender<Result<OrderRecord, String>>;
 
 #[derive(Debug, Default)]

@@ -12,7 +12,7 @@ const REGULAR_SPAN: Duration = Duration::from_secs(2);
 const SILENT_GAPS: u32 = 10;
 const SILENCE_MIN: Duration = Duration::from_secs(20);
 
-/// Recording takes no lock. Reports from several threads may be undercounted, which does no harm.
+/// The timing of progress reports, in nanoseconds. Lock-free: concurrent ones may be undercounted.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     /// The number of reports, up to [`REGULAR_COUNT`].
@@ -20,8 +20,8 @@ pub(crate) struct Pace {
     first: AtomicU64,
     last: AtomicU64,
     longest_gap: AtomicU64,
-    /// The longest silence that has ended. It may have been a rest or an outage, so it raises the
-    /// limit less than a gap does.
+    /// The longest gap that counted as a silence. It may have been an outage, so the next silence
+    /// must be only twice as long to be reported, not [`SILENT_GAPS`] times.
     longest_silence: AtomicU64,
 }
 

@@ -19,6 +19,7 @@ pub struct Peers {
 /// The gauges of one peer: its last contact, heartbeat gaps and clock offset.
 #[derive(Debug, Default)]
 pub struct PeerGauges {
+    /// A `Time`, or zero for `None`.
     last_contact: AtomicU64,
     votes: AtomicBool,
     /// Its last reply showed a disk that has failed, is stalled or is not admitted.

@@ -335,7 +335,7 @@ impl MemberReport {
                 error: attempt.error,
                 gave_up: attempt.gave_up,
                 missed: (attempt.missed > 0).then_some(attempt.missed),
-                reason: target.unless(attempt.reason == attempt.outcome, attempt.reason.into()),
+                reason: target.omit_if(attempt.reason == attempt.outcome, attempt.reason.into()),
                 late: attempt.late,
                 order: attempt.order,
             }),
@@ -379,10 +379,10 @@ impl MemberReport {
         // A leader is exclusive and working by default, and no other member is.
         let follows = self.role != Role::Leader;
         reports::Alive {
-            is_exclusive: target.unless(follows || sign.is_exclusive, sign.is_exclusive),
-            is_working: target.unless(follows || sign.is_working, sign.is_working),
+            is_exclusive: target.omit_if(follows || sign.is_exclusive, sign.is_exclusive),
+            is_working: target.omit_if(follows || sign.is_working, sign.is_working),
             idle: sign.idle.map(Into::into),
-            interval: target.unless(sign.interval == ALIVE_INTERVAL, sign.interval),
+            interval: target.omit_if(sign.interval == ALIVE_INTERVAL, sign.interval),
             election_timeout: sign.election_timeout,
             stall: sign.stall,
             peers: sign.peers.iter().skip(omits_leader.into()).map(contact_word).collect(),
@@ -395,7 +395,8 @@ impl MemberReport {
 }
 
 impl Target {
-    fn unless<T>(self, is_default: bool, value: T) -> Option<T> {
+    /// Returns `None` for a default value in a journal. Spans record every value.
+    fn omit_if<T>(self, is_default: bool, value: T) -> Option<T> {
         (self == Target::Span || !is_default).then_some(value)
     }
 }

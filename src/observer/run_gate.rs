@@ -1,16 +1,16 @@
-//! Lets failback, balancing and a trial wait for a moment at which no scheduled run is in progress.
+//! Delays an optional handover (failback, balancing, a trial) until no scheduled run is active.
 //!
-//! The mover asks again and again. The scheduler marks the gate as busy before it decides, so that
-//! no start slips in between the answer and the handover.
+//! The code that wants the handover polls `may_move`. The scheduler sets `is_busy` before it
+//! decides to start a run, so that none starts between a `true` answer and the handover.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::types::Time;
 
-/// A mover that has not asked for this long no longer wants to move.
+/// A refused handover counts as still wanted for this long after the last `may_move`.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(5);
-/// No run starts for this long after a move was allowed. By then it has begun or failed.
+/// No run starts for this long after a handover was allowed. By then it has begun or failed.
 const CLOSED_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -20,14 +20,14 @@ pub(crate) struct RunGate(Mutex<RunGateState>);
 pub(crate) struct RunGateState {
     /// A scheduled run is in progress, or its start is being committed.
     pub(crate) is_busy: bool,
-    /// No move begins before then, because `hustings trial` watches the work on this member.
+    /// No handover is allowed before then, because `hustings trial` watches the work here.
     pub(crate) pinned_until: Time,
     requested_until: Time,
     closed_until: Time,
 }
 
 impl RunGate {
-    /// Returns whether a move that begins now cuts off no run.
+    /// Returns whether a handover may begin now. If so, blocks new runs for `CLOSED_FOR`.
     pub(crate) fn may_move(&self, now: Time) -> bool {
         let mut state = self.lock();
         if now < state.pinned_until {

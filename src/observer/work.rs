@@ -25,7 +25,7 @@ pub struct RunningWork {
     job_table_problem: Mutex<Option<String>>,
     /// The lists of jobs that this member would run as leader. Each counts until it is dropped.
     own_jobs: Mutex<Vec<Weak<BTreeSet<String>>>>,
-    /// Either of those two has changed.
+    /// Whether `job_table_problem` or `own_jobs` has changed since `take_jobs_changed`.
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
@@ -96,7 +96,7 @@ pub(crate) struct Liveness {
     /// The time from which a stall counts. The start, and a wait for a due time, set it too.
     alive_at: AtomicU64,
     stalled: AtomicBool,
-    /// As `alive_at`, but no renewal by a socket's holder sets it.
+    /// Like `alive_at`, but not advanced when a socket's holder only renews its lease.
     active_at: AtomicU64,
     /// A socket's holder has let its lease run out, so it may not act. This counts as a stall.
     lapsed: AtomicBool,
@@ -111,7 +111,7 @@ pub(crate) struct Liveness {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Purpose {
     pub(crate) job: Option<String>,
-    /// A scheduled run has phases, and a timeout says how long a silence the user accepts.
+    /// Whether long gaps in progress are acceptable: the run is scheduled, or has a timeout.
     pub(crate) tolerates_silence: bool,
 }
 
@@ -225,7 +225,7 @@ impl RunningWork {
         self.running().iter().find(|work| work.purpose().job.as_deref() == Some(job))?.pace.last()
     }
 
-    /// Takes no lock, because every heartbeat calls it.
+    /// Returns and clears `jobs_changed`. Lock-free, because every heartbeat calls it.
     pub(crate) fn take_jobs_changed(&self) -> bool {
         self.jobs_changed.swap(false, Ordering::Acquire)
     }
@@ -315,11 +315,11 @@ impl RunningWork {
     pub(crate) fn set_stalled(&self, work: &Arc<Liveness>, stalled: bool) -> bool {
         let running = self.running();
         let runs = running.iter().any(|running| Arc::ptr_eq(running, work));
-        let is_new = runs && work.stalled.swap(stalled, Ordering::Relaxed) != stalled;
-        if is_new {
+        let has_changed = runs && work.stalled.swap(stalled, Ordering::Relaxed) != stalled;
+        if has_changed {
             self.count_faults(&running);
         }
-        is_new
+        has_changed
     }
 
     fn running(&self) -> MutexGuard<'_, Vec<Arc<Liveness>>> {

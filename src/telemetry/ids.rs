@@ -1,8 +1,5 @@
 //! Gives spans the ids that a [`Reservation`](crate::observer::Reservation) fixed before they
 //! began. The OpenTelemetry API accepts no ids, so a thread-local passes them to the id generator.
-//!
-//! A node reserves the ids of each election, so that its vote requests can carry them without
-//! waiting for the observer thread to start the spans.
 
 use std::cell::Cell;
 

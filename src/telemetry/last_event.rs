@@ -17,8 +17,7 @@ pub(super) type WeakSpans = Weak<dyn Any + Send + Sync>;
 /// The observers that recorded the newest event on this thread.
 #[derive(Default)]
 struct Recorders {
-    /// Identifies the event: the memory address of its member's `Identity`, and its sequence
-    /// number.
+    /// The address of the event's `Identity`, and the event's sequence number.
     event: (usize, u64),
     spans: Option<WeakSpans>,
     metrics: bool,

@@ -34,13 +34,13 @@ pub(super) const PROBE_ANSWER: &str = "hustings";
 /// The name of the threads of `tracer_provider`.
 pub(super) const EXPORT_THREAD: &str = "hustings-spans";
 
-/// The parts of hustings that a tracer provider has.
+/// The components of hustings that are installed in a tracer provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Support {
     None,
     /// An `ElectionSampler`.
     Sampler,
-    /// Also the id generator: it is from `tracer_provider` or `init`.
+    /// The sampler and the id generator, as from `tracer_provider` or `init`.
     Full,
 }
 
@@ -89,11 +89,11 @@ impl Support {
             return Support::None;
         }
 
-        // The driver's loop calls this, and must survive the application's provider.
+        // Probe with chosen ids. A panic in the provider must not reach the driver's loop.
         let chosen = TraceContext { span_id: 1, ..PROBE_PARENT };
-        let answer =
+        let probed =
             ids::with(Some(chosen), || catch_unwind(AssertUnwindSafe(|| probe(&tracer()))));
-        match answer.ok().filter(|span| span.trace_state().get(PROBE_ANSWER).is_some()) {
+        match probed.ok().filter(|span| span.trace_state().get(PROBE_ANSWER).is_some()) {
             Some(span) if trace_context(&span) == chosen => Support::Full,
             Some(_) => Support::Sampler,
             None => Support::None,
@@ -242,7 +242,7 @@ fn no_provider_advice() -> String {
 /// Logs at WARN if OpenTelemetry is evidently in use, and otherwise at INFO.
 fn log_missing_provider(origin: Origin) {
     let problem = exporter_problem(origin, Finding::NoProvider);
-    let sign = sign_of_opentelemetry(origin, problem.is_some());
+    let sign = evidence_of_opentelemetry(origin, problem.is_some());
     let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider_advice));
     match sign {
         Some(sign) => tracing::warn!(
@@ -280,7 +280,7 @@ pub(super) fn is_set(name: &str) -> bool {
 }
 
 /// Returns evidence that the application means to export spans, as a clause for the warning.
-fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static str> {
+fn evidence_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static str> {
     if variable("OTEL_SDK_DISABLED") == "true" || variable("OTEL_TRACES_EXPORTER") == "none" {
         None
     } else if origin == Origin::Given {
@@ -313,6 +313,6 @@ pub(crate) fn has_batch_processor() -> bool {
 pub(super) fn has_layer() -> bool {
     let span =
         ManuallyDrop::new(tracing::info_span!(target: TARGET, parent: None, "hustings.probe"));
-    let answer = span.set_parent(Context::new());
-    !span.is_disabled() && !matches!(answer, Err(SetParentError::LayerNotFound))
+    let probed = span.set_parent(Context::new());
+    !span.is_disabled() && !matches!(probed, Err(SetParentError::LayerNotFound))
 }

@@ -38,7 +38,7 @@ enum Sampled {
         stamp: Arc<Stamp>,
         needs_link: bool,
     },
-    /// A root outside any work. It was created on this thread, possibly by a work.
+    /// A root that starts outside any work, with the `thread.id` of the thread that created it.
     CreatedOn(i64),
 }
 
@@ -51,31 +51,31 @@ struct Stamp {
     leadership_end: CancellationToken,
 }
 
-/// Returns the attributes to add to a span that starts with `present`; `None` outside any work.
-pub(super) fn sample(parent: &Context, present: &[KeyValue]) -> Option<Vec<KeyValue>> {
+/// Returns the attributes to add to a span that starts with `existing`; `None` outside any work.
+pub(super) fn sample(parent: &Context, existing: &[KeyValue]) -> Option<Vec<KeyValue>> {
     let is_root = local_span(parent).is_none();
     let stamp = polls::current().or_else(|| Stamp::of(parent));
     let Some(stamp) = stamp.or_else(|| Context::map_current(Stamp::of)) else {
-        let thread = present.iter().find(|pair| is_root && pair.key.as_str() == "thread.id");
-        set_sampled(match thread.map(|pair| &pair.value) {
+        let thread = existing.iter().find(|pair| is_root && pair.key.as_str() == "thread.id");
+        replace_sampled(match thread.map(|pair| &pair.value) {
             Some(Value::I64(thread)) => Some(Sampled::CreatedOn(*thread)),
             _ => None,
         });
         return None;
     };
 
-    let (missing, needs_link) = stamp.missing(present, is_root);
-    set_sampled(Some(Sampled::Stamped { stamp, needs_link }));
+    let (missing, needs_link) = stamp.missing(existing, is_root);
+    replace_sampled(Some(Sampled::Stamped { stamp, needs_link }));
     Some(missing)
 }
 
 /// Tells the processor that the starting span is one of hustings' own, which gets no stamp.
 pub(super) fn skip() {
-    set_sampled(None);
+    replace_sampled(None);
 }
 
 pub(super) fn start_span(span: &mut Span, parent: &Context) {
-    let stamped = match set_sampled(None) {
+    let stamped = match replace_sampled(None) {
         Some(Sampled::Stamped { stamp, needs_link }) => Some((stamp, needs_link)),
         Some(Sampled::CreatedOn(thread)) => stamp_moved_root(span, thread),
         None => None,
@@ -95,7 +95,7 @@ pub(super) fn end_span(span: &mut SpanData) {
     let id = span.span_context.span_id();
     shard(id).retain(|(open, _)| *open != id);
 
-    // `Leadership::link` repeats the stamp of a span that has started, and the SDK keeps both.
+    // Remove the duplicates that `Leadership::link` adds to a span that is already stamped.
     if span.attributes.iter().filter(|pair| pair.key.as_str() == "raft.fence").count() > 1 {
         for pair in std::mem::take(&mut span.attributes) {
             span.attributes.retain(|earlier| earlier.key != pair.key);
@@ -118,20 +118,20 @@ impl Stamp {
         stamp.is_current().then(|| Arc::clone(stamp))
     }
 
-    /// A task that outlives both its work and the leadership must not name a former leader. Dropped
-    /// work never returns: what its threads still do belongs to it.
+    /// Whether new spans still get this stamp: until the work has returned and the leadership has
+    /// ended. Dropped work never returns, so its leftover threads keep the stamp.
     fn is_current(&self) -> bool {
         !self.has_returned.load(Ordering::Relaxed) || !self.leadership_end.is_cancelled()
     }
 
-    /// Returns the attributes that `present` lacks, and whether the span also lacks the link.
-    fn missing(&self, present: &[KeyValue], is_root: bool) -> (Vec<KeyValue>, bool) {
+    /// Returns the attributes that `existing` lacks, and whether the span also lacks the link.
+    fn missing(&self, existing: &[KeyValue], is_root: bool) -> (Vec<KeyValue>, bool) {
         let mirror = self.link.as_ref().filter(|_| is_root).map(|(_, mirror)| mirror);
         let all = self.attributes.iter().chain(mirror);
         let election = &self.attributes[0];
-        let is_missing = |own: &&KeyValue| present.iter().all(|pair| pair.key != own.key);
+        let is_missing = |own: &&KeyValue| existing.iter().all(|pair| pair.key != own.key);
 
-        match present.iter().find(|pair| pair.key.as_str() == "raft.election.id") {
+        match existing.iter().find(|pair| pair.key.as_str() == "raft.election.id") {
             None if !is_root => (self.attributes.clone(), false),
             None => (all.cloned().collect(), true),
             Some(named) if named.value.as_str() == election.value.as_str() => {
@@ -145,7 +145,7 @@ impl Stamp {
 
 /// Stamps a root that a work created and then moved to another task, where it starts only now.
 fn stamp_moved_root(span: &mut Span, thread: i64) -> Option<(Arc<Stamp>, bool)> {
-    // The SDK shows a span's start time only in a copy of the span, which most threads can spare.
+    // Reading the start time copies the whole span, so first rule out threads that polled no work.
     if !polls::has_polled_work(thread) {
         return None;
     }
@@ -157,8 +157,7 @@ fn stamp_moved_root(span: &mut Span, thread: i64) -> Option<(Arc<Stamp>, bool)> 
     Some((stamp, needs_link))
 }
 
-/// Returns the previous value.
-fn set_sampled(sampled: Option<Sampled>) -> Option<Sampled> {
+fn replace_sampled(sampled: Option<Sampled>) -> Option<Sampled> {
     SAMPLED.try_with(|cell| cell.replace(sampled)).ok().flatten()
 }
 

@@ -28,8 +28,7 @@ fn evidence(votes: &[(&str, VoterAnswer)]) -> ElectionEvidence {
     }
 }
 
-/// Feeds events as one node would, with microseconds for time. `ask` and `reply` are a candidate's
-/// side of a request, and `asked` and `answer` a voter's.
+/// Feeds events as one node would, with times in microseconds.
 struct Feeder {
     recent: Recent,
     who: Arc<Identity>,
@@ -104,14 +103,14 @@ impl Feeder {
         );
     }
 
-    fn ask(&mut self, at: u64, id: u64, to: &str, kind: RequestKind) {
+    fn send_request(&mut self, at: u64, id: u64, to: &str, kind: RequestKind) {
         self.emit(
             at,
             EventKind::RequestSent { id: RequestId(id), to: node(to), kind, asked_term: Term(4) },
         );
     }
 
-    fn reply(
+    fn receive_reply(
         &mut self,
         at: u64,
         id: u64,
@@ -138,7 +137,7 @@ impl Feeder {
         );
     }
 
-    fn round_over(
+    fn end_round(
         &mut self,
         at: u64,
         ballot: Ballot,
@@ -153,7 +152,7 @@ impl Feeder {
         );
     }
 
-    fn asked(&mut self, at: u64, call: u64, from: &str, kind: RequestKind) {
+    fn receive_request(&mut self, at: u64, call: u64, from: &str, kind: RequestKind) {
         let from = Instance {
             node: node(from),
             disk: DiskId(9),
@@ -220,9 +219,9 @@ fn a_won_election() -> Feeder {
     n2.campaign(10_000, 1, Trigger::ConnectionLost);
 
     n2.round(10_010, Ballot::PreVote, 1);
-    n2.ask(10_020, 1, "n0", RequestKind::PreVote);
-    n2.ask(10_020, 2, "n1", RequestKind::PreVote);
-    n2.ask(10_020, 3, "n3", RequestKind::PreVote);
+    n2.send_request(10_020, 1, "n0", RequestKind::PreVote);
+    n2.send_request(10_020, 2, "n1", RequestKind::PreVote);
+    n2.send_request(10_020, 3, "n3", RequestKind::PreVote);
     n2.emit(
         10_220,
         EventKind::CallFailed {
@@ -232,8 +231,8 @@ fn a_won_election() -> Feeder {
             error: CallError::Refused,
         },
     );
-    n2.reply(10_660, 1, "n0", Verdict::Granted, 400, Counted::Yes);
-    n2.round_over(11_040, Ballot::PreVote, 1, RoundOutcome::Won, 2, 0);
+    n2.receive_reply(10_660, 1, "n0", Verdict::Granted, 400, Counted::Yes);
+    n2.end_round(11_040, Ballot::PreVote, 1, RoundOutcome::Won, 2, 0);
 
     n2.term = 4;
     n2.emit(
@@ -241,22 +240,22 @@ fn a_won_election() -> Feeder {
         EventKind::PersistStarted { write: WriteId(5), causes: vec![PersistCause::OwnVote] },
     );
     n2.round(11_060, Ballot::Vote, 1);
-    n2.ask(11_070, 4, "n0", RequestKind::RequestVote);
-    n2.ask(11_070, 5, "n3", RequestKind::RequestVote);
-    n2.reply(11_100, 3, "n3", Verdict::Refused(Reason::LeaderAlive), 600, Counted::No);
+    n2.send_request(11_070, 4, "n0", RequestKind::RequestVote);
+    n2.send_request(11_070, 5, "n3", RequestKind::RequestVote);
+    n2.receive_reply(11_100, 3, "n3", Verdict::Refused(Reason::LeaderAlive), 600, Counted::No);
     n2.emit(11_340, EventKind::PersistEnded { write: WriteId(5), took: us(290) });
-    n2.reply(12_940, 4, "n0", Verdict::Granted, 1570, Counted::Yes);
-    n2.round_over(13_260, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
+    n2.receive_reply(12_940, 4, "n0", Verdict::Granted, 1570, Counted::Yes);
+    n2.end_round(13_260, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
 
     n2.emit(13_260, EventKind::Elected { barrier: us(9000) });
     n2.emit(
         13_270,
         EventKind::PersistStarted { write: WriteId(6), causes: vec![PersistCause::OwnRecord] },
     );
-    n2.ask(13_280, 6, "n0", RequestKind::AppendEntries);
-    n2.ask(13_280, 7, "n3", RequestKind::AppendEntries);
+    n2.send_request(13_280, 6, "n0", RequestKind::AppendEntries);
+    n2.send_request(13_280, 7, "n3", RequestKind::AppendEntries);
     n2.emit(13_770, EventKind::PersistEnded { write: WriteId(6), took: us(500) });
-    n2.reply(14_840, 6, "n0", Verdict::Granted, 1300, Counted::Yes);
+    n2.receive_reply(14_840, 6, "n0", Verdict::Granted, 1300, Counted::Yes);
 
     let (time_to_election, time_to_leadership) = (us(3260), us(3770));
     let leaderless = Some(us(6200));
@@ -276,7 +275,7 @@ fn a_won_election() -> Feeder {
         },
     );
 
-    n2.ask(15_000, 8, "n0", RequestKind::AppendEntries);
+    n2.send_request(15_000, 8, "n0", RequestKind::AppendEntries);
     n2.emit(22_260, EventKind::BecameExclusive { after: us(9000) });
 
     // A later leader must not change this election's summary.
@@ -309,8 +308,7 @@ election T4: leader n1 of T3 silent for 1.3ms, connection closed; n2 asked; n0 g
 │  ├─ n0  accepted            1.56ms (processed in 1.3ms)
 │  └─ n3  no answer
 └─ exclusive    9ms     since the election; former leases ended after 9ms
-",
-    );
+");
 }
 
 #[test]
@@ -339,15 +337,15 @@ fn a_refused_campaign_shows_the_refusals_and_the_next_leader() {
     n2.campaign(10_000, 2, Trigger::ElectionTimeout);
 
     n2.round(10_000, Ballot::PreVote, 1);
-    n2.ask(10_000, 1, "n0", RequestKind::PreVote);
-    n2.ask(10_000, 2, "n1", RequestKind::PreVote);
-    n2.reply(10_500, 1, "n0", Verdict::Refused(Reason::RecordBehind), 100, Counted::Yes);
+    n2.send_request(10_000, 1, "n0", RequestKind::PreVote);
+    n2.send_request(10_000, 2, "n1", RequestKind::PreVote);
+    n2.receive_reply(10_500, 1, "n0", Verdict::Refused(Reason::RecordBehind), 100, Counted::Yes);
     n2.emit(
         10_500,
         EventKind::RecordAdopted { id: RecordId { term: Term(3), index: 3 }, from: node("n0") },
     );
-    n2.reply(10_600, 2, "n1", Verdict::Refused(Reason::LeaderAlive), 100, Counted::Yes);
-    n2.round_over(10_600, Ballot::PreVote, 1, RoundOutcome::NotWon, 1, 2);
+    n2.receive_reply(10_600, 2, "n1", Verdict::Refused(Reason::LeaderAlive), 100, Counted::Yes);
+    n2.end_round(10_600, Ballot::PreVote, 1, RoundOutcome::NotWon, 1, 2);
 
     let retry_in = Some(us(42_000));
     let refused = |reason| VoterAnswer::Refused { reason, voted_for: None };
@@ -377,8 +375,7 @@ n0 leads T3 after 2ms
    ├─ n0  refused: record behind, for another 42ms  0.5ms (processed in 0.1ms)
    ├─ n1  refused: leader alive, for another 42ms   0.6ms (processed in 0.1ms)
    └─ n0  sent record 3 of T3
-",
-    );
+");
 }
 
 #[test]
@@ -386,10 +383,11 @@ fn an_open_campaign_and_a_lost_leadership_are_shown() {
     let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 1, Trigger::LeaderResigned);
     n2.round(10_000, Ballot::Vote, 1);
-    n2.ask(10_000, 1, "n0", RequestKind::RequestVote);
+    n2.send_request(10_000, 1, "n0", RequestKind::RequestVote);
     let head = "election T4 of n2: open (leader resigned; leader n1 of T3 last heard 1.3ms before)";
     assert_tree(&n2.only(), &format!("{head}\n└─ vote T4    open: 2 of 3 needed\n   └─ n0  open"));
-    n2.round_over(11_000, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
+
+    n2.end_round(11_000, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
     n2.emit(11_000, EventKind::Elected { barrier: Duration::ZERO });
     let (cause, since) = (LeadershipEnd::NotEstablished, Time(11_000_000));
     let event = EventKind::LeadershipEnded { cause, since, work_running: false, missing: vec![] };
@@ -409,11 +407,11 @@ fn an_open_campaign_and_a_lost_leadership_are_shown() {
 #[test]
 fn a_voter_shows_its_answers_and_reasons() {
     let mut n3 = Feeder::new("n3", 16);
-    n3.asked(10_000, 1, "n2", RequestKind::PreVote);
+    n3.receive_request(10_000, 1, "n2", RequestKind::PreVote);
     n3.answer(10_100, 1, "n2", RequestKind::PreVote, Verdict::Refused(Reason::LeaderAlive), 42_000);
 
     n3.term = 4;
-    n3.asked(52_000, 2, "n2", RequestKind::RequestVote);
+    n3.receive_request(52_000, 2, "n2", RequestKind::RequestVote);
     n3.emit(
         52_100,
         EventKind::PersistStarted {
@@ -476,9 +474,10 @@ fn rounds_requests_and_answers_are_bounded() {
     for round in 1..=40 {
         n2.round(10_000 + round, Ballot::PreVote, round);
         for id in 0..400 {
-            n2.ask(10_000 + round, round * 1000 + id, "n1", RequestKind::PreVote);
+            n2.send_request(10_000 + round, round * 1000 + id, "n1", RequestKind::PreVote);
         }
     }
+
     let election = n2.only();
     let campaign = election.campaign().expect("its own");
     assert_eq!((campaign.rounds.len() as u64, campaign.rounds_left_out), (16, 24));
@@ -488,11 +487,12 @@ fn rounds_requests_and_answers_are_bounded() {
 
     let mut n3 = Feeder::new("n3", 1);
     for call in 0..1000 {
-        n3.asked(10_000, call, "n2", RequestKind::PreVote);
+        n3.receive_request(10_000, call, "n2", RequestKind::PreVote);
     }
     for call in 900..1000 {
         n3.answer(10_000, call, "n2", RequestKind::PreVote, Verdict::Granted, 0);
     }
+
     let election = n3.only();
     let Perspective::Voter(asked) = &election.perspective else { panic!("{election}") };
     assert_eq!((asked.answers.len() as u64, asked.answers_left_out), (16, 84));

@@ -29,7 +29,7 @@ mod tests;
 const TEXT_LEN_MAX: u64 = 24 * 1024 * 1024;
 /// Readers refuse a longer gzip comment.
 const HEADER_LEN_MAX: u64 = 65_000;
-/// A header without streaks is shorter.
+/// The lowest limit on the header. One without streaks fits, so shrinking always ends.
 const HEADER_LEN_MIN: u64 = 200;
 /// The pause after a full disk. Without it, every line would thin the rotated file again.
 const RETRY_AFTER: Duration = Duration::from_secs(10);

@@ -23,9 +23,9 @@ use crate::observer::report::Target;
 use crate::reports::{Field, Form, Report, Value, Values};
 use crate::types::Time;
 
-/// The same failure of a start is recorded this often, or a restart loop would displace the history.
+/// An identical failed start is recorded at most this often, or a restart loop would fill the file.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
-/// The line of a failed start is shorter.
+/// An upper bound on the length of a failed start's line, in bytes.
 const TAIL_LEN: u64 = 8 * 1024;
 
 /// The line of any report but an attempt of a job, which goes into a [`SummaryLine`].
@@ -88,15 +88,15 @@ impl Serialize for ReportLine<'_> {
         line.serialize_entry("v", &JOURNAL_VERSION)?;
         line.serialize_entry("run", &RunWithStartId::new(who, *at, self.1))?;
 
-        // A sign of life has the role under its tag.
+        // The tag names the kind of report. A sign of life puts the role there: `"alive":"leader"`.
         let report = self.0.recorded(Target::Journal);
         let declaration = report.declaration();
-        let is_sign = matches!(report, Report::Alive(_));
-        if let Some(value) = declaration.tag_value.or(is_sign.then_some(role.code())) {
+        let is_alive = matches!(report, Report::Alive(_));
+        if let Some(value) = declaration.tag_value.or(is_alive.then_some(role.code())) {
             line.serialize_entry(declaration.tag, value)?;
         }
 
-        let (items, fields): (Values, Values) =
+        let (array_items, fields): (Values, Values) =
             report.values().into_iter().partition(|(field, _)| matches!(field.form, Form::Item(_)));
         if fields.iter().any(|(field, _)| field.form == Form::Nested) {
             line.serialize_entry(declaration.tag, &Fields(fields))?;
@@ -106,11 +106,11 @@ impl Serialize for ReportLine<'_> {
                 .filter_map(entry)
                 .try_for_each(|(key, value)| line.serialize_entry(key, &value))?;
         }
-        if !is_sign {
+        if !is_alive {
             line.serialize_entry("role", role.code())?;
         }
-        if let Some((field, _)) = items.iter().find(|(_, value)| value.is_some()) {
-            let array = items.iter().filter_map(entry).map(|(_, value)| value);
+        if let Some((field, _)) = array_items.iter().find(|(_, value)| value.is_some()) {
+            let array = array_items.iter().filter_map(entry).map(|(_, value)| value);
             line.serialize_entry(field.key, &Json::from_iter(array))?;
         }
 

@@ -2,7 +2,6 @@
 //!
 //! `store.rs` first tries `write_new_file`. If that fails, as on a full disk, it tries
 //! `touch_spare`: a save only overwrites existing bytes, so the member may still be able to vote.
-//! If both fail, the store is *poisoned*: it refuses saves until `start_over` succeeds.
 
 use std::path::Path;
 

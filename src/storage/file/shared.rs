@@ -191,8 +191,7 @@ impl<F: BlockFile> SharedFile<F> {
             return Ok(Some(Prepared { batch, head, mode: Mode::Rewrite(log) }));
         }
 
-        // The file is missing, too small or not to be written again: stage a new one with room to
-        // grow.
+        // The file is missing, too small or unusable: stage a new one with room to grow.
         head.capacity =
             (2 * log.len()).max(groups * GROUP_LEN_MIN).next_multiple_of(SLOT_LEN) as u64;
         self.refuse_foreign(directory, &batch)?;
@@ -207,8 +206,7 @@ impl<F: BlockFile> SharedFile<F> {
     ) -> Result<(), StorageError> {
         self.require_new_file();
 
-        // `next` stays `Replace` unless this write succeeds, so a failed file is never written
-        // again.
+        // `next` stays `Replace` unless this write succeeds, so a failed file is not reused.
         let mut missing = std::mem::take(&mut self.uncopied);
         match mode {
             Mode::Append(suffix) => {

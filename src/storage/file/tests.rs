@@ -147,8 +147,8 @@ fn saves_without_a_copy_between_them_never_overwrite_the_newest_state() {
 
 #[test]
 fn a_crash_while_the_file_is_created_leaves_nothing_or_the_state() {
-    let whole = 2 * SLOT_LEN + 5;
-    let points = (0..whole).step_by(4093).chain(whole - 8..whole + 3).chain(0..4);
+    let save_len = 2 * SLOT_LEN + 5;
+    let points = (0..save_len).step_by(4093).chain(save_len - 8..save_len + 3).chain(0..4);
     for at in points {
         for unsynced in [Unsynced::Lost, Unsynced::Kept, Unsynced::Random] {
             let disk = FaultyDisk::new(at as u64);
@@ -172,8 +172,8 @@ fn a_crash_while_the_file_is_created_leaves_nothing_or_the_state() {
 /// The next process sees unsynced data in the cache, and must sync it before relying on it.
 #[test]
 fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
-    let whole = 2 * SLOT_LEN + 5;
-    for at in whole - 8..whole + 3 {
+    let save_len = 2 * SLOT_LEN + 5;
+    for at in save_len - 8..save_len + 3 {
         let disk = FaultyDisk::new(at as u64);
         let mut first = store(&disk);
         disk.crash_after(at);
@@ -182,8 +182,9 @@ fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
         assert!(load(&disk).is_some() || created.is_err(), "killed after {at}");
         assert_usable(&disk, &format!("creation killed after {at}"));
     }
-    let whole = slot::encode(&owner(), 9, &small(8)).len();
-    for at in whole - 2..whole + 3 {
+
+    let save_len = slot::encode(&owner(), 9, &small(8)).len();
+    for at in save_len - 2..save_len + 3 {
         for tear in 0..300 {
             let disk = disk_with(&[small(5), small(6)], true);
             let mut first = store(&disk);
@@ -191,6 +192,7 @@ fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
             disk.crash_after(at);
             let _ = save(&mut first, &small(8));
             disk.kill();
+
             let mut second = store(&disk);
             let found = second.load(&main()).expect("a sound disk").expect("a state");
             disk.crash_after(tear);
@@ -275,7 +277,7 @@ fn short_writes_are_continued() {
     assert_eq!(load(&disk), Some(largest(8)));
 }
 
-/// A second sync would report success for data that the first one lost.
+/// A retried sync would report success for data that the failed one lost.
 #[test]
 fn after_a_failed_sync_nothing_is_tried_again() {
     for failing in ["save", "settle"] {
@@ -294,6 +296,7 @@ fn after_a_failed_sync_nothing_is_tried_again() {
                 let error = save(&mut store, &small(8)).expect_err("the sync failed");
                 assert!(matches!(error, StorageError::Io { action: "sync", .. }), "{error}");
             }
+
             let ops = disk.ops();
             assert!(store.settle().is_ok(), "there is nothing that could be copied");
             for error in [save(&mut store, &small(9)), store.load(&main()).map(drop)] {
@@ -302,6 +305,7 @@ fn after_a_failed_sync_nothing_is_tried_again() {
                 assert!(error.to_string().contains("sync: Input/output error"), "{error}");
             }
             assert_eq!(disk.ops(), ops, "the disk was not touched");
+
             // A new process on the same kernel sees the cache, and must not build on it.
             let found = load(&disk).expect("a state");
             assert!(
@@ -340,6 +344,7 @@ fn after_a_failed_sync_a_new_file_takes_the_place_of_the_old_one() {
         store.start_over(&[(main(), small(9))]).expect("the disk is well again");
         disk.lose_power(Unsynced::Lost);
         assert_eq!(load(&disk), Some(small(9)), "it was durable when it was said to be");
+
         let mut store = self::store(&disk);
         store.load(&main()).expect("a state");
         save(&mut store, &small(10)).expect("as good as any");

@@ -94,7 +94,7 @@ impl Fold {
             }
             EventKind::EvidenceFound { .. } => self.evidence_at = Some(event.at),
             EventKind::LeaderLost { last_contact, .. } => {
-                // The wait after a crash costs no work, and must not use up an alert's budget.
+                // Exclude the deliberate wait after evidence of a crash: it delays no work.
                 let evidence_at = self.evidence_at.take().filter(|at| at >= last_contact);
                 let tolerated = evidence_at.map(|at| event.at.since(at)).unwrap_or_default();
                 self.leaderless.start(*last_contact + tolerated);

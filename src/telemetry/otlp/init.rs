@@ -231,7 +231,7 @@ pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, Ini
     let is_set_up =
         Live::exists() || provider::has_own_provider() || setup_check::has_global_provider();
     if is_set_up || !ENDPOINTS.into_iter().any(setup_check::is_set) {
-        // An application that traces has more likely forgotten to make its provider the global one.
+        // If the application traces, the warning should name the global provider, not the endpoint.
         let is_tracing =
             is_set_up || setup_check::has_batch_processor() || setup_check::has_layer();
         setup_check::LACKS_ENDPOINT.store(!is_tracing, Ordering::Relaxed);

@@ -78,8 +78,7 @@ pub(crate) fn has_own_provider() -> bool {
     lock(&QUEUES).iter().any(|queue| queue.strong_count() > 0)
 }
 
-/// Says if the exporter of a `tracer_provider` fails. Its error may quote credentials, so only the
-/// log has that.
+/// Describes a failing exporter, without its error text, which may quote credentials.
 pub(in crate::telemetry) fn export_problem() -> Option<String> {
     let queues = lock(&QUEUES).clone();
     queues.iter().filter_map(Weak::upgrade).find_map(|queue| {
@@ -163,14 +162,14 @@ impl Queue {
     fn push(&self, span: SpanData) {
         let priority = Priority::of(&span);
         let is_urgent = priority.is_urgent(&span);
-        let room = match priority {
+        let capacity = match priority {
             Priority::Routine => self.queue_max,
             _ => self.queue_max.max(URGENT_QUEUE_MIN),
         };
 
         let state = &mut *lock(&self.state);
         let spans = &mut state.spans[priority as usize];
-        if spans.len() >= room {
+        if spans.len() >= capacity {
             return state.lose(1, "the export queue is full: raise OTEL_BSP_MAX_QUEUE_SIZE");
         }
         spans.push_back((state.arrived, span));
@@ -248,8 +247,8 @@ impl Queue {
         batch: Vec<SpanData>,
         backlog: &mut Backlog,
     ) {
-        let selected = Backlog::select(&batch);
-        let routine = batch.len() - selected.len();
+        let retriable = Backlog::select(&batch);
+        let routine = batch.len() - retriable.len();
 
         let Err(reason) = export(exporter, batch) else {
             let rejected = backlog.resend(self.batch_max, |batch| export(exporter, batch).is_ok());
@@ -258,7 +257,7 @@ impl Queue {
             return state.lose(rejected, "the exporter keeps failing for them, but not for others");
         };
 
-        let displaced = backlog.keep(selected);
+        let displaced = backlog.keep(retriable);
         let mut state = lock(&self.state);
         state.is_failing = true;
         state.lost += routine + displaced;

@@ -47,9 +47,9 @@ const MORE: &[SpanEvent] = &[
 
 /// Returns the definitions of all span events.
 pub fn events() -> impl Iterator<Item = SpanEvent> {
-    let in_spans = EVENT_INFO.iter().filter(|facts| facts.in_spans);
-    let in_spans = in_spans.map(|facts| {
-        let &crate::event::EventInfo { name, when, attributes, .. } = facts;
+    let in_spans = EVENT_INFO.iter().filter(|info| info.in_spans);
+    let in_spans = in_spans.map(|info| {
+        let &crate::event::EventInfo { name, when, attributes, .. } = info;
         SpanEvent { name, when, attributes }
     });
     MORE.iter().copied().chain(in_spans)
@@ -57,9 +57,5 @@ pub fn events() -> impl Iterator<Item = SpanEvent> {
 
 /// Returns the definitions of all events' log lines.
 pub fn log_lines() -> impl Iterator<Item = LogLine> {
-    EVENT_INFO.iter().map(|facts| LogLine {
-        name: facts.name,
-        level: facts.level,
-        when: facts.when,
-    })
+    EVENT_INFO.iter().map(|info| LogLine { name: info.name, level: info.level, when: info.when })
 }

@@ -69,14 +69,14 @@ fn spans(page: &mut String) {
     section(page, "Spans", &["span", "kind", "parent", "when", "attributes", "links"]);
     for span in SPANS {
         let parent = if span.parent.is_empty() { "*root*" } else { span.parent };
-        let called = match span.named_by {
+        let full_name = match span.named_by {
             "" => name(span.name),
             attribute => format!("{}, then `.` and `{attribute}`", name(span.name)),
         };
         row(
             page,
             &[
-                &called,
+                &full_name,
                 span.kind.code(),
                 parent,
                 span.when,
@@ -86,13 +86,13 @@ fn spans(page: &mut String) {
         );
     }
 
-    let every = format!(
+    let footnote = format!(
         "Every span also has {}. Any span can have {}. A span with links repeats each \
          link as an attribute.",
         names(SPAN_ATTRIBUTES),
         names(ANY_SPAN_ATTRIBUTES)
     );
-    line(page, &every);
+    line(page, &footnote);
 }
 
 fn events(page: &mut String) {
@@ -142,13 +142,13 @@ fn metrics(page: &mut String) {
             ],
         );
     }
-    let whose = format!(
+    let footnote = format!(
         "Every metric also has {}, except that `raft.driver.*`, `raft.certificate.*` and \
          `raft.rpc.*` have only {}.",
         names(GROUP_ATTRIBUTES),
         names(DRIVER_ATTRIBUTES)
     );
-    line(page, &whose);
+    line(page, &footnote);
 }
 
 fn lines(page: &mut String) {

@@ -3,7 +3,7 @@
 use super::{Attribute, Kind, Span, Type};
 use crate::reports::{self, Declaration, Field, Report};
 
-/// A vector for constants. The build fails if it exceeds its capacity.
+/// A `Vec` substitute for `const fn`. The build fails if it exceeds its capacity.
 #[derive(Clone, Copy)]
 pub(super) struct List<T, const CAPACITY: usize> {
     items: [T; CAPACITY],

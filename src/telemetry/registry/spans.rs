@@ -44,7 +44,7 @@ const fn span(
 }
 
 /// Marks a span whose name ends with the value of the attribute `named_by`.
-const fn verdict(named_by: &'static str, span: Span) -> Span {
+const fn with_suffix(named_by: &'static str, span: Span) -> Span {
     Span { named_by, ..span }
 }
 
@@ -195,7 +195,7 @@ pub const SPANS: &[Span] = reports::with_spans(TABLE).as_slice();
 const TABLE: &[Span] = {
     use Kind::{Client, Internal, Server};
     &[
-        verdict(
+        with_suffix(
             "raft.election.outcome",
             span(
                 "raft.election",
@@ -343,7 +343,7 @@ const TABLE: &[Span] = {
             ],
             &[],
         ),
-        verdict(
+        with_suffix(
             "raft.leaderless.cause",
             span(
                 "raft.leaderless",
@@ -387,7 +387,7 @@ const TABLE: &[Span] = {
             &["raft.election.id"],
             &["elected_by"],
         ),
-        verdict(
+        with_suffix(
             "raft.leadership.end",
             span(
                 "raft.leadership",
@@ -409,7 +409,7 @@ const TABLE: &[Span] = {
                 &["elected_by", "triggered_by"],
             ),
         ),
-        verdict(
+        with_suffix(
             "raft.transfer.outcome",
             span(
                 "raft.transfer",

@@ -97,8 +97,7 @@ impl Calls {
             plan.links.extend(trace.leader_elected_by());
         }
 
-        // `suppress` opens a placeholder, under which nothing is exported. `serve` opens a child of
-        // the sender's span.
+        // An untraced vote request gets a placeholder span, under which nothing is exported.
         let key = match is_vote_request && !is_traced(trace, request, event.at) {
             true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
@@ -155,11 +154,11 @@ impl Calls {
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let Some((at, key)) = trace.open.call.take_if(|(at, _)| *at != now) else { return };
         let Some(newer) = self.open.values().find(|call| call.key == key) else { return };
-        let is_over =
+        let is_older =
             |call: &Call| call.kind == newer.kind && call.from == newer.from && call.id < newer.id;
-        let over: Vec<CallId> =
-            self.open.iter().filter(|(_, call)| is_over(call)).map(|(call, _)| *call).collect();
-        for call in over {
+        let superseded: Vec<CallId> =
+            self.open.iter().filter(|(_, call)| is_older(call)).map(|(call, _)| *call).collect();
+        for call in superseded {
             self.end_unanswered(trace, call, at);
         }
     }

@@ -147,7 +147,7 @@ impl Group {
             E::LeaderChanged { leader, election, leaderless_since, .. } => {
                 elections.clear_seen_outcomes();
                 trace.budgets.record_leader(event.term);
-                // This node's own leadership counts once it is established.
+                // If this node is the leader, `establish` ends the leaderless period instead.
                 if *leader == event.who.node {
                     return trace.add_event(event);
                 }
@@ -265,7 +265,7 @@ impl Group {
         let triggering_call = call.and_then(|call| self.calls.context(trace, call));
 
         let lost_in = std::mem::take(&mut self.lost_in);
-        // With a tolerance, the evidence of a crash is in an earlier span than the leader's loss.
+        // With `tolerate_pauses`, the crash was seen in an earlier span: link to that one.
         let lost_in = match self.evidence.take() {
             Some((_, found_in)) if trigger == Trigger::ConnectionLost && attempt == 1 => found_in,
             _ => lost_in,

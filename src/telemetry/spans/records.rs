@@ -26,9 +26,7 @@ impl Replication {
         }
         self.end(trace, event.at);
 
-        // `Trace` collects the events of one instant that belong to no operation in a
-        // `raft.transition` span, and ends it when time moves on. This opens that span if need be,
-        // and makes this tracker responsible for ending it, at the commit.
+        // Keep this instant's `raft.transition` span open until the commit.
         let key = trace.take_transition(event);
         (self.record, trace.open.record) = (Some(id), Some(key));
         trace.add_event_to(key, event)

@@ -59,8 +59,7 @@ pub(super) struct Operations {
 pub(super) struct Leadership {
     pub(super) term: Term,
     pub(super) election: TraceContext,
-    /// Since when the group has run no work. `workless` is the time from then to this leader's
-    /// work.
+    /// The start of the time without work. `workless` is its length, once work has begun.
     pub(super) workless_since: Time,
     pub(super) workless: Option<Duration>,
     pub(super) established_at: Option<Time>,
@@ -138,7 +137,7 @@ impl Trace {
     /// Adds the event to the operation that it belongs to, or to a transition of its own, so that
     /// none is orphaned. Returns the context for its log line.
     pub(super) fn add_event(&mut self, event: &Event) -> TraceContext {
-        if let Some(key) = self.operation(event.at).filter(|key| self.takes(*key, event)) {
+        if let Some(key) = self.operation(event.at).filter(|key| self.accepts_event(*key, event)) {
             return self.add_event_to(key, event);
         }
         let key = self.transition(event);
@@ -149,14 +148,14 @@ impl Trace {
         log_context
     }
 
-    /// Whether the event goes into this operation. One beyond the rate limit takes only what each
-    /// campaign repeats, because it may never be exported.
-    fn takes(&self, operation: Key, event: &Event) -> bool {
-        let is_of_campaign =
+    /// Whether to add the event to this operation. A rate-limited operation may never be exported,
+    /// so it gets only alarms and, while it is held in memory, changes of role and term.
+    fn accepts_event(&self, operation: Key, event: &Event) -> bool {
+        let is_campaign_event =
             matches!(event.kind, EventKind::RoleChanged { .. } | EventKind::TermAdvanced { .. });
         let is_exported = self.tree.log_context(operation).is_valid() || !self.tree.has_contexts();
         is_exported
-            || is_of_campaign && self.tree.is_held(operation)
+            || is_campaign_event && self.tree.is_held(operation)
             || matches!(event.kind, EventKind::Alarmed { .. })
     }
 
@@ -169,7 +168,7 @@ impl Trace {
             return log_context;
         }
 
-        // A heartbeat has no trace as a rule, but names the election of its sender.
+        // Most heartbeats are not traced, so link to the election that the heartbeat names.
         if let EventKind::LeaderChanged { election, .. } = event.kind {
             self.tree.link(key, link::ELECTED_BY, election);
         }

@@ -1,8 +1,5 @@
 //! Tracks a group's open spans with their parents, and starts and ends them. A held trace stays in
 //! memory until it proves worth exporting.
-//!
-//! Each span's `Recorder` sends its data to that provider, to memory while the trace is held, or
-//! nowhere.
 
 mod links;
 mod snapshots;
@@ -102,7 +99,7 @@ pub(super) struct Tree {
     held: Vec<(Key, Option<Key>, Draft)>,
     /// Whether the newest span that was started got a context. Without a provider none does.
     has_contexts: bool,
-    /// The context that the provider gave the newest trace, unless that is a round of heartbeats.
+    /// The context of the newest root span other than a heartbeat, for `SetupCheck`.
     pub(super) newest_root: Option<TraceContext>,
 }
 
@@ -184,7 +181,7 @@ impl Tree {
     /// Like [`Tree::is_dormant`], but first checks whether a provider was installed since.
     pub(super) fn stays_dormant(&mut self) -> bool {
         if self.is_dormant() {
-            // An emptied map keeps a node of several kilobytes.
+            // Frees the several kilobytes that a `BTreeMap` keeps after its last removal.
             self.open.clear();
             self.has_contexts = self.source.has_provider();
         }
@@ -544,8 +541,7 @@ impl Tree {
 
     /// Returns the oldest open span that has no open parent.
     fn topmost(&self) -> Option<Key> {
-        let is_topmost =
-            |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
+        let is_topmost = |open: &OpenSpan| open.parent.is_none_or(|parent| !self.is_open(parent));
         self.open.iter().find(|(_, open)| is_topmost(open)).map(|(key, _)| *key)
     }
 

@@ -39,8 +39,9 @@ impl StampedWork<'_> {
         let stamp = Arc::new(self.stamp());
         let support = Spans::support(self.gauges, self.who);
 
-        // A continuous job can last for months, which is too long for one trace. But without stamps,
-        // only the job's span leads to the election.
+        // A continuous job can last for months, so its spans start their own traces. If the
+        // provider cannot stamp them, they stay below the job's span, their only link to the
+        // election.
         let enclosing = Context::current_with_value(Arc::clone(&stamp));
         let context = if self.is_continuous && support != Support::None {
             Context::new().with_value(Arc::clone(&stamp))
@@ -50,7 +51,7 @@ impl StampedWork<'_> {
 
         let inherited = match support {
             Support::Full => inherited_span(context.clone()),
-            // This provider cannot hide the span, which as a root would put all tasks in one trace.
+            // This provider exports the span, which as a root would join all tasks in one trace.
             Support::Sampler if enclosing.has_active_span() => inherited_span(enclosing),
             _ => tracing::Span::none(),
         };
@@ -70,20 +71,20 @@ impl StampedWork<'_> {
 
     fn stamp(&self) -> Stamp {
         let id = crate::event::election_id(&self.who.cluster, &self.who.group, self.term);
-        let election = shared("raft.election.id", &id);
+        let election = shared_attribute("raft.election.id", &id);
         let mut attributes = vec![
             election.clone(),
-            shared("raft.node.id", self.who.node.as_str()),
+            shared_attribute("raft.node.id", self.who.node.as_str()),
             keys::count("raft.fence", self.term.0),
         ];
-        attributes.extend(self.job.map(|job| shared("raft.job.name", job)));
+        attributes.extend(self.job.map(|job| shared_attribute("raft.job.name", job)));
 
         let link = self.election.is_valid().then(|| {
             let relation = keys::code(keys::LINK_TYPE, link::AUTHORIZED_BY);
-            let of_link = vec![relation, keys::term(self.term), election];
+            let link_attributes = vec![relation, keys::term(self.term), election];
             let trace = format!("{:032x}", self.election.trace_id);
-            let mirror = shared(keys::mirror(link::AUTHORIZED_BY), &trace);
-            (Link::new(span_context(self.election, true), of_link, 0), mirror)
+            let mirror = shared_attribute(keys::mirror(link::AUTHORIZED_BY), &trace);
+            (Link::new(span_context(self.election, true), link_attributes, 0), mirror)
         });
 
         let leadership_end = self.leadership_end.clone();
@@ -106,6 +107,6 @@ fn inherited_span(parent: Context) -> tracing::Span {
 }
 
 /// Returns an attribute that is cloned without an allocation.
-fn shared(key: &'static str, value: &str) -> KeyValue {
+fn shared_attribute(key: &'static str, value: &str) -> KeyValue {
     KeyValue::new(key, Arc::<str>::from(value))
 }

@@ -36,6 +36,7 @@ impl RuntimeWatch {
         Some(RuntimeWatch { node, runtime, stall_max: lease / 2, state: Mutex::default() })
     }
 
+    /// Warns if both a request and an empty probe task have been waiting for over `stall_max`.
     pub(super) fn record_request(&self) {
         let now = Instant::now();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);

@@ -22,8 +22,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// The time allowed to connect to a peer and send it a request while it listens for a cluster.
 const CONTACT_TIME: Duration = Duration::from_millis(250);
 
-/// The facts about a member from which the dialer computes the `limit` of `Backoff::wait`. They
-/// decide when it may exceed the transport's usual longest pause, `backoff_max`.
+/// The settings that decide when a pause may exceed `GrpcConfig::backoff_max`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pacing {
     /// The longest time for which a lease outlasts a broken connection.
@@ -50,7 +49,8 @@ impl Pacing {
 pub(super) struct Backoff {
     outage_began: Instant,
     pause: Duration,
-    /// The pause after a contact. It doubles too: in a one-way cut, contacts never end.
+    /// The pause after an inbound contact. It doubles too, as a one-way partition keeps them
+    /// coming.
     prompted_pause: Duration,
     prompted_at: Instant,
     jitter: Xoshiro256PlusPlus,

@@ -260,9 +260,7 @@ impl FrameIo {
                     calls.complete(header.call, reply, &self.activity);
                 }
                 Kind::FAILURE => calls.complete(header.call, Err(failure(content)), &self.activity),
-                // The server has recognized this client as a member, so both ends may use all
-                // *slots*. A slot caches one group's last heartbeat or reply, so that the next can
-                // be a short `REPEAT` frame (`frames/repeats.rs`).
+                // A recognized member may use all cache slots of `frames/repeats.rs`.
                 Kind::WELCOME => {
                     calls.encoder.slots_max = SLOTS_MAX;
                     self.decoder.slots_max = SLOTS_MAX;

@@ -10,9 +10,6 @@
 //! | 2 | the slot that [caches](repeats) the message, from 1; 0 for none |
 //! | 8 | the call number: new in each request, and echoed by its reply |
 //! | 4 | the length of the content |
-//!
-//! Heartbeats and their replies mostly differ only in their id. So both ends keep recent messages
-//! in numbered *slots*, and a repeat sends just the new id (`frames/repeats.rs`).
 
 mod repeats;
 

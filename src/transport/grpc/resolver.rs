@@ -151,8 +151,8 @@ impl Resolver {
         self.until(|state| state.has_untried).await;
     }
 
-    /// Returns if `address`, which was just dialled, turns out to be outdated. The lookup that ran
-    /// beside the dial decides that. For the avoided address, any later one does too.
+    /// Completes if DNS no longer lists `address`, which was just dialled. Never completes if the
+    /// lookup that ran during the dial confirms it, unless it is the avoided address.
     pub(super) async fn until_outdated(&self, address: SocketAddr) {
         let lookup = self.state.borrow().last_started;
         self.until(|state| state.last_successful >= lookup).await;
@@ -236,7 +236,7 @@ impl State {
         added.retain(|address| !self.addresses.contains(address));
         self.has_untried |= !added.is_empty();
 
-        // An overtaken answer may be stale, or come from a slower server that knows better.
+        // An answer that arrives after a newer one may be stale, so it only adds addresses.
         if number < self.last_successful {
             self.addresses.extend(added);
         } else {

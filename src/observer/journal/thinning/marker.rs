@@ -1,5 +1,5 @@
-//! The line that stands for a thinned range. It is a `run` without a term field, which earlier
-//! releases skip. Their `check` then reports the missing events.
+//! The marker that replaces a thinned range of lines. It is written as a `run` line without `term`,
+//! which earlier releases skip. Their `hustings check` then reports the missing events.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub(super) struct Marker<'a> {
     /// The index of the newest record that those events committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     committed: Option<u64>,
-    /// Omitted processes leave no gap in any sequence, so the `check` of earlier releases would
-    /// pass. With this field, they report an unknown line instead.
+    /// Set only if the range has a restart. Omitting a whole process leaves no sequence gap, so the
+    /// `check` of earlier releases would pass. This field makes them report an unknown line.
     #[serde(skip_serializing_if = "Option::is_none")]
     term: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -66,8 +66,8 @@ struct Run<'a> {
 }
 
 impl<'a> Marker<'a> {
-    /// Describes the lines between two that stay. `who` wrote `closing`. Returns `None` if they must
-    /// stay too.
+    /// Summarizes the `omitted` lines between the kept lines `opening` and `closing`. `who` wrote
+    /// `closing`. Returns `None` if no marker can replace them.
     pub(super) fn new(
         opening: &Item,
         omitted: &[Item],
@@ -87,8 +87,8 @@ impl<'a> Marker<'a> {
         let restarts = covered().filter(|item| item.is_restart).count();
 
         // Only an unbroken series of routine commits can be summarized without loss to `check`.
-        let own = omitted.iter().filter(|item| item.start_id == closing.start_id);
-        let sequences: Vec<(u64, u64)> = own.filter_map(|item| item.sequences).collect();
+        let last_process = omitted.iter().filter(|item| item.start_id == closing.start_id);
+        let sequences: Vec<(u64, u64)> = last_process.filter_map(|item| item.sequences).collect();
         let lacks_events = omitted.iter().any(|item| item.has_events)
             || sequences.windows(2).any(|pair| pair[0].1.checked_add(1) != Some(pair[1].0))
             || terms.0 != terms.1

@@ -71,7 +71,7 @@ fn a_save_costs_one_sync_and_its_copy_another_however_many_groups_there_are() {
         let mut store = store(&disk);
         load(&mut store, groups);
         assert_eq!(disk.syncs(), 5, "the directory and the file");
-        // More than a log holds.
+        // Together these saves overflow the log, so some of them rewrite it.
         for (len, term) in
             [groups, 1, 2, 9, 100, groups, groups, 500, groups, groups].into_iter().zip(2..)
         {
@@ -125,8 +125,10 @@ fn write_paths() -> Vec<(&'static str, Vec<States>, Step, States)> {
 }
 
 /// Crashes each write path at each operation and within its writes, then checks the states after a
-/// power loss. `then` runs after the crash, and returns whether it saved the states.
-fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool) {
+/// power loss. `after_crash` runs after the crash, and returns whether it saved the states.
+fn crash_each_write_path(
+    after_crash: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool,
+) {
     for (path, before, step, states) in write_paths() {
         let begin = || {
             let disk = FaultyDisk::new(1);
@@ -139,15 +141,17 @@ fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool
             }
             (disk, store, old)
         };
-        let (disk, mut sound, _) = begin();
+
+        let (disk, mut healthy, _) = begin();
         let ops = disk.ops();
-        step(&mut sound, &states).expect("a sound disk");
+        step(&mut healthy, &states).expect("a sound disk");
         let new = load(&mut store(&disk.fork()), MANY);
+
         for at in disk.crash_points_since(ops) {
             let (disk, mut first, old) = begin();
             disk.crash_after(at);
             let saved = step(&mut first, &states).is_ok();
-            let saved = then(&disk, &mut first, &states) || saved;
+            let saved = after_crash(&disk, &mut first, &states) || saved;
             for (unsynced, seed) in
                 [Unsynced::Lost, Unsynced::Kept, Unsynced::Random, Unsynced::Random]
                     .into_iter()
@@ -171,12 +175,12 @@ fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool
 
 #[test]
 fn a_crash_at_any_operation_leaves_the_old_states_or_the_new_ones() {
-    interrupt(|_, _, _| false);
+    crash_each_write_path(|_, _, _| false);
 }
 
 #[test]
 fn a_failure_of_any_operation_is_healed_by_starting_over() {
-    interrupt(|disk, store, states| {
+    crash_each_write_path(|disk, store, states| {
         disk.kill();
         store.start_over(states).expect("the disk is well again");
         true
@@ -210,6 +214,7 @@ fn an_uncopied_append_to_a_corrupt_log_is_recovered() {
         disk.flip_bits(NAME, log + 100, 1);
         save(&mut first, 0..MANY, 3);
         disk.lose_power(Unsynced::Lost);
+
         let mut second = store(&disk);
         load(&mut second, 1);
         disk.crash_after(crash);
@@ -242,6 +247,7 @@ fn an_invalid_log_with_a_valid_checksum_is_refused() {
     overwrite(&disk, LOGS[0], b"no frame");
     overwrite(&disk, HEADS[0], &head.encode());
     assert_eq!(load_error_code(&disk), "corrupt");
+
     let sizes = [0, 1, SLOT_LEN as u64, 1 << 48, 1 << 63, u64::MAX];
     for size in sizes.into_iter().flat_map(|capacity| sizes.map(|len| (capacity, len))) {
         (head.capacity, head.len) = size;
@@ -265,6 +271,7 @@ fn a_file_of_another_owner_or_of_a_newer_release_is_refused() {
     for result in [other.load(&id(0)).map(drop), other.save(&states), other.start_over(&states)] {
         assert_eq!(result.expect_err("it belongs to a").code(), "wrong_owner");
     }
+
     let mut newer = Head::default().encode();
     newer[16] = 2;
     let checksum = crc32fast::hash(&newer[12..]);
@@ -275,17 +282,20 @@ fn a_file_of_another_owner_or_of_a_newer_release_is_refused() {
 
 #[test]
 fn a_failed_sync_poisons_every_group_and_one_new_file_heals_them() {
-    for copies in [false, true] {
+    for fails_in_settle in [false, true] {
         let (mut disk, mut store) = settled(1000);
         let failed = disk.open(NAME).expect("a sound disk").expect("a file");
         save(&mut store, 0..1, 3);
         disk.fail_next_sync();
-        let result = if copies { store.settle() } else { store.save(&batch(0..2, &small(4))) };
+        let result =
+            if fails_in_settle { store.settle() } else { store.save(&batch(0..2, &small(4))) };
         result.expect_err("the sync failed");
+
         let (ops, syncs) = (disk.ops(), disk.syncs());
         store.settle().and_then(|()| store.verify()).expect("it is told once");
         assert_eq!(store.save(&batch(7..8, &small(4))).expect_err("poisoned").code(), "poisoned");
         assert_eq!(disk.ops(), ops, "the disk was not touched");
+
         store.start_over(&batch(0..1, &small(5))).expect("the disk is well again");
         assert!(!disk.resolves_to(NAME, &failed).expect("a sound disk"));
         assert_eq!(terms(&disk.fork(), 3), [5, 2, 2]);

@@ -1,7 +1,7 @@
-//! The gauge of all conditions, as the member rates them.
+//! The gauge `raft.condition.active`: each condition, with its severity on this member.
 //!
-//! A series begins with its condition, because one for each kind and rating would multiply the
-//! export. It then stays, as 0: a backend keeps showing the last value of a pushed series.
+//! To limit cardinality, a series is exported only once its condition has occurred. After the
+//! condition ends it is exported as 0, because a backend keeps showing the last pushed value.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -29,7 +29,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     let read = nodes.reader(|node, report| {
         let active: BTreeSet<_> = node.gauges.conditions().iter().flat_map(Series::of).collect();
 
-        // One series is always there, so that a healthy member differs from an older one.
+        // Always export one series, to tell a healthy member from a release without this gauge.
         let mut exported = node.conditions.0.lock().unwrap_or_else(PoisonError::into_inner);
         exported.insert(Series::of_kind(ConditionKind::NoLeader));
         exported.extend(active.iter().cloned());

@@ -97,7 +97,7 @@ impl MetricsExporter {
 
     /// Adds the loss counts in a failed export back to their counter, so that the next export has
     /// them. As deltas they would be lost too.
-    fn count_again(&self, metrics: &ResourceMetrics) {
+    fn restore_loss_counts(&self, metrics: &ResourceMetrics) {
         let own = metrics.scope_metrics().filter(|scope| scope.scope().name() == OWN_SCOPE);
         for metric in own.flat_map(|scope| scope.metrics()) {
             if let AggregatedMetrics::U64(MetricData::Sum(sum)) = metric.data()
@@ -173,7 +173,7 @@ impl PushMetricExporter for MetricsExporter {
                     reason += "; check the endpoint and its path (usually /v1/metrics over HTTP), \
                         or set OTEL_METRICS_EXPORTER=none";
                 }
-                self.count_again(metrics);
+                self.restore_loss_counts(metrics);
                 reporter.count("data_point", deltas);
 
                 // `deltas` points are lost, and none waits.

@@ -134,7 +134,7 @@ impl Outbox {
     }
 
     /// Adds a lost span to `raft.telemetry.dropped`.
-    fn count(&self, sender: &SenderState, span: &SpanData) {
+    fn count_lost_span(&self, sender: &SenderState, span: &SpanData) {
         let group = span.attributes.iter().find(|pair| pair.key.as_str() == "raft.group.id");
         match group.and_then(|group| sender.drops.get(&*group.value.as_str())) {
             Some(drops) => drop(drops.exports.fetch_add(1, Ordering::Relaxed)),
@@ -241,7 +241,7 @@ impl SpanSender {
         let mut state = self.outbox.state();
         state.queue.settle(batch);
         for ((_, span), _) in batch.iter().zip(0..lost) {
-            self.outbox.count(&state.senders[self.index], span);
+            self.outbox.count_lost_span(&state.senders[self.index], span);
         }
         drop(state);
         report();
@@ -267,7 +267,7 @@ impl SpanSender {
     /// Counts a span that the queue has evicted as lost.
     fn evict(&self, sender: &mut SenderState, span: &SpanData) {
         sender.pending -= 1;
-        self.outbox.count(sender, span);
+        self.outbox.count_lost_span(sender, span);
         self.outbox.to.reporter.record_loss(1, QUEUE_FULL);
     }
 }
@@ -309,8 +309,7 @@ impl SpanProcessor for SpanSender {
         let sender = &mut state.senders[self.index];
         sender.pending += 1;
         sender.fresh += 1;
-        // `routine_max` limits the queued heartbeat and application spans, and may be below a
-        // batch.
+        // The queue limit `routine_max` may be smaller than a batch.
         let is_batch_full =
             sender.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
         let evicted = state.queue.push(self.index, span);

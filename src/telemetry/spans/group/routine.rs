@@ -60,8 +60,7 @@ impl Group {
             self.observe(&commit);
         }
         if let Some(write) = self.omitted.write.take() {
-            // A write's span needs a parent: the *transition* span, which groups the events of one
-            // instant. `settle` ends that of an earlier instant, and `transition` opens this one's.
+            // The write's span needs a parent: end any earlier transition span, and open a new one.
             self.settle(&write);
             self.trace.transition(&write);
             self.observe(&write);

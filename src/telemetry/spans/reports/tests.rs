@@ -1,5 +1,5 @@
-//! Sends samples of every report through both writers and both readers. Only this crate can
-//! construct reports.
+//! Writes a sample of every report as a journal line and as a span, and reads both back. These are
+//! unit tests, because only this crate can construct reports.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -28,11 +28,11 @@ fn the_samples_set_every_declared_field() {
     let unset = [None, Some(Value::Flag(false)), Some(Value::Text(String::new()))];
 
     for declared in Report::ALL {
-        let own =
+        let matching =
             Vec::from_iter(reports.iter().filter(|it| it.declaration().span == declared.span));
-        assert!(!own.is_empty(), "add a sample of {}", declared.span);
+        assert!(!matching.is_empty(), "add a sample of {}", declared.span);
         for (at, field) in declared.fields.iter().copied().flatten().enumerate() {
-            let is_set = own.iter().any(|report| !unset.contains(&report.values()[at].1));
+            let is_set = matching.iter().any(|report| !unset.contains(&report.values()[at].1));
             assert!(is_set, "add a sample of {} with {field:?}", declared.span);
         }
     }
@@ -57,11 +57,11 @@ fn journals_and_spans_give_equal_facts() {
         let facts = read(&line(&report));
 
         assert!(!facts.is_empty(), "{report:?}");
-        assert_eq!(facts, read(&exported(&span(&report))));
+        assert_eq!(facts, read(&otlp_json(&span(&report))));
     }
 }
 
-/// A field that the readers drop would be equal in both.
+/// The comparison above would miss a field that both readers ignore.
 #[test]
 fn every_field_of_both_forms_reaches_the_facts() {
     // These are recorded for other tools.
@@ -76,20 +76,20 @@ fn every_field_of_both_forms_reaches_the_facts() {
         spans.retain(|span| span.name == declared.span);
 
         for field in declared.fields.iter().copied().flatten() {
-            let matters = spans.iter().any(|span| {
+            let is_read = spans.iter().any(|span| {
                 let mut without = span.clone();
                 without.attributes.retain(|pair| pair.key.as_str() != field.attribute);
-                read(&exported(&without)) != read(&exported(span))
+                read(&otlp_json(&without)) != read(&otlp_json(span))
             });
             let is_exempt = field.attribute.is_empty() || is_unread(declared.tag, field.key);
-            assert!(matters || is_exempt, "no fact of {} has {field:?}", declared.span);
+            assert!(is_read || is_exempt, "no fact of {} has {field:?}", declared.span);
         }
     }
 }
 
 #[test]
 fn no_fact_depends_on_the_wording_of_a_message() {
-    let released = [
+    let old_wordings = [
         "signal 9, SIGKILL",
         "the holder's process ended without a release",
         "it showed no progress for 9s",
@@ -98,7 +98,7 @@ fn no_fact_depends_on_the_wording_of_a_message() {
     ];
     let conditions = ConditionKind::ALL.iter().map(|&kind| {
         let condition = Condition { kind, cause: None, ..condition() };
-        of_leader(ReportKind::Condition { condition, holds: true })
+        leader_report(ReportKind::Condition { condition, holds: true })
     });
 
     for report in samples().into_iter().chain(conditions) {
@@ -111,23 +111,23 @@ fn no_fact_depends_on_the_wording_of_a_message() {
             format!("{:?}", read(&line.to_string())).replace(text, "")
         };
 
-        for text in released {
+        for text in old_wordings {
             assert_eq!(facts_with(text), facts_with("other words"));
         }
     }
 }
 
 fn samples() -> Vec<MemberReport> {
-    let kinds = [of_members(), of_work(), of_jobs()].concat();
-    let mut reports = Vec::from_iter(kinds.into_iter().map(of_leader));
+    let kinds = [member_samples(), work_samples(), job_samples()].concat();
+    let mut reports = Vec::from_iter(kinds.into_iter().map(leader_report));
 
-    let mut follower = of_leader(ReportKind::Alive(plain_sign()));
+    let mut follower = leader_report(ReportKind::Alive(plain_sign()));
     (follower.role, follower.leader, follower.voted_for) = (Role::Follower, Some(node("b")), None);
     reports.push(follower);
     reports
 }
 
-fn of_members() -> Vec<ReportKind> {
+fn member_samples() -> Vec<ReportKind> {
     let full_sign = SignOfLife {
         interval: ms(15_000),
         is_exclusive: true,
@@ -168,7 +168,7 @@ fn of_members() -> Vec<ReportKind> {
     ]
 }
 
-fn of_work() -> Vec<ReportKind> {
+fn work_samples() -> Vec<ReportKind> {
     let (work_term, ran, progress) = (Term(3), ms(1212), PROGRESS);
     let mut kinds = vec![
         ReportKind::WorkDropped { work_term, cause: "drain_limit", drain_limit: ms(10_000) },
@@ -196,7 +196,7 @@ fn of_work() -> Vec<ReportKind> {
     kinds
 }
 
-fn of_jobs() -> Vec<ReportKind> {
+fn job_samples() -> Vec<ReportKind> {
     let full_attempt = JobAttempt {
         due: Some(UNIX_EPOCH + Duration::from_secs(1_800_000_000)),
         error: Some("no database".into()),
@@ -280,7 +280,7 @@ fn contact(name: &str, cause: PeerCause) -> PeerContact {
     PeerContact { node: node(name), votes: true, cause, round_trip: None }
 }
 
-fn of_leader(kind: ReportKind) -> MemberReport {
+fn leader_report(kind: ReportKind) -> MemberReport {
     let config = Config::new(ClusterId::new("shop").expect("a name"), node("a"), vec![node("a")]);
     let who = Arc::new(Identity::of(&config, &HardState::new(DiskId(1), ms(1)), StartId(1)));
     let (leader, voted_for) = (Some(node("a")), Some(node("a")));
@@ -323,7 +323,7 @@ fn span(report: &MemberReport) -> SpanData {
     exporter.get_finished_spans().expect("spans").pop().expect("a span")
 }
 
-fn exported(span: &SpanData) -> String {
+fn otlp_json(span: &SpanData) -> String {
     let pair = |pair: &KeyValue| json!({ "key": pair.key.as_str(), "value": pair.value.as_str() });
     let attributes = Json::from_iter(span.attributes.iter().map(pair));
     let span = json!({

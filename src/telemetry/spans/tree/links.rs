@@ -29,17 +29,17 @@ impl Tree {
         if mirrored.is_none() {
             self.set(key, mirror);
         }
-        let holder = match self.open.values_mut().find(|open| open.parent == Some(key)) {
+        let carrier = match self.open.values_mut().find(|open| open.parent == Some(key)) {
             Some(child) if is_root => Some(child),
             _ => self.open.get_mut(&key),
         };
-        let Some(holder) = holder else { return };
+        let Some(carrier) = carrier else { return };
 
         // A root without an open child keeps the link for its next child.
-        if holder.parent.is_none() {
-            holder.links.push((relation, to));
+        if carrier.parent.is_none() {
+            carrier.links.push((relation, to));
         } else {
-            holder.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
+            carrier.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
         }
     }
 

@@ -48,11 +48,11 @@ impl Content {
         }
     }
 
-    /// Copies the attributes of an early end that are true already: a term, or a call's error.
+    /// Copies those `early_end` attributes that already hold while the span is open.
     pub(super) fn set_early_end(&mut self, early_end: &EarlyEnd, at: Time) {
-        const FACTS: [&str; 3] = [keys::TERM, "raft.election.id", keys::ERROR_TYPE];
-        for fact in early_end.attributes.iter().filter(|it| FACTS.contains(&it.key.as_str())) {
-            self.set(fact, at);
+        const COPIED: [&str; 3] = [keys::TERM, "raft.election.id", keys::ERROR_TYPE];
+        for pair in early_end.attributes.iter().filter(|it| COPIED.contains(&it.key.as_str())) {
+            self.set(pair, at);
         }
     }
 

@@ -120,9 +120,8 @@ impl FrameServer {
         Ok(())
     }
 
-    /// Sends `WELCOME` once the client is identified as a member. Both ends may then use all
-    /// *slots*. A slot caches one group's last heartbeat or reply, so that the next can be a short
-    /// `REPEAT` frame (`frames/repeats.rs`).
+    /// Sends `WELCOME` once the client is identified as a member. Both ends may then use all cache
+    /// slots of `frames/repeats.rs`.
     fn welcome(&mut self) {
         self.client.identify(&self.session.caller);
         if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
