@@ -25,18 +25,18 @@ fn hustings(arguments: &[&str], directory: &Path) -> Output {
         .expect("the tool runs")
 }
 
-/// In a directory of its own; exit status, standard output, standard error.
+/// Runs the CLI in a new directory. Returns its exit code, standard output and standard error.
 pub(super) fn run(arguments: &[&str]) -> (i32, String, String) {
     let directory = tempfile::tempdir().expect("a directory");
-    told(&hustings(arguments, directory.path()))
+    code_and_output(&hustings(arguments, directory.path()))
 }
 
-fn told(output: &Output) -> (i32, String, String) {
+fn code_and_output(output: &Output) -> (i32, String, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
 }
 
-fn story(directory: &Path, text: &str) -> PathBuf {
+fn write_story(directory: &Path, text: &str) -> PathBuf {
     let file = directory.join("s.txt");
     std::fs::write(&file, text).expect("a story");
     file
@@ -46,28 +46,29 @@ fn story(directory: &Path, text: &str) -> PathBuf {
 /// afterwards.
 fn run_story(text: &str, flags: &[&str]) -> (i32, String, String, String) {
     let directory = tempfile::tempdir().expect("a directory");
-    let file = story(directory.path(), text);
+    let file = write_story(directory.path(), text);
     let (status, out, err) =
-        told(&hustings(&[&["sim", "run", "s.txt"], flags].concat(), directory.path()));
+        code_and_output(&hustings(&[&["sim", "run", "s.txt"], flags].concat(), directory.path()));
     (status, out, err, std::fs::read_to_string(file).expect("the story"))
 }
 
-const GOOD: &str = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\n";
+const PASSING_STORY: &str = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\n";
 
 #[test]
 fn a_passing_story_prints_its_events_and_exits_with_0() {
-    let (status, out, err, file) = run_story(GOOD, &[]);
+    let (status, out, err, file) = run_story(PASSING_STORY, &[]);
     assert_eq!((status, err.as_str()), (0, ""));
     assert!(out.contains("| ") && out.contains("elected leader of T1"), "{out}");
-    assert_eq!(file, GOOD, "the file is left alone");
-    assert_eq!(run_story(GOOD, &["--quiet"]).1, "");
+    assert_eq!(file, PASSING_STORY, "the file is left alone");
+    assert_eq!(run_story(PASSING_STORY, &["--quiet"]).1, "");
 }
 
 #[test]
 fn a_story_is_rewritten_on_demand_and_then_compared() {
-    let (status, out, _, file) = run_story(GOOD, &["--rewrite"]);
+    let (status, out, _, file) = run_story(PASSING_STORY, &["--rewrite"]);
     assert_eq!((status, &out), (0, &file));
     assert_eq!(run_story(&file, &[]).0, 0);
+
     let forged = file.replacen("elected leader", "anointed leader", 1);
     let (status, _, err, kept) = run_story(&forged, &[]);
     assert_eq!(status, 1);
@@ -106,7 +107,7 @@ fn a_missing_story_file_is_named_in_the_error() {
 fn a_story_of_this_repository_passes() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = hustings(&["sim", "run", "--quiet", "tests/stories/scenario_24_chain.txt"], root);
-    assert_eq!(told(&output), (0, String::new(), String::new()));
+    assert_eq!(code_and_output(&output), (0, String::new(), String::new()));
 }
 
 #[test]
@@ -136,13 +137,15 @@ fn sim_graph_prints_its_cases_and_a_verdict() {
     ] {
         assert!(out.contains(words), "{words}: {out}");
     }
+
     let (status, out, _) = run(&["sim", "graph", "--nodes", "5", "--sample", "50"]);
     assert!(status == 0 && out.contains("50 cases"), "{out}");
+
     let (status, out, _) = run(&["sim", "graph", "--nodes", "3", "--directed", "--case", "518"]);
     assert!(status == 0 && out.starts_with("a->b a->c b-c, a led, stale: c, seed 518\n"), "{out}");
 }
 
-/// By the samples of a real run.
+/// The samples are the journals of a real run.
 #[test]
 fn check_and_who_report_on_recorded_elections() {
     let sample =
@@ -151,27 +154,32 @@ fn check_and_who_report_on_recorded_elections() {
     let (status, out, err) = run(&["check", "--strict", &a, &b, &c]);
     assert_eq!((status, err.as_str()), (0, ""), "{out}");
     assert!(out.contains("holds       S1  a term has at most one leader (3 terms)"), "{out}");
+
     let (status, out, _) = run(&["check", &b]);
     assert!(status == 2 && out.contains("missing: events of a, in T3"), "{out}");
+
     let (status, out, _) = run(&["check", "nowhere"]);
     assert!(status == 2 && out.contains("nowhere: cannot be opened"), "{out}");
+
     let (status, out, _) = run(&["who", "--term", "3", &a, &b, &c]);
     assert!(status == 0 && out.starts_with("demo/main T3: b leads by 3 of 3 votes"), "{out}");
     assert_eq!(run(&["who", "--term", "9", &a]).0, 2);
 }
 
-/// By the trace of a task whose leader was killed.
+/// The sample is the trace of a task whose leader was killed.
 #[test]
 fn request_costs_and_graph_report_on_a_recorded_task() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/delegation.json.gz");
     let (status, out, err) = run(&["request", sample]);
     assert_eq!((status, &*err), (0, ""), "{out}");
     assert!(out.contains("resumed by another leader") && out.contains("\nTrace: "), "{out}");
+
     let task = out.split(',').next().expect("its name");
     assert_eq!(run(&["request", task, sample]).1, out);
     let (status, _, err) = run(&["request", "trip-none", sample]);
     assert_eq!((status, err.contains("no task trip-none")), (2, true), "{err}");
-    for (arguments, told) in [
+
+    for (arguments, expected) in [
         (&["costs", sample][..], "0.001760 EUR"),
         (&["costs", "--by", "leader", sample], "agents/main/"),
         (
@@ -182,8 +190,9 @@ fn request_costs_and_graph_report_on_a_recorded_task() {
         (&["graph", "--format", "dot", sample], "digraph agents"),
     ] {
         let (status, out, err) = run(arguments);
-        assert!(status == 0 && out.contains(told), "{arguments:?}: {out}{err}");
+        assert!(status == 0 && out.contains(expected), "{arguments:?}: {out}{err}");
     }
+
     let elections = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/a.journal.gz");
     let (status, _, err) = run(&["graph", elections]);
     assert_eq!((status, err.contains("OpenInference")), (2, true), "{err}");
@@ -222,16 +231,18 @@ fn an_interrupted_hunt_prints_its_totals() {
     let child =
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the tool runs");
     let pid = child.id().to_string();
-    // It answers once its handler stands: until then the signal would end it without a word.
-    let listens = || {
+
+    // SIGINT would kill it silently until its handler is installed. Bit 1 of `SigCgt` shows that.
+    let handles_sigint = || {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap_or("0");
         u64::from_str_radix(caught.trim(), 16).unwrap_or_default() & 0b10 != 0
     };
-    wait_for("its signal handler", listens);
+    wait_for("its signal handler", handles_sigint);
+
     let killed = Command::new("kill").args(["-INT", &pid]).status().expect("kill runs");
     assert!(killed.success());
-    let (status, out, _) = told(&child.wait_with_output().expect("it ends"));
+    let (status, out, _) = code_and_output(&child.wait_with_output().expect("it ends"));
     assert_eq!(status, 0, "{out}");
     assert!(out.contains("interrupted: ") && out.contains("verdict: holds"), "{out}");
 }
@@ -261,8 +272,8 @@ fn disk(directory: &Path) -> FileStorage {
 #[test]
 fn disk_show_reads_a_directory_that_is_in_use() {
     let directory = tempfile::tempdir().expect("a directory");
-    let held = disk(&directory.path().join("a"));
-    let show = || told(&hustings(&["disk", "show", "a"], directory.path()));
+    let open_storage = disk(&directory.path().join("a"));
+    let show = || code_and_output(&hustings(&["disk", "show", "a"], directory.path()));
     let (status, out, err) = show();
     assert_eq!((status, err.as_str()), (0, ""));
     for words in [
@@ -274,16 +285,18 @@ fn disk_show_reads_a_directory_that_is_in_use() {
     ] {
         assert!(out.contains(words), "{words}: {out}");
     }
+
     let json = hustings(&["disk", "show", "a", "--json"], directory.path()).stdout;
     let json: serde_json::Value = serde_json::from_slice(&json).expect("JSON");
     let group = &json["groups"][0];
     assert!(json["in_use"] == true && group["term"] == 41 && group["voted_for"] == "b", "{json}");
     assert_eq!(group["record"]["members"][2]["disk"], format!("{:032}", 9));
-    drop(held);
+
+    drop(open_storage);
     assert!(show().1.starts_with("a: not in use"));
-    let (status, _, err) = told(&hustings(&["disk", "show", "."], directory.path()));
+    let (status, _, err) = code_and_output(&hustings(&["disk", "show", "."], directory.path()));
     assert!(status == 1 && err.contains(". holds no state of any member"), "{err}");
-    let (status, _, err) = told(&hustings(&["disk", "show", "b"], directory.path()));
+    let (status, _, err) = code_and_output(&hustings(&["disk", "show", "b"], directory.path()));
     assert!(status == 1 && err.contains("cannot read b"), "{err}");
 }
 
@@ -291,18 +304,21 @@ fn disk_show_reads_a_directory_that_is_in_use() {
 #[test]
 fn disk_recover_writes_only_with_yes_and_to_an_unused_directory() {
     let directory = tempfile::tempdir().expect("a directory");
-    let held = disk(&directory.path().join("a"));
+    let open_storage = disk(&directory.path().join("a"));
+
     let recover = |flags: &[&str]| {
-        told(&hustings(&[&["disk", "recover", "a"], flags].concat(), directory.path()))
+        code_and_output(&hustings(&[&["disk", "recover", "a"], flags].concat(), directory.path()))
     };
     let file = || std::fs::read(directory.path().join("a/group-main.state")).expect("the state");
     let before = file();
+
     let (status, out, err) = recover(&["--yes"]);
     assert!(
         status == 1 && out.is_empty() && err.contains("in use by another process"),
         "{out}{err}"
     );
-    drop(held);
+
+    drop(open_storage);
     let (status, out, _) = recover(&[]);
     assert_eq!(status, 1);
     for words in [
@@ -315,10 +331,11 @@ fn disk_recover_writes_only_with_yes_and_to_an_unused_directory() {
         assert!(out.contains(words), "{words}: {out}");
     }
     assert_eq!(file(), before);
+
     let (status, out, err) = recover(&["--fence-floor", "100000000", "--yes"]);
     assert!(status == 0 && out.contains("41 => 348000000") && out.contains("Done"), "{out}{err}");
     assert!(out.contains("ONE member only") && out.contains("a new data directory"), "{out}");
-    let (_, out, _) = told(&hustings(&["disk", "show", "a"], directory.path()));
+    let (_, out, _) = code_and_output(&hustings(&["disk", "show", "a"], directory.path()));
     assert!(
         out.contains("term     348000000, no vote cast") && out.matches("member ").count() == 1,
         "{out}"
@@ -330,8 +347,10 @@ fn a_recovery_reports_as_json_whether_it_was_written() {
     let directory = tempfile::tempdir().expect("a directory");
     drop(disk(&directory.path().join("a")));
     let json = |arguments: &[&str]| {
-        let (status, out, _) =
-            told(&hustings(&[&["disk"], arguments, &["a", "--json"]].concat(), directory.path()));
+        let (status, out, _) = code_and_output(&hustings(
+            &[&["disk"], arguments, &["a", "--json"]].concat(),
+            directory.path(),
+        ));
         (status, serde_json::from_str::<serde_json::Value>(&out).expect("JSON"))
     };
     for (arguments, exit, term) in
@@ -354,23 +373,29 @@ fn recovery_names_the_groups_that_it_skips() {
     let states = states.map(|(name, state)| (GroupId::new(name).expect("a name"), state));
     storage.save(&states).expect("a sound disk");
     drop(storage);
+
     let recover = |flags: &[&str]| {
-        told(&hustings(&[&["disk", "recover", "a", "--yes"], flags].concat(), directory.path()))
+        code_and_output(&hustings(
+            &[&["disk", "recover", "a", "--yes"], flags].concat(),
+            directory.path(),
+        ))
     };
+
     let (status, out, err) = recover(&["--group", "job", "--group", "new"]);
     assert!(status == 1 && out.is_empty() && err.contains("new/a holds no record"), "{out}{err}");
+
     let (status, out, err) = recover(&["--group", "job"]);
     assert!(status == 0 && out.contains("of group job\n  term 41 =>"), "{out}{err}");
     assert!(out.contains("group main is skipped") && out.contains("Keep their"), "{out}");
+
     let (status, out, err) = recover(&[]);
     assert!(status == 0 && out.contains("of group main\n  term 41 =>"), "{out}{err}");
     assert!(out.contains("group new is skipped: this member holds no record"), "{out}");
 }
 
-// ---- members that run
-// --------------------------------------------------------------------------------------------------
+// Commands against running members.
 
-/// Three members, at ports of their own.
+/// Starts three members, and returns them with their addresses once they are ready.
 async fn members() -> (Vec<Elector>, Vec<String>) {
     let addresses = [(); 3].map(|()| ports::free());
     let peers = ["n0", "n1", "n2"].into_iter().zip(addresses.clone());
@@ -385,7 +410,7 @@ async fn members() -> (Vec<Elector>, Vec<String>) {
     (electors, addresses.into())
 }
 
-/// The tool beside members of this process.
+/// Like [`run`], but does not block the runtime, which may have to serve the command's requests.
 pub(super) async fn ask(arguments: &[&str]) -> (i32, String, String) {
     let arguments: Vec<String> = arguments.iter().map(|argument| (*argument).to_owned()).collect();
     let asked = tokio::task::spawn_blocking(move || {
@@ -409,10 +434,12 @@ async fn status_shows_the_leader_and_unreachable_members() {
         })
     });
     let work: Vec<_> = work.collect();
+
     let (status, out, err) = ask(&["transfer", &addresses[0], "--to-member", "n1"]).await;
     if electors[1].view().leader.is_none_or(|leader| leader.as_str() != "n1") {
         panic!("{status}: {out}{err}");
     }
+
     // The former leader may not have heard of its successor yet.
     let status = async || Some(ask(&["status", &addresses[2]]).await).filter(|it| it.0 == 0);
     let (_, out, err) = until_told("status to exit with 0", status).await;
@@ -424,6 +451,7 @@ async fn status_shows_the_leader_and_unreachable_members() {
         let row = out.lines().find(|line| line.trim_start().starts_with(node)).expect("a row");
         assert!(row.contains(address) && row.contains("yes"), "{row}");
     }
+
     let (_, json, _) = ask(&["status", &addresses[2], "--json"]).await;
     assert_eq!(json.lines().filter(|line| line.contains(r#""leader":"n1""#)).count(), 3, "{json}");
 
@@ -437,6 +465,7 @@ async fn status_shows_the_leader_and_unreachable_members() {
     for work in work {
         let _ = work.await.expect("no panic");
     }
+
     let (status, out, err) = ask(&["resign", &addresses[2]]).await;
     assert_eq!((status, out.as_str()), (1, ""));
     assert_eq!(err, format!("error: {}: connection refused\n", addresses[2]));
@@ -449,7 +478,6 @@ fn an_address_without_a_port_is_explained() {
     assert!(out.contains("planner-0 is not an address: a port is missing"), "{out}");
 }
 
-/// Each change is a line, at once.
 #[tokio::test]
 async fn watch_prints_each_change() {
     watch(&[], "planner/main: n", "planner/main n2: does not answer: connection refused").await;
@@ -473,7 +501,7 @@ async fn watch(flags: &[&str], first: &str, then: &str) {
         .spawn()
         .expect("the tool runs");
     let mut lines = BufReader::new(watch.stdout.take().expect("its output")).lines();
-    let mut hear = async |words: &str| {
+    let mut wait_for_line = async |words: &str| {
         let heard = async {
             while let Some(line) = lines.next_line().await.expect("a text") {
                 if line.contains(words) {
@@ -484,9 +512,10 @@ async fn watch(flags: &[&str], first: &str, then: &str) {
         };
         tokio::time::timeout(Duration::from_secs(30), heard).await.expect(words);
     };
-    hear(first).await;
+
+    wait_for_line(first).await;
     electors[2].shutdown().await;
-    hear(then).await;
+    wait_for_line(then).await;
     stop(&electors[..2]).await;
 }
 
@@ -502,8 +531,8 @@ fn without_a_terminal_the_tui_names_an_alternative() {
     }
 }
 
-/// Runs a simulated cluster on a terminal of its own, does that to it once it is shown, and returns
-/// whether it ended well, and all that the terminal got.
+/// Runs `sim watch` on a pseudo-terminal. Once the screen is drawn, calls `end` with the terminal's
+/// input and the PID. Returns whether it exited with 0, and all its output.
 fn on_a_terminal(end: impl FnOnce(&mut ChildStdin, &str)) -> (bool, String) {
     const SHOWN: &str = "No link is cut";
     crate::support::process::find("script");
@@ -515,6 +544,7 @@ fn on_a_terminal(end: impl FnOnce(&mut ChildStdin, &str)) -> (bool, String) {
         script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
     let (mut keys, mut screen) =
         (script.stdin.take().expect("piped"), script.stdout.take().expect("piped"));
+
     let (mut seen, mut bytes) = (String::new(), [0; 4096]);
     let mut end = Some(end);
     while let Ok(read @ 1..) = screen.read(&mut bytes) {
@@ -525,12 +555,12 @@ fn on_a_terminal(end: impl FnOnce(&mut ChildStdin, &str)) -> (bool, String) {
             end(&mut keys, seen.lines().next().unwrap_or_default().trim());
         }
     }
+
     let status = script.wait().expect("it ends");
     assert!(end.is_none(), "{status}: {seen}");
     (status.success(), seen)
 }
 
-/// A screen whose terminal is closed ends, and does not wait for keys for ever.
 #[test]
 #[ignore = "needs script (util-linux)"]
 fn the_tui_exits_when_its_terminal_closes() {
@@ -546,6 +576,7 @@ fn the_tui_exits_when_its_terminal_closes() {
             Command::new("kill").args(["-9", &terminal]).status().expect("kill runs").success()
         );
     };
+
     on_a_terminal(closed);
     let screen = screen.expect("it was shown");
     wait_for("the TUI to exit", || parent(&screen).is_none());
@@ -560,11 +591,13 @@ fn the_terminal_is_restored_after_a_key_and_after_a_signal() {
         let killed = Command::new("kill").arg(process).status().expect("kill runs");
         assert!(killed.success());
     };
+
     for (ended_well, seen) in
         [on_a_terminal(quits), on_a_terminal(interrupts), on_a_terminal(terminates)]
     {
         assert!(ended_well, "{seen}");
-        let (taken, given) = (seen.find("\x1b[?1049h"), seen.rfind("\x1b[?1049l"));
-        assert!(taken.is_some() && given > taken, "{seen:?}");
+        // These sequences enter and leave the alternate screen.
+        let (entered, left) = (seen.find("\x1b[?1049h"), seen.rfind("\x1b[?1049l"));
+        assert!(entered.is_some() && left > entered, "{seen:?}");
     }
 }

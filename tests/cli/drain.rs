@@ -17,17 +17,17 @@ fn work(elector: &Elector) {
     tokio::spawn(async move { elector.while_leader(work).await });
 }
 
-async fn works(elector: &Elector) {
+async fn wait_until_working(elector: &Elector) {
     until("its work runs", || elector.leadership().is_some()).await;
 }
 
-fn done(arguments: &[&str]) -> String {
+fn assert_succeeds(arguments: &[&str]) -> String {
     let (status, out, err) = run(arguments);
     assert_eq!(status, 0, "{arguments:?}: {out}{err}");
     out
 }
 
-fn refused(arguments: &[&str], reason: &str) {
+fn assert_refused(arguments: &[&str], reason: &str) {
     let (status, out, err) = run(arguments);
     assert!(status == 1 && err.contains(reason), "{arguments:?}: {status}: {out}{err}");
 }
@@ -41,31 +41,37 @@ async fn two_replicas_and_a_witness_are_drained_restarted_and_undrained() {
     all.push(start_one(member(2).witness()).await);
     ready(&all).await;
     [0, 2].into_iter().for_each(|at| work(&all[at]));
-    works(&all[0]).await;
+    wait_until_working(&all[0]).await;
+
     let term = all[0].view().term;
-    refused(&["drain", n0], "n1 is idle");
-    refused(&["transfer", n0, "--to-member", "n1"], "start the application");
+    assert_refused(&["drain", n0], "n1 is idle");
+    assert_refused(&["transfer", n0, "--to-member", "n1"], "start the application");
+
     all[1].set_fit(false, "warming up").expect("it runs");
     work(&all[1]);
-    refused(&["transfer", n0], "no member can take over: n1 is unfit");
+    assert_refused(&["transfer", n0], "no member can take over: n1 is unfit");
     assert_eq!(all[0].view().term, term, "a refusal leaves the work alone");
     all[1].set_fit(true, "").expect("it runs");
 
     for _ in 0..2 {
-        assert_eq!(done(&["drain", n2, "n0"]), "n0 is drained; n1 leads\n");
+        assert_eq!(assert_succeeds(&["drain", n2, "n0"]), "n0 is drained; n1 leads\n");
         assert!(all[0].leadership().is_none());
     }
-    refused(&["transfer", n1, "--to-member", "n0"], "n0 is drained");
-    refused(&["transfer", n1, "--to-member", "n2"], "n2 is a witness");
-    refused(&["transfer", n1], "no member can take over");
-    refused(&["campaign", n0], "n0 is drained");
-    refused(&["campaign", n2], "n2 is a witness");
-    refused(&["drain", n1], "--force");
-    refused(&["drain", n1, "n7"], "n7 is not a member");
+
+    assert_refused(&["transfer", n1, "--to-member", "n0"], "n0 is drained");
+    assert_refused(&["transfer", n1, "--to-member", "n2"], "n2 is a witness");
+    assert_refused(&["transfer", n1], "no member can take over");
+    assert_refused(&["campaign", n0], "n0 is drained");
+    assert_refused(&["campaign", n2], "n2 is a witness");
+    assert_refused(&["drain", n1], "--force");
+    assert_refused(&["drain", n1, "n7"], "n7 is not a member");
 
     stop([&all[0]]).await;
-    refused(&["undrain", n1, "n0"], "use an address that reaches n0 directly");
-    assert!(done(&["disk", "show", &site.disk(0).to_string_lossy()]).contains("node n0"));
+    assert_refused(&["undrain", n1, "n0"], "use an address that reaches n0 directly");
+    assert!(
+        assert_succeeds(&["disk", "show", &site.disk(0).to_string_lossy()]).contains("node n0")
+    );
+
     all[0] = start_one(member(0)).await;
     assert!(all[0].is_drained());
     work(&all[0]);
@@ -76,16 +82,19 @@ async fn two_replicas_and_a_witness_are_drained_restarted_and_undrained() {
     let table = table.await;
     assert!(table.contains("[drained]") && table.contains("[witness]"), "{table}");
 
-    assert!(done(&["drain", n1, "--force"]).contains("no other member that can run work"));
+    assert!(
+        assert_succeeds(&["drain", n1, "--force"]).contains("no other member that can run work")
+    );
     until("status says why no work runs", || {
         let (status, out, _) = run(&["status", n1]);
         status == 1 && out.contains("no other member can take over")
     })
     .await;
+
     for _ in 0..2 {
-        assert_eq!(done(&["undrain", n0]), "n0 may run work again\n");
+        assert_eq!(assert_succeeds(&["undrain", n0]), "n0 may run work again\n");
     }
-    works(&all[0]).await;
+    wait_until_working(&all[0]).await;
     assert!(!site.disk(0).join("drained").exists());
 }
 
@@ -100,15 +109,19 @@ async fn a_drain_covers_all_groups_and_equal_priorities_do_not_fail_back() {
     ready(all.iter().flatten()).await;
     all[0].iter().for_each(work);
     for group in &all[0] {
-        works(group).await;
+        wait_until_working(group).await;
     }
     // Spreading the groups has given n1 the higher priority in `main`.
     all[1].iter().for_each(work);
+
     let term = all[0][0].view().term;
     tokio::time::sleep(crate::support::electors::steady().election_timeout_max * 2).await;
     assert_eq!(all[0][0].view().term, term);
 
-    assert_eq!(done(&["drain", &site.addresses[0]]), "n0 is drained; n1 leads in main, job\n");
+    assert_eq!(
+        assert_succeeds(&["drain", &site.addresses[0]]),
+        "n0 is drained; n1 leads in main, job\n"
+    );
     assert!(all[0].iter().all(|group| group.is_drained() && group.leadership().is_none()));
 }
 
@@ -117,10 +130,13 @@ async fn a_drain_that_cannot_be_stored_is_reported() {
     let site = Site::new();
     let volatile = start_one(site.member(0, &[]).volatile()).await;
     ready([&volatile]).await;
-    assert!(done(&["drain", &site.addresses[0], "--force"]).contains("will not survive a restart"));
+    assert!(
+        assert_succeeds(&["drain", &site.addresses[0], "--force"])
+            .contains("will not survive a restart")
+    );
 
     std::fs::create_dir_all(site.disk(1).join("drained")).expect("a marker that cannot be removed");
     let member = start_one(site.member(1, &[])).await;
-    refused(&["undrain", &site.addresses[1]], "could not be stored");
+    assert_refused(&["undrain", &site.addresses[1]], "could not be stored");
     assert!(member.is_drained());
 }

@@ -14,10 +14,11 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use super::commands::run;
 use crate::support::samples::{self, JOURNALS, plain};
 
+/// The exit code, standard output and standard error.
 type Answer = (i32, String, String);
 
 /// Runs a command on files with these names and contents. The folder's name is taken out of the answer.
-fn on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
+fn run_on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
     let folder = tempfile::tempdir().expect("a folder");
     let mut paths = Vec::new();
     for (name, bytes) in files {
@@ -48,7 +49,7 @@ fn zstd(bytes: &[u8]) -> Vec<u8> {
     compress_to_vec(bytes, CompressionLevel::Fastest)
 }
 
-/// As the collector's file exporter writes messages.
+/// Prefixes each message with its length, as the collector's file exporter does.
 fn framed(messages: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
     let frame = |message: Vec<u8>| [(message.len() as u32).to_be_bytes().to_vec(), message];
     messages.flat_map(frame).flatten().collect()
@@ -71,24 +72,25 @@ fn protobuf(line: &str) -> Vec<u8> {
 #[test]
 fn every_container_and_encoding_gives_the_same_events() {
     let text = plain("otlp.jsonl.gz");
-    // Events of one moment stand in the order of their lines, and protobuf has a line for each span.
+    // Sort the lines: simultaneous events keep their input order, which differs for protobuf.
     let merged = |bytes: &[u8]| {
-        let (status, out, err) = on(&["merge", "--strict"], &[("file", bytes)]);
+        let (status, out, err) = run_on(&["merge", "--strict"], &[("file", bytes)]);
         let mut events: Vec<&str> = out.lines().collect();
         events.sort_unstable();
         (status, events.join("\n"), err)
     };
     let expected = merged(text.as_bytes());
     assert!(expected.0 == 0 && expected.1.lines().count() > 100, "{expected:?}");
-    let wide = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+
+    let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
         format!("{mark}{text}").encode_utf16().flat_map(bytes).collect()
     };
     let messages = || text.lines().map(protobuf);
     let forms = [
-        ("UTF-16 LE", wide("\u{feff}", u16::to_le_bytes)),
-        ("UTF-16 BE", wide("\u{feff}", u16::to_be_bytes)),
-        ("UTF-16 LE without a mark", wide("", u16::to_le_bytes)),
-        ("UTF-16 BE without a mark", wide("", u16::to_be_bytes)),
+        ("UTF-16 LE", utf16("\u{feff}", u16::to_le_bytes)),
+        ("UTF-16 BE", utf16("\u{feff}", u16::to_be_bytes)),
+        ("UTF-16 LE without a mark", utf16("", u16::to_le_bytes)),
+        ("UTF-16 BE without a mark", utf16("", u16::to_be_bytes)),
         ("zstd", zstd(text.as_bytes())),
         ("framed zstd", framed(text.lines().map(|line| zstd(line.as_bytes())))),
         ("protobuf", messages().flatten().collect()),
@@ -97,6 +99,7 @@ fn every_container_and_encoding_gives_the_same_events() {
         ("tar", tar(&[("spans.jsonl", text.as_bytes())])),
         ("tar of gzip", tar(&[("spans.jsonl.gz", &gzip(text.as_bytes()))])),
     ];
+
     for (form, bytes) in forms {
         assert_eq!(merged(&bytes), expected, "{form}");
         assert_eq!(merged(&gzip(&bytes)), expected, "gzip of {form}");
@@ -109,7 +112,7 @@ fn a_truncated_file_is_read_up_to_the_cut_and_says_so() {
     for whole in
         [framed(text.lines().map(protobuf)), framed(text.lines().map(|line| zstd(line.as_bytes())))]
     {
-        let (status, out, err) = on(&["terms"], &[("cut", &whole[..whole.len() - 20])]);
+        let (status, out, err) = run_on(&["terms"], &[("cut", &whole[..whole.len() - 20])]);
         assert!(
             status == 0 && out.contains("demo/main") && err.contains("truncated"),
             "{out}{err}"
@@ -129,34 +132,36 @@ fn a_directory_is_read_whole_and_other_files_are_named() {
         ("data/c/journal", c.as_bytes()),
         ("data/notes.json", b"{\n  // no JSON\n}\n"),
     ];
-    let (status, out, err) = on(&["merge"], &files);
-    assert_eq!((status, out), (0, on(&["merge"], &[("all", journals().as_bytes())]).1));
+
+    let (status, out, err) = run_on(&["merge"], &files);
+    assert_eq!((status, out), (0, run_on(&["merge"], &[("all", journals().as_bytes())]).1));
     assert!(
         err.contains("main.0` (it looks like a member's state file") && err.contains("notes.json"),
         "{err}"
     );
     assert_eq!(err.lines().count(), 1, "{err}");
-    assert_eq!(on(&["check"], &files).0, 0);
+    assert_eq!(run_on(&["check"], &files).0, 0);
 }
 
 #[test]
 fn a_banner_is_one_warning_and_fails_only_a_strict_check() {
     let text = format!("starting planner\n{}stopped\n", journals());
-    let (status, _, err) = on(&["check"], &[("log", text.as_bytes())]);
+    let (status, _, err) = run_on(&["check"], &[("log", text.as_bytes())]);
     assert!(
         status == 0 && err.starts_with("warning: log:1: skipped") && err.lines().count() == 1,
         "{err}"
     );
-    assert_eq!(on(&["terms", "--strict"], &[("log", text.as_bytes())]).0, 2);
+    assert_eq!(run_on(&["terms", "--strict"], &[("log", text.as_bytes())]).0, 2);
 }
 
 #[test]
 fn another_format_is_named_with_a_remedy() {
     let zipkin = br#"[{"traceId":"1f","id":"2a","name":"raft.vote","localEndpoint":{}}]"#;
-    let (_, _, err) = on(&["why"], &[("a.log", &gzip(zipkin))]);
+    let (_, _, err) = run_on(&["why"], &[("a.log", &gzip(zipkin))]);
     let sentence =
         "no hustings events found in `a.log` (it looks like Zipkin JSON; export OTLP JSON instead)";
     assert_eq!(err, format!("error: {sentence}\n"));
+
     let formats: [(&[u8], &str); 9] = [
         (b"PK\x03\x04\x14\0", "unzip"),
         (b"\xfd7zXZ\0\0", "xz -d"),
@@ -170,21 +175,22 @@ fn another_format_is_named_with_a_remedy() {
     ];
     for (bytes, named) in formats {
         for command in ["terms", "check", "stats", "costs"] {
-            let (status, _, err) = on(&[command], &[("file", bytes)]);
+            let (status, _, err) = run_on(&[command], &[("file", bytes)]);
             assert!(
                 status == 2 && err.contains("`file` (") && err.contains(named),
                 "{command}: {err}"
             );
         }
     }
+
     let beside: [(&str, &[u8]); 2] = [("all", &journals().into_bytes()), ("more", zipkin)];
-    assert_eq!(on(&["check"], &beside).0, 2, "evidence that was given is missing");
+    assert_eq!(run_on(&["check"], &beside).0, 2, "evidence that was given is missing");
 }
 
 #[cfg(unix)]
 #[test]
 fn control_characters_in_a_file_name_are_escaped() {
-    let (_, _, err) = on(&["why"], &[("a\x1b[2J", b"text")]);
+    let (_, _, err) = run_on(&["why"], &[("a\x1b[2J", b"text")]);
     assert!(err.contains(r"a\u{1b}[2J") && !err.contains('\x1b'), "{err}");
 }
 
@@ -198,7 +204,7 @@ fn decompression_bombs_are_refused() {
     for (bytes, reason) in
         [(&bomb[..], "times its size"), (&deep, "too many nested"), (long, "the limit is")]
     {
-        let (status, _, err) = on(&["why"], &[("file", bytes)]);
+        let (status, _, err) = run_on(&["why"], &[("file", bytes)]);
         assert!(status == 2 && err.contains(reason), "{err}");
     }
 }
@@ -207,10 +213,11 @@ fn decompression_bombs_are_refused() {
 fn since_and_until_select_a_time_in_files() {
     let text = plain("a.journal.gz");
     let events = |flags: &[&str]| {
-        let (status, out, err) = on(&[&["merge"], flags].concat(), &[("a", text.as_bytes())]);
+        let (status, out, err) = run_on(&[&["merge"], flags].concat(), &[("a", text.as_bytes())]);
         assert_eq!(status, 0, "{flags:?}: {err}");
         out.lines().count()
     };
+
     let (before, after) =
         (events(&["--until", "2026-12-20T11:14Z"]), events(&["--since", "2026-12-20T11:14Z"]));
     assert!(before > 0 && after > 0 && before + after == events(&[]), "{before} {after}");
@@ -223,7 +230,8 @@ fn since_and_until_select_a_time_in_files() {
 fn until_applies_to_corrected_times() {
     let text = plain("otlp.jsonl.gz");
     let events = |flags: &[&str]| -> Vec<serde_json::Value> {
-        let (_, out, _) = on(&[&["merge", "--json"], flags].concat(), &[("a", text.as_bytes())]);
+        let (_, out, _) =
+            run_on(&[&["merge", "--json"], flags].concat(), &[("a", text.as_bytes())]);
         out.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
     };
     let at = |event: &serde_json::Value| event["at_unix_ns"].as_u64().expect("a time");
@@ -268,11 +276,14 @@ fn a_cluster_or_group_is_selected_by_the_name_that_is_listed() {
 "#;
     let runs = [("one", "1"), ("one", "2"), ("two", "3")];
     let text = runs.map(|(cluster, hash)| run.replace('C', cluster).replace('H', hash)).concat();
-    let merged = |flags: &[&str]| on(&[&["merge"], flags].concat(), &[("all", text.as_bytes())]);
+    let merged =
+        |flags: &[&str]| run_on(&[&["merge"], flags].concat(), &[("all", text.as_bytes())]);
+
     let (_, _, err) = merged(&["--group", "nosuch"]);
     let listed: Vec<&str> =
         err.split_once("the input has ").expect("a list").1.trim().split(", ").collect();
     assert_eq!(listed, ["one/main", "one/main (founding 0000000000000002)", "two/main"]);
+
     for (flags, events) in [
         (["--group", listed[0]], 2),
         (["--group", listed[1]], 1),

@@ -15,8 +15,9 @@ use crate::support::electors::node;
 use crate::support::site::{Site, lead, ready, start_one, stop};
 use crate::support::waiting::{patiently, until, until_told};
 
-/// How members greet each other. The tool does not.
-const OFFER: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57";
+/// The first bytes of a connection between members: the HTTP/2 preface and a private setting. The
+/// CLI does not send that setting.
+const PEER_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57";
 
 pub(super) async fn listen() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -50,7 +51,7 @@ async fn forward(to: &str, only: &'static [u8]) -> String {
 pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     let (mut peers, mut ports, mut all) = (Vec::new(), Vec::new(), Vec::new());
     for at in 0..3 {
-        peers.push((node(at).to_string(), forward(&site.addresses[at], OFFER).await));
+        peers.push((node(at).to_string(), forward(&site.addresses[at], PEER_PREFACE).await));
         ports.push(forward(&site.addresses[at], b"").await);
     }
     for at in 0..3 {
@@ -66,7 +67,7 @@ pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     (all, ports)
 }
 
-/// The output, once the exit status is that.
+/// Repeats `hustings status` until it exits with `exit`, and returns its output.
 async fn status(arguments: &[&str], exit: i32) -> String {
     until_told(&format!("{arguments:?} exits with {exit}"), async || {
         let (status, out, _) = ask(&[&["status"], arguments].concat()).await;
@@ -75,6 +76,7 @@ async fn status(arguments: &[&str], exit: i32) -> String {
     .await
 }
 
+/// A running `hustings watch --json`, and its output.
 pub(super) struct Watch(Child, Lines<BufReader<ChildStdout>>);
 
 impl Watch {
@@ -111,6 +113,7 @@ async fn status_shows_the_view_of_the_forwarded_member() {
         "{out}"
     );
     assert!(!out.contains("does not answer"), "{out}");
+
     let json = status(&[&ports[0], "--json"], 0).await;
     assert_eq!(json.matches(r#""contact":"heard""#).count(), 2, "{json}");
 
@@ -138,22 +141,26 @@ async fn status_shows_the_view_of_the_forwarded_member() {
 async fn an_admin_command_works_at_the_leaders_port_and_a_follower_names_the_leader() {
     let site = Site::new();
     let (_all, ports) = hidden(&site).await;
+
     let (exit, _, err) = ask(&["remove-member", &ports[1], "n2"]).await;
     assert!(exit == 1 && err.contains("Nothing was sent"), "{err}");
     assert!(err.contains("forward one to n0 instead of n1"), "{err}");
+
     let (exit, _, err) = ask(&["resign", &ports[1], "--alone"]).await;
     assert!(exit == 1 && err.contains("n0"), "{err}");
+
     let (exit, out, err) = ask(&["remove-member", &ports[0], "n2"]).await;
     assert_eq!((exit, out.trim()), (0, "n2 is no longer a member"), "{err}");
 }
 
-/// From here, the leader's address leads to another cluster.
+/// The follower lists its leader at an address where a member of another cluster listens.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_cluster_at_the_leaders_address_gets_no_command() {
     let site = Site::new();
     let other = start_one(site.member(3, &[]).cluster("other")).await;
     lead(&other).await;
     let held = other.leadership().expect("it leads");
+
     // The leader dials its follower, and needs no call back.
     let peers = [("n0", &site.addresses[3]), ("n1", &site.addresses[1])];
     let all = [start_one(site.member(0, &[1])).await, start_one(site.member(1, &[0])).await];
@@ -162,6 +169,7 @@ async fn another_cluster_at_the_leaders_address_gets_no_command() {
     let follower = start_one(site.member(1, &[]).peers(peers)).await;
     lead(&all[0]).await;
     until("n0 is known to lead", || follower.view().leader == Some(node(0))).await;
+
     let (exit, _, err) = ask(&["resign", &site.addresses[1]]).await;
     assert!(exit == 1 && err.contains("n3 of cluster other answers at that address"), "{err}");
     assert!(held.is_valid());
@@ -175,9 +183,11 @@ async fn watch_follows_a_failover_away_from_the_member_that_it_was_given() {
     }
     let first = lead(&all[0]).await.lock().expect("unpoisoned")[0];
     ready(&all).await;
+
     let mut watch = Watch::start(&site.addresses[0]);
     let change = watch.next("advertised", "app-0:80").await;
     assert!(change["leader"] == "n0" && change["fence"] == first, "{change}");
+
     stop([&all[0]]).await;
     let second = lead(&all[1]).await.lock().expect("unpoisoned")[0];
     let change = watch.next("advertised", "app-1:80").await;
@@ -200,8 +210,10 @@ async fn an_error_page_of_a_proxy_is_neither_printed_nor_taken_for_a_status() {
                 tokio::spawn(server.serve_connection(TokioIo::new(stream), page));
             }
         });
+
         let (exit, out, _) = ask(&["status", &address, "--timeout", "60000"]).await;
         assert!(exit == 1 && out.contains(&format!("HTTP {code} ")) && !out.contains('<'), "{out}");
+
         let (exit, _, err) = ask(&["campaign", &address]).await;
         assert!(exit == 1 && err.contains("outcome is unknown") && !err.contains('<'), "{err}");
     }

@@ -54,6 +54,7 @@ async fn a_proxy_is_used_only_for_its_scheme() {
         let output = command.env_clear().env(variable, &address).output().await.expect("it runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
+
     assert_eq!(terms("HTTPS_PROXY").await, (Some(0), String::new()));
     let (status, err) = terms("http_proxy").await;
     assert!(status == Some(2) && err.contains("through the proxy in http_proxy"), "{err}");
@@ -76,6 +77,7 @@ async fn a_page_that_cassandra_cuts_off_is_completed() {
         let url = format!("me:secret@{}", serve((0..200).map(call).collect(), limits).await);
         ask(&[&["costs", "--jaeger", &url][..], &RECORDED].concat()).await
     };
+
     let whole = costs(UNLIMITED).await;
     assert!(whole.0 == 0 && whole.1.contains("200"), "{whole:?}");
     assert_eq!(costs(Limits { depth: 20, is_cassandra: true }).await, whole);
@@ -86,13 +88,13 @@ async fn a_page_that_cassandra_cuts_off_is_completed() {
 pub(super) struct Limits {
     /// A search for more traces is refused.
     pub(super) depth: usize,
-    /// It rounds starts to microseconds, excludes the ends of a range, and reads three spans for each
-    /// trace that is asked for.
+    /// Whether the store acts like Cassandra: it rounds starts to microseconds, excludes the ends
+    /// of a range, and reads only three spans for each trace that is asked for.
     pub(super) is_cassandra: bool,
 }
 
 struct Stub {
-    /// The newest first, each with its text.
+    /// Each span with its OTLP JSON, the newest first.
     spans: Vec<(Span, String)>,
     limits: Limits,
 }
@@ -110,6 +112,7 @@ pub(super) async fn serve(mut spans: Vec<Span>, limits: Limits) -> String {
         }
         stub.answer(&uri)
     });
+
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
     tokio::spawn(axum::serve(listener, routes).into_future());
@@ -122,6 +125,7 @@ impl Stub {
         let pairs = uri.query().unwrap_or_default().split('&').filter_map(|it| it.split_once('='));
         let query: Query<'_> =
             pairs.map(|(name, it)| (name, percent_decode_str(it).decode_utf8_lossy())).collect();
+
         let spans = self.spans.iter().map(|(span, _)| span);
         let ids = match uri.path().strip_prefix("/api/v3/").ok_or(NO_ROUTE)? {
             "services" => {
@@ -159,30 +163,34 @@ impl Stub {
         assert_eq!(query["query.raw_traces"], "true");
         let tags = query.get("query.attributes").map_or("{}", |tags| tags);
         let tags: BTreeMap<String, Value> = serde_json::from_str(tags).expect("an object");
-        let is_of_members = tags.keys().any(|key| key.starts_with("raft."));
-        assert!(!is_of_members, "Cassandra would lose older traces");
+        let has_raft_tag = tags.keys().any(|key| key.starts_with("raft."));
+        assert!(!has_raft_tag, "Cassandra would lose older traces");
+
         let [from, until] = ["query.start_time_min", "query.start_time_max"].map(|name| {
             let time: jiff::Timestamp = query[name].parse().expect("RFC 3339");
             u64::try_from(time.as_nanosecond()).expect("after 1970")
         });
-        let lasting = query.get("query.duration_min").map(|it| humantime::parse_duration(it));
-        let lasting = lasting.transpose().expect("a duration").unwrap_or_default().as_nanos();
+        let duration_min = query.get("query.duration_min").map(|it| humantime::parse_duration(it));
+        let duration_min =
+            duration_min.transpose().expect("a duration").unwrap_or_default().as_nanos();
         let (service, operation) =
             (&query["query.service_name"], query.get("query.operation_name"));
+
         let is_in_range = |start: u64| match self.limits.is_cassandra {
             true => from / 1000 < start / 1000 && start / 1000 < until / 1000,
             false => (from..=until).contains(&start),
         };
         let found = self.spans.iter().map(|(span, _)| span).filter(|span| {
             is_in_range(span.start)
-                && u128::from(span.end - span.start) >= lasting
+                && u128::from(span.end - span.start) >= duration_min
                 && span.service == *service
                 && tags.iter().all(|(key, value)| span.attribute(key) == Some(value))
                 && operation.is_none_or(|operation| span.name == *operation)
         });
-        let is_cut = self.limits.is_cassandra && lasting == 0;
+
+        let is_truncated = self.limits.is_cassandra && duration_min == 0;
         let mut ids = BTreeSet::new();
-        for span in found.take(if is_cut { 3 * depth } else { usize::MAX }) {
+        for span in found.take(if is_truncated { 3 * depth } else { usize::MAX }) {
             if ids.len() < depth {
                 ids.insert(span.trace.as_str());
             }

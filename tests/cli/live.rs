@@ -32,7 +32,7 @@ fn missing(report: &Value) -> Vec<String> {
 }
 
 /// `n0` works, and only `n2` keeps no journal.
-async fn three(site: &Site) -> Vec<Elector> {
+async fn start_three(site: &Site) -> Vec<Elector> {
     let mut all = vec![start_one(with_journal(site, 0, &[0, 1, 2])).await];
     all.push(start_one(with_journal(site, 1, &[0, 1, 2])).await);
     all.push(start_one(site.member(2, &[0, 1, 2])).await);
@@ -44,7 +44,7 @@ async fn three(site: &Site) -> Vec<Elector> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_command_reads_all_members_through_one_and_names_those_without_a_journal() {
     let site = Site::new();
-    let all = three(&site).await;
+    let all = start_three(&site).await;
     let (address, term) = (&site.addresses[2], all[0].view().term.0.to_string());
     let note =
         format!("Note: no journal from n2 at {address} (it keeps no journal): set `journal`");
@@ -52,6 +52,7 @@ async fn every_command_reads_all_members_through_one_and_names_those_without_a_j
         ask(&["why", address]).await.1.contains("work is running on n0")
     })
     .await;
+
     for command in ["why", "explain", "terms", "state", "stats", "merge", "check", "who", "render"]
     {
         let flags: &[&str] = match command {
@@ -62,6 +63,7 @@ async fn every_command_reads_all_members_through_one_and_names_those_without_a_j
         let arguments = [&[command, address, "--timeout", "60000"], flags].concat();
         let (_, out, err) = ask(&arguments).await;
         assert!(out.contains(&note) && err.is_empty(), "{command}: {out}{err}");
+
         let (_, out, err) = ask(&[&arguments[..], &["--json"]].concat()).await;
         if command == "merge" {
             assert!(out.contains("\"n0\"") && out.contains("\"n1\"") && err.contains("from n2"));
@@ -69,6 +71,7 @@ async fn every_command_reads_all_members_through_one_and_names_those_without_a_j
             let report = serde_json::from_str(&out).expect("one object");
             assert_eq!(missing(&report), ["n2:no_journal"], "{command}");
         }
+
         let (status, out, err) = ask(&[&arguments[..], &["--strict"]].concat()).await;
         assert!(status == 2 && (out + &err).contains("no journal from n2"), "{command}");
     }
@@ -77,14 +80,16 @@ async fn every_command_reads_all_members_through_one_and_names_those_without_a_j
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filters_apply_and_files_replace_the_journal_of_a_member_that_is_down() {
     let site = Site::new();
-    let all = three(&site).await;
+    let all = start_three(&site).await;
     let (address, down) = (&site.addresses[0], &site.addresses[1]);
     stop([&all[1]]).await;
+
     let report =
         json(&["why", address, "--cluster", "site", "--group", "main", "--since", "1h"]).await;
     assert_eq!(missing(&report), ["n1:unreachable", "n2:no_journal"]);
     assert!(report["notes"][0].as_str().is_some_and(|note| note.contains("connection refused")));
     assert_eq!(missing(&json(&["why", down, address]).await), ["n1:unreachable", "n2:no_journal"]);
+
     let directory = site.disk(1).display().to_string();
     assert_eq!(missing(&json(&["why", address, &directory]).await), ["n2:no_journal"]);
     assert_eq!(missing(&json(&["why", down, &directory]).await), ["-:unreachable"]);
@@ -119,6 +124,7 @@ async fn a_tls_member_gives_its_journal_only_for_a_certificate() {
     lead(&elector).await;
     let (address, tls) = (&site.addresses[0], site.disk(8));
     authority.write(&tls, &authority.pem(), "laptop");
+
     let report = json(&["why", address, "--tls", &tls.display().to_string(), "--strict"]).await;
     assert_eq!(report["cluster"], "site");
     let (status, _, err) = ask(&["why", address]).await;
@@ -138,7 +144,7 @@ fn a_file_with_the_name_of_an_address_is_read_as_a_file() {
 }
 
 /// A member `n0` with that status, whose answer to `/journal` is `journal`.
-async fn stub(status: Value, journal: hyper::Response<String>) -> String {
+async fn serve_stub(status: Value, journal: hyper::Response<String>) -> String {
     let (listener, address) = listen().await;
     let answer = hyper::service::service_fn(move |request: hyper::Request<_>| {
         let status = hyper::Response::builder()
@@ -185,6 +191,7 @@ async fn the_current_time_is_taken_from_the_members_clocks() {
     let site = Site::new();
     let (status, journal) = recorded(&site).await;
     let time = UNIX_EPOCH.elapsed().expect("after 1970") - BEHIND;
+
     let shift = |line: &str| {
         let (before, rest) = line.split_once(r#""wall_unix_ns":"#).expect("a time");
         let (wall, after) = rest.split_at(19);
@@ -196,7 +203,8 @@ async fn the_current_time_is_taken_from_the_members_clocks() {
     std::fs::write(&file, &journal).expect("a file");
     assert!(ask(&["why", &file]).await.1.contains("NO SIGN OF LIFE"));
 
-    let address = stub(status, journal_answer("n0", time).body(journal).expect("an answer")).await;
+    let address =
+        serve_stub(status, journal_answer("n0", time).body(journal).expect("an answer")).await;
     for flags in [&[][..], &["--since", "10m"], &["--until", "now"], &["--until", "2200-01-01"]] {
         let (_, out, err) = ask(&[&["why", &address], flags].concat()).await;
         assert!(out.contains("\nHEALTHY: work is running on n0"), "{flags:?}: {out}{err}");
@@ -212,6 +220,7 @@ async fn an_answer_that_is_not_the_members_whole_journal_is_named() {
         hyper::Response::builder().status(code).header("content-type", "text/plain; charset=utf-8")
     };
     let longer = (journal.len() + 1).to_string();
+
     for (answer, body, words) in [
         (
             text(404),
@@ -232,7 +241,8 @@ async fn an_answer_that_is_not_the_members_whole_journal_is_named() {
             "cannot be written: No space",
         ),
     ] {
-        let address = stub(status.clone(), answer.body(body.to_owned()).expect("an answer")).await;
+        let address =
+            serve_stub(status.clone(), answer.body(body.to_owned()).expect("an answer")).await;
         let (exit, _, err) = ask(&["why", &address, "--strict"]).await;
         assert!(exit == 2 && err.contains(words), "{words}: {err}");
     }

@@ -1,4 +1,6 @@
-//! The leader and job of model calls, and totals that lost work makes a lower bound.
+//! The reports attribute model calls to a leader and a job, and mark a total as a lower bound if
+//! spans were lost or sampled. The span builders take `[trace id, span id, parent id]`, with 0 for
+//! no parent, and then the start and the end in milliseconds. `chat` takes its input tokens first.
 
 use serde_json::{Value, json};
 
@@ -16,7 +18,7 @@ fn file(text: &str) -> tempfile::TempPath {
 }
 
 /// Returns the exit status and all output.
-fn on(spans: &[Span], command: &[&str]) -> (i32, String) {
+fn run_on(spans: &[Span], command: &[&str]) -> (i32, String) {
     let spans: Vec<&Value> = spans.iter().map(|span| &span.0).collect();
     let path =
         file(&json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] }).to_string());
@@ -26,22 +28,24 @@ fn on(spans: &[Span], command: &[&str]) -> (i32, String) {
 
 /// Returns the name, the input tokens and `lower_bound` of each row.
 fn costs(spans: &[Span], by: &str) -> Value {
-    let (_, out) = on(spans, &["costs", "--json", "--by", by]);
+    let (_, out) = run_on(spans, &["costs", "--json", "--by", by]);
     let report: Value = serde_json::from_str(&out).expect(&out);
     let rows = report["rows"].as_array().unwrap().iter();
     rows.map(|row| json!([row["name"], row["input_tokens"], row["lower_bound"]])).collect()
 }
 
-fn judge(spans: &[Span], objective: &str) -> i32 {
+/// Returns the exit code of `stats --slo`: 0 if the objective is met, 1 if it is missed, and 2 if
+/// it is invalid or cannot be judged.
+fn slo_exit_code(spans: &[Span], objective: &str) -> i32 {
     let path = file(&format!("[limit]\n{objective}"));
-    on(spans, &["stats", "--slo", path.to_str().unwrap()]).0
+    run_on(spans, &["stats", "--slo", path.to_str().unwrap()]).0
 }
 
 fn job() -> Span {
     span("raft.job", [1, 1, 0], 0, 32_000).led(1).with("raft.job.name", "digest")
 }
 
-fn won(term: u64) -> Span {
+fn won_election(term: u64) -> Span {
     span("raft.election.won", [90 + term, 1, 0], 50, 60)
         .led(term)
         .with("raft.election.outcome", "won")
@@ -56,7 +60,7 @@ fn a_call_takes_its_election_from_an_ancestor_or_a_link() {
         span("fetch", [1, 2, 1], 1, 30),
         chat(1, [1, 3, 2], 2, 20),
         span("raft.leadership.resigned", [8, 1, 0], 0, 40).led(1),
-        won(2),
+        won_election(2),
         linked,
         chat(20, [2, 2, 1], 71, 80),
         // An unrelated request, whose caller exports elsewhere.
@@ -69,7 +73,7 @@ fn a_call_takes_its_election_from_an_ancestor_or_a_link() {
         json!([[null, 300, false], ["c/g/1", 1, false], ["c/g/2", 20, false]])
     );
     assert_eq!(costs(&spans, "job"), json!([[null, 320, false], ["digest", 1, false]]));
-    assert!(on(&spans[..3], &["request"]).1.contains("Leader: n1 (elected in T1), job digest"));
+    assert!(run_on(&spans[..3], &["request"]).1.contains("Leader: n1 (elected in T1), job digest"));
 }
 
 #[test]
@@ -81,7 +85,7 @@ fn a_call_that_names_its_leader_still_belongs_to_its_agent() {
 #[test]
 fn a_request_shows_its_cancelled_job() {
     let spans = [job().with("raft.job.outcome", "timed_out"), chat(5, [1, 2, 1], 1, 8)];
-    let (_, out) = on(&spans, &["request"]);
+    let (_, out) = run_on(&spans, &["request"]);
     for part in ["n1 runs digest for 32", "FAILED: timed_out", "at least 5 tokens"] {
         assert!(out.contains(part), "{out}");
     }
@@ -94,8 +98,8 @@ fn each_kind_of_loss_makes_the_totals_a_lower_bound() {
     let failed = |error| event("raft.work.failed", 1).with("raft.work.error", error);
     let attempt = |term, outcome| event("raft.job.failed", term).with("raft.job.outcome", outcome);
     let evidence = [
-        (won(1), false),
-        (won(2), true),
+        (won_election(1), false),
+        (won_election(2), true),
         (failed("no database"), false),
         (failed("the holder's process ended without a release"), true),
         (attempt(1, "failed"), false),
@@ -111,10 +115,14 @@ fn each_kind_of_loss_makes_the_totals_a_lower_bound() {
         let spans = [call.clone(), span];
         assert_eq!(costs(&spans, "leader"), json!([["c/g/1", 5, is_loss]]), "{case}");
         for command in ["costs", "graph", "stats"] {
-            assert_eq!(on(&spans, &[command]).1.contains("at least"), is_loss, "{command} {case}");
+            assert_eq!(
+                run_on(&spans, &[command]).1.contains("at least"),
+                is_loss,
+                "{command} {case}"
+            );
         }
-        assert_eq!(judge(&spans, "tokens = 9"), if is_loss { 2 } else { 0 }, "{case}");
-        assert_eq!(judge(&spans, "tokens = 4"), 1, "{case}");
+        assert_eq!(slo_exit_code(&spans, "tokens = 9"), if is_loss { 2 } else { 0 }, "{case}");
+        assert_eq!(slo_exit_code(&spans, "tokens = 4"), 1, "{case}");
     }
 }
 
@@ -122,7 +130,7 @@ fn each_kind_of_loss_makes_the_totals_a_lower_bound() {
 fn a_waiting_task_lasts_until_the_input_ends() {
     let spans =
         [span("task.announce", [1, 1, 0], 0, 0).of("t"), span("other", [2, 1, 0], 0, 40_000)];
-    let (_, out) = on(&spans, &["request"]);
+    let (_, out) = run_on(&spans, &["request"]);
     assert!(out.contains("still waiting") && out.contains("queued 40"), "{out}");
 }
 
@@ -136,10 +144,14 @@ fn no_spelling_lets_a_missed_objective_pass() {
     for (limit, status) in
         [("1 eur", 0), ("0.1 eur", 1), ("0.1 €", 1), ("0.1 EUR each", 2), ("1 USD", 2)]
     {
-        assert_eq!(judge(&[priced(1, "EUR")], &format!("cost = '{limit}'")), status, "{limit}");
+        assert_eq!(
+            slo_exit_code(&[priced(1, "EUR")], &format!("cost = '{limit}'")),
+            status,
+            "{limit}"
+        );
     }
-    assert_eq!(judge(&[priced(1, "EUR"), priced(2, "USD")], "cost = '1 EUR'"), 2);
-    assert_eq!(judge(&[priced(1, "EUR")], "leaderless = '1s'"), 2);
+    assert_eq!(slo_exit_code(&[priced(1, "EUR"), priced(2, "USD")], "cost = '1 EUR'"), 2);
+    assert_eq!(slo_exit_code(&[priced(1, "EUR")], "leaderless = '1s'"), 2);
 }
 
 #[test]
@@ -159,7 +171,9 @@ fn concurrent_langchain_calls_with_two_instrumentations_count_once_each() {
             call("ChatCompletion", second, 4, 49),
         ];
         assert_eq!(costs(&spans, "agent"), json!([["support", 200, false]]));
-        assert!(on(&spans, &["request", &format!("{:032x}", second[0])]).1.contains("200 tokens"));
+        assert!(
+            run_on(&spans, &["request", &format!("{:032x}", second[0])]).1.contains("200 tokens")
+        );
     }
 
     // A kill loses the spans between the job and LangChain's call.
@@ -185,7 +199,7 @@ fn a_vercel_trace_without_elections_is_summed_and_drawn() {
 
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("page.html");
-    assert_eq!(on(&spans, &["render", "-o", page.to_str().unwrap()]).0, 0);
+    assert_eq!(run_on(&spans, &["render", "-o", page.to_str().unwrap()]).0, 0);
     assert!(std::fs::read_to_string(page).unwrap().contains("calls the tool lookup"));
 }
 
@@ -215,17 +229,20 @@ fn each_sign_of_sampling_makes_the_totals_a_lower_bound() {
         let request = (spans.len() == 1).then_some(("request", "/total"));
         let totals = [("costs", "/total"), ("graph", ""), ("stats", "/tasks")];
         for (command, path) in totals.into_iter().chain(request) {
-            let text = on(&spans, &[command]).1;
+            let text = run_on(&spans, &[command]).1;
             assert_eq!(text.contains("traces are sampled"), is_sampled, "{text}");
             assert!(!text.contains("killed"), "{text}");
 
-            let json: Value = serde_json::from_str(&on(&spans, &[command, "--json"]).1).unwrap();
+            let json: Value =
+                serde_json::from_str(&run_on(&spans, &[command, "--json"]).1).unwrap();
             let total = json.pointer(path).unwrap();
             assert!(total["sampled"] == is_sampled && total["lower_bound"] == is_sampled, "{json}");
         }
     }
 
-    assert!(on(&[marked(other().led(1))], &["costs"]).1.contains("may have dropped every call"));
+    assert!(
+        run_on(&[marked(other().led(1))], &["costs"]).1.contains("may have dropped every call")
+    );
 }
 
 #[test]
@@ -246,7 +263,7 @@ fn repeated_gaps_in_a_members_spans_show_sampling() {
         };
         let spans = [&seconds.map(alive)[..], &[chat(5, [1, 1, 0], 1, 8).led(1)]].concat();
 
-        let text = on(&spans, &["costs"]).1;
+        let text = run_on(&spans, &["costs"]).1;
         assert_eq!(text.contains("at least 5"), is_sampled, "{seconds:?}: {text}");
     }
 }

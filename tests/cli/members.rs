@@ -9,6 +9,7 @@ use crate::support::waiting::{until, until_told};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_at_any_one_of_several_leaders_names_them_all() {
     let site = Site::new();
+    // Recovering every disk splits the cluster into three, each with a leader.
     stop(&site.three().await).await;
     let mut all = Vec::new();
     for at in 0..3 {
@@ -22,6 +23,7 @@ async fn status_at_any_one_of_several_leaders_names_them_all() {
         })
         .await;
     }
+
     let (status, out, _) = run(&["status", &site.addresses[1]]);
     assert_eq!(status, 1);
     assert!(out.starts_with("site/main: 3 leaders: n0 (term "), "{out}");
@@ -36,20 +38,24 @@ async fn membership_commands_name_their_groups_and_work_through_an_added_member(
     lead(&all[2][1]).await;
     let newcomer = start(site.member(3, &[0, 1, 2]).join_existing(), &groups).await;
     let add = ["add-member", &site.addresses[0], "n3", &site.addresses[3]];
+
     let (status, out, _) = run(&add);
     assert_eq!(status, 0);
     assert!(out.starts_with("changed: main (n3 votes); not changed: job"), "{out}");
+
     let (status, out, _) = run(&[&add[..], &["--all-groups"]].concat());
     assert_eq!((status, out.lines().last()), (0, Some("changed: job; not changed: main")), "{out}");
     ready(&newcomer).await;
 
-    // It leads one of the groups.
+    // The member to remove, n2, leads the group `job`.
     let remove = ["remove-member", &site.addresses[3], "n2", "--all-groups"];
+
     let (status, out, err) = run(&remove);
     assert_eq!((status, out.lines().last()), (0, Some("changed: main, job")), "{out}{err}");
     for group in &newcomer {
         until("it is gone", || voters(group) == ["n0", "n1", "n3"]).await;
     }
+
     let (status, _, err) = run(&remove);
     assert_eq!((status, err.trim()), (1, "error: not changed: main, job"));
 }
@@ -62,6 +68,7 @@ async fn status_says_for_each_member_why_its_elections_are_not_exported() {
     let mut all = vec![start_one(member(0).without_telemetry()).await];
     all.extend([start_one(member(1)).await, start_one(member(2)).await]);
     ready(&all).await;
+
     let out = until("the members agree", || {
         let (status, out, _) = run(&["status", &site.addresses[0]]);
         (status == 0).then_some(out)

@@ -20,7 +20,7 @@ const NO_REPORT: [&str; 11] = [
     "remove-member",
     "sim watch",
 ];
-/// Clears the screen, in 7 and in 8 bits; turns the text round; forges a line.
+/// The 7-bit and 8-bit sequences that clear a screen, a right-to-left override, and a forged line.
 const HOSTILE: &str = "\x1b[2J\u{9b}2J\u{202e}\r\nforged";
 
 #[test]
@@ -62,6 +62,7 @@ fn simulations_print_the_same_figures_as_json() {
         let (status, out, _) = run(&[command, &["--json"]].concat());
         (status, serde_json::from_str::<Value>(&out).expect("JSON"))
     };
+
     let hunt = ["sim", "hunt", "--seeds", "0..3"];
     let ((status, report), text) = (json(&hunt), run(&hunt).1);
     assert!(status == 0 && report["verdict"] == "holds" && report["seeds"] == 3, "{report}");
@@ -89,6 +90,7 @@ fn names_from_files_and_arguments_are_escaped() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, journals.replace("\"b\"", &json!(name).to_string())).expect("written");
     let path = file.path().to_str().expect("UTF-8");
+
     for command in [
         &["check", path][..],
         &["check", "--json", path],
@@ -99,19 +101,21 @@ fn names_from_files_and_arguments_are_escaped() {
     ] {
         let (_, out, err) = run(command);
         assert!(!(out.clone() + &err).contains("\nforged"), "{command:?}: {out}{err}");
-        assert_is_text(&(out + &err));
+        assert_no_control_characters(&(out + &err));
     }
+
     for command in [&["disk", "show", &name][..], &[&name]] {
         let (_, _, err) = run(command);
         assert!(err.contains("forged"), "{command:?}: {err}");
-        assert_is_text(&err);
+        assert_no_control_characters(&err);
     }
+
     let (_, out, _) = run(&["who", "--term", "3", "--json", path]);
-    assert_is_text(&out);
+    assert_no_control_characters(&out);
     assert_eq!(serde_json::from_str::<Value>(&out).expect("JSON")["elected"], json!([name]));
 }
 
-fn assert_is_text(output: &str) {
+fn assert_no_control_characters(output: &str) {
     assert!(
         !output.contains(|c: char| c.is_control() && c != '\n' || c == '\u{202e}'),
         "{output:?}"

@@ -46,6 +46,7 @@ fn cargo_features_are_kept() {
     let (_, features) =
         include_str!("../../Cargo.toml").split_once("[features]").expect("features");
     let lines = features.lines().take_while(|line| !line.starts_with('['));
+
     let mut names = Names::new();
     for (name, enabled) in lines.filter_map(|line| line.split_once(" = [")) {
         if name == "default" {
@@ -91,6 +92,7 @@ fn json_fields_of_reports_are_kept() {
         assert!(status < 2 && !out.is_empty(), "{command:?} {files:?}: {err}");
         add_json(command[0], &out, &mut names);
     };
+
     let slo = file("slo.toml").display().to_string();
     for sample in [samples::JOURNALS, &["otlp.jsonl.gz"], &["agents.jsonl.gz"]] {
         let files: Vec<PathBuf> = sample.iter().copied().map(samples::path).collect();
@@ -109,6 +111,7 @@ fn json_fields_of_reports_are_kept() {
     for journals in ["journal-v2-jobs", "journal-v2-archive"] {
         report(&["why"], &[file("../../storage/formats").join(journals)]);
     }
+
     // One journal proves too little, and one whose term falls shows a violation.
     let forged = tempfile::NamedTempFile::new().expect("a file");
     let text = samples::plain("a.journal.gz").replace(r#""term":3,"role""#, r#""term":1,"role""#);
@@ -119,10 +122,11 @@ fn json_fields_of_reports_are_kept() {
         assert_eq!(status, exit, "{out}{err}");
         add_fields("check ", &serde_json::from_str(&out).expect("JSON"), &mut names);
     }
+
     assert_kept("report_fields.txt", &names);
 }
 
-/// From a leader, and from a member whose peer is down.
+/// Collects the fields from a leader, and from a member whose peer is down.
 #[tokio::test]
 async fn json_fields_of_status_are_kept() {
     let [leader, lonely, down] = [(); 3].map(|()| ports::free());
@@ -135,6 +139,7 @@ async fn json_fields_of_status_are_kept() {
     let _lead = patiently(electors[0].campaign()).await.expect("it leads");
     until("an election to report", || !electors[0].explain().is_empty()).await;
     until("a condition to report", || !electors[1].conditions().is_empty()).await;
+
     let mut names = Names::new();
     for (elector, address) in electors.iter().zip([&leader, &lonely]) {
         add_json("status", &ask(&["status", address, "--json"]).await.1, &mut names);
@@ -143,7 +148,7 @@ async fn json_fields_of_status_are_kept() {
     assert_kept("status_fields.txt", &names);
 }
 
-/// From a job whose first run gave up, and whose second goes on.
+/// Collects the fields from a job whose first run gave up, and whose second is still running.
 #[tokio::test]
 async fn json_fields_of_jobs_are_kept() {
     let address = ports::free();
@@ -180,6 +185,7 @@ fn assert_kept(list: &str, current: &Names) {
         let text: String = released.iter().flat_map(|name| [name, "\n"]).collect();
         std::fs::write(file(list), text).expect(list);
     }
+
     assert!(!released.is_empty(), "{list} is empty");
     let gone: Vec<_> = released.difference(current).collect();
     assert!(

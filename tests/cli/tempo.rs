@@ -22,8 +22,8 @@ pub(super) const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
 /// The route for one trace, and the sample with its answers. An older Tempo has no v2.
 const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");
 const V2: (&str, &str) = ("/api/v2/traces/", "tempo-v2.jsonl.gz");
-/// The conditions of the search for all but signs of life and plain heartbeats.
-const OTHERS: &str = r#"name != "raft.alive" && name != "raft.heartbeat.request" && (name != "raft.heartbeat" || span.raft.heartbeat.gap != nil)"#;
+/// The TraceQL filter that excludes routine spans: signs of life, and heartbeats without a gap.
+const NOT_ROUTINE: &str = r#"name != "raft.alive" && name != "raft.heartbeat.request" && (name != "raft.heartbeat" || span.raft.heartbeat.gap != nil)"#;
 
 #[tokio::test]
 async fn tempo_gives_the_same_answers_as_its_recorded_traces() {
@@ -80,10 +80,12 @@ async fn a_liveness_record_from_a_search_reads_like_its_span() {
             of("raft.work.running", "boolValue", json!(false)),
         ],
     });
+
     let line = json!({ "batches": [{ "scopeSpans": [{ "spans": [span] }] }] }).to_string();
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, &line).expect("it is written");
-    // No trace can be asked for by its id.
+
+    // This route serves no trace by id, so the answer must come from the search result.
     let url =
         Stub { route: "/nowhere/", traces: vec![Trace::parse(&line)], limit: 1000 }.listen().await;
     let answer = ask(&[&["merge", "--tempo", &url][..], &RECORDED, &TENANT].concat()).await;
@@ -132,6 +134,7 @@ impl Stub {
         let routes = Router::new()
             .fallback(async move |uri: Uri, headers: HeaderMap| stub.answer(&uri, &headers));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+
         let url = format!("http://{}", listener.local_addr().expect("bound"));
         tokio::spawn(axum::serve(listener, routes).into_future());
         url
@@ -163,13 +166,15 @@ impl Stub {
         if limit as usize > self.limit {
             return Err("limit exceeds max limit");
         }
+
         let traceql = percent_decode_str(query["q"]).decode_utf8_lossy();
         let search = Search::parse(&traceql).ok_or("invalid TraceQL query")?;
         let range = start * 1_000_000_000..=end * 1_000_000_000;
         let is_found = |span: &&Span| range.contains(&span.start) && search.matches(span);
+
         let found = self.traces.iter().filter_map(|trace| {
             let spans: Vec<&Span> = trace.spans.iter().filter(is_found).collect();
-            let first: Value = spans.iter().take(3).map(|span| search.listed(span)).collect();
+            let first: Value = spans.iter().take(3).map(|span| search.search_entry(span)).collect();
             // Tempo leaves out the leading zeros of an id.
             let (id, matched) = (format!("{:x}", trace.id), spans.len());
             (matched > 0).then(
@@ -195,54 +200,61 @@ struct Search<'q> {
     /// A span has one of these attributes.
     any_of: Vec<&'q str>,
     cluster: Option<&'q str>,
-    is_of_others: bool,
-    /// The attributes to return of signs of life.
+    /// Whether the query has the filter [`NOT_ROUTINE`].
+    excludes_routine: bool,
+    /// In a search for signs of life, the attributes that its `select` names.
     selected: Option<Vec<&'q str>>,
-    lasting_s: u64,
+    duration_min_s: u64,
 }
 
 impl<'q> Search<'q> {
     fn parse(traceql: &'q str) -> Option<Search<'q>> {
         let (conditions, pipe) = traceql.strip_prefix("{ ")?.split_once(" }")?;
-        let (conditions, lasting) =
+        let (conditions, duration_min) =
             conditions.split_once(" && duration >= ").unwrap_or((conditions, "0s"));
-        let mut search =
-            Search { lasting_s: lasting.strip_suffix('s')?.parse().ok()?, ..Search::default() };
+        let mut search = Search {
+            duration_min_s: duration_min.strip_suffix('s')?.parse().ok()?,
+            ..Search::default()
+        };
+
         let key = |condition: &'q str| condition.strip_prefix("span.")?.strip_suffix(" != nil");
         if let Some(any) = conditions.strip_prefix('(') {
             search.any_of = any.strip_suffix(')')?.split(" || ").map(key).collect::<Option<_>>()?;
             return Some(search);
         }
+
         let (cluster, rest) =
             conditions.strip_prefix("span.raft.cluster.id ")?.split_once(" && ")?;
         search.any_of = vec!["raft.cluster.id"];
         if cluster != "!= nil" {
             search.cluster = Some(cluster.strip_prefix("= \"")?.strip_suffix('"')?);
         }
-        search.is_of_others = rest == OTHERS;
+
+        search.excludes_routine = rest == NOT_ROUTINE;
         if rest == r#"name = "raft.alive""# {
             let keys = pipe.strip_prefix(" | select(")?.strip_suffix(')')?.split(", ");
             search.selected = keys.map(|key| key.strip_prefix("span.")).collect();
         }
-        (search.is_of_others || search.selected.is_some()).then_some(search)
+        (search.excludes_routine || search.selected.is_some()).then_some(search)
     }
 
     fn matches(&self, span: &Span) -> bool {
-        let is_other = match span.name.as_str() {
+        let is_notable = match span.name.as_str() {
             "raft.alive" | "raft.heartbeat.request" => false,
             "raft.heartbeat" => span.attribute("raft.heartbeat.gap").is_some(),
             _ => true,
         };
-        span.end - span.start >= self.lasting_s * 1_000_000_000
+        span.end - span.start >= self.duration_min_s * 1_000_000_000
             && self.any_of.iter().any(|key| span.attribute(key).is_some())
             && self
                 .cluster
                 .is_none_or(|name| span.attribute("raft.cluster.id") == Some(&json!(name)))
-            && (is_other || !self.is_of_others)
+            && (is_notable || !self.excludes_routine)
             && (span.name == "raft.alive" || self.selected.is_none())
     }
 
-    fn listed(&self, span: &Span) -> Value {
+    /// Returns the span as it appears in a search result.
+    fn search_entry(&self, span: &Span) -> Value {
         let is_selected =
             |pair: &&Value| self.selected.iter().flatten().any(|key| pair["key"] == *key);
         let attributes: Vec<&Value> =

@@ -14,6 +14,7 @@ use super::commands::run;
 use crate::support::site::{Site, lead, ready, start, start_one};
 use crate::support::waiting::until;
 
+/// A schedule that is due only on 29 February.
 const RARELY: &str = "17 3 29 2 *";
 
 /// `n0` leads, `n1` has no application yet, and `n2` is a witness.
@@ -44,6 +45,7 @@ impl Cluster {
     }
 }
 
+/// Declares the jobs on the member, and runs them whenever it leads.
 fn deploy(member: &Elector, jobs: impl IntoIterator<Item = Job>) {
     let member = member.clone();
     let jobs = Jobs::new(jobs).unwrap();
@@ -52,6 +54,7 @@ fn deploy(member: &Elector, jobs: impl IntoIterator<Item = Job>) {
     tokio::spawn(async move { member.while_leader_until(never, |lead| jobs.run(lead)).await });
 }
 
+/// Runs `hustings trial`, and asserts its exit code and that its output contains each of `lines`.
 #[track_caller]
 fn trial(address: &str, flags: &str, exit: i32, lines: &[&str]) {
     let arguments: Vec<&str> = ["trial", address].into_iter().chain(flags.split(' ')).collect();

@@ -26,6 +26,7 @@ const RECORDINGS: [&str; 7] = [
     "incidents/crash_loop.spans.gz",
     "incidents/power_loss.spans.gz",
 ];
+/// The lengths of idle time that a seed can insert into its recording, in nanoseconds.
 const PAUSES: [u64; 5] = [21 * 24 * HOUR, 0, 90 * SECOND, 20 * HOUR, 500 * SECOND];
 /// How many seeds run at a time.
 const THREADS: usize = 4;
@@ -58,18 +59,21 @@ async fn compare_seeds(seeds: impl Iterator<Item = u64>) {
         let random = &mut StdRng::seed_from_u64(seed);
         let recording = RECORDINGS[seed as usize % RECORDINGS.len()];
         let mut spans = load(recording);
-        // A pause could move every sign of the skew beyond the minute that a backend is read for it.
+        // A backend is searched for clock skew only a minute beyond the window. A pause could move
+        // all evidence of the skew further away.
         let length = if recording == SKEWED { 0 } else { PAUSES[seed as usize % PAUSES.len()] };
-        let resumed = pause(&mut spans, length, random);
+        let resumed = insert_pause(&mut spans, length, random);
         if random.random() {
             share_service(&mut spans);
         }
+
         let limits = jaeger::Limits { depth: 20, is_cassandra: random.random() };
         let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
-        let tempo = tempo::Stub::of(&spans, 2 * burst(&spans) + 1).listen().await;
+        let tempo = tempo::Stub::of(&spans, 2 * peak_traces(&spans) + 1).listen().await;
         let backends =
             [&["--jaeger", &jaeger][..], &[&["--tempo", &tempo][..], &tempo::TENANT].concat()];
         let file = write(&spans);
+
         // The first window begins within all spans that the pause has made long.
         for since in [Some(resumed), None] {
             let window = window(&spans, since, random);
@@ -84,12 +88,14 @@ async fn compare_seeds(seeds: impl Iterator<Item = u64>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_election_next_to_the_window_corrects_the_clocks_of_a_backend() {
     let spans = load(SKEWED);
+
     let limits = jaeger::Limits { depth: 1000, is_cassandra: false };
     let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
     let file = write(&spans);
 
     // By its own clock, b stopped in this window. By the others', it had stopped 2 s before.
     let end = spans.iter().map(|span| span.end).max().expect("spans");
+
     let window = flags([end - SECOND / 10, end]);
     for source in [&["--jaeger", &jaeger][..], &[file.path().to_str().expect("UTF-8")]] {
         let (status, out, err) = ask(&[&["terms", &window[0], &window[1]], source].concat()).await;
@@ -113,13 +119,15 @@ async fn corrected_times_do_not_depend_on_the_order_of_the_spans() {
     assert_eq!(answers.len(), 1, "{answers:#?}");
 }
 
-/// The failover after three weeks of one leadership, which a backend has by a start before the window.
+/// A backend selects spans by their start, and this leadership's span starts before the window.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_end_of_a_leadership_of_weeks_is_found() {
     let (spans, [_, end]) = long_leadership();
+
     let limits = jaeger::Limits { depth: 1000, is_cassandra: false };
     let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
     let tempo = tempo::Stub::of(&spans, 1000).listen().await;
+
     let window = flags([end - 2 * SECOND, end + 60 * SECOND]);
     for backend in [["--jaeger", &jaeger], ["--tempo", &tempo]] {
         let arguments = [&["merge", &window[0], &window[1]][..], &backend, &tempo::TENANT].concat();
@@ -242,9 +250,9 @@ fn long_leadership() -> (Vec<Span>, [u64; 2]) {
     (spans, [start, end + PAUSES[0]])
 }
 
-/// Lets so much time pass at a random moment, and returns a time just before it is over. Only a
-/// backdated span stays open for more than a day.
-fn pause(spans: &mut [Span], length: u64, random: &mut StdRng) -> u64 {
+/// Inserts `length` nanoseconds at a random moment, and returns the end of that pause. A pause of a
+/// day or more falls only within backdated spans, because no other stays open that long.
+fn insert_pause(spans: &mut [Span], length: u64, random: &mut StdRng) -> u64 {
     let is_possible = |at: &u64| {
         let is_open = |span: &Span| (span.start..span.end).contains(at) && !is_backdated(span);
         length < 24 * HOUR || !spans.iter().any(is_open)
@@ -275,6 +283,7 @@ fn shift(spans: &mut [Span], at: u64, by: u64) {
     }
 }
 
+/// Whether a member creates this span only at its end, with a start in the past.
 fn is_backdated(span: &Span) -> bool {
     span.name.starts_with("raft.leadership") || span.name.starts_with("raft.leaderless")
 }
@@ -290,7 +299,8 @@ fn share_service(spans: &mut Vec<Span>) {
     spans.iter_mut().for_each(|span| "planner".clone_into(&mut span.service));
 }
 
-/// Each end is at a record, next to one, or up to a second away.
+/// Returns a random `[since, until]`. Each random end is at a recorded time, 1 ns from one, or up
+/// to a second away.
 fn window(spans: &[Span], since: Option<u64>, random: &mut StdRng) -> [u64; 2] {
     let times = times(spans);
     let mut after = |earliest: u64| {
@@ -304,7 +314,7 @@ fn window(spans: &[Span], since: Option<u64>, random: &mut StdRng) -> [u64; 2] {
 }
 
 /// The most traces with a span that starts within two seconds. Tempo cannot be asked for less time.
-fn burst(spans: &[Span]) -> usize {
+fn peak_traces(spans: &[Span]) -> usize {
     let traces = |first: &Span| {
         let near =
             spans.iter().filter(|it| (first.start..=first.start + 2 * SECOND).contains(&it.start));

@@ -29,8 +29,8 @@ const MEMBERS: [&str; 3] = ["a", "b", "c"];
 /// The root of an election that was won.
 const WON: &str = "raft.election.won";
 
-/// The newest election that was won and is none of these, with all spans of its trace.
-fn won(traces: Vec<Vec<Span>>, known: &[&str]) -> Option<Vec<Span>> {
+/// Returns the first trace of a won election whose id is not in `known`.
+fn new_won_election(traces: Vec<Vec<Span>>, known: &[&str]) -> Option<Vec<Span>> {
     let is_new = |span: &Span| span.name == WON && !known.contains(&span.trace.as_str());
     traces.into_iter().find(|trace| trace.iter().any(is_new))
 }
@@ -39,7 +39,7 @@ fn root(trace: &[Span]) -> &Span {
     trace.iter().find(|span| span.name == WON).expect("a root")
 }
 
-/// Whether a voter other than the winner said why it voted.
+/// Whether the trace has a vote that a member other than the winner granted.
 fn has_verdict(trace: &[Span]) -> bool {
     let winner = &root(trace).service;
     trace.iter().any(|span| span.name == "raft.vote.grant" && span.service != *winner)
@@ -79,6 +79,7 @@ fn assert_tree(trace: &[Span]) {
             span.name
         );
     }
+
     let verdicts: Vec<&Span> = trace.iter().filter(|span| span.name == "raft.vote.grant").collect();
     assert!(
         verdicts.iter().any(|span| span.text("raft.vote.reason") == Some("ok")),
@@ -86,8 +87,9 @@ fn assert_tree(trace: &[Span]) {
     );
 }
 
-/// Starts three members, kills their first leader, and gives the two elections as the backend shows
-/// them.
+/// Starts three members, kills their first leader, and returns the traces of both elections.
+/// `ahead` names a member whose clock is 2 s ahead. `traces` fetches a service's traces from the
+/// backend.
 fn two_elections(
     endpoint: &str,
     ahead: Option<&str>,
@@ -102,30 +104,33 @@ fn two_elections(
         let skew: &[&str] = if ahead == Some(id) { &["--clock-ahead", "2000"] } else { &[] };
         cluster.start_with(id, skew);
     }
+
     let first_leader = wait_for("a first leader", || cluster.leader(&[]));
     let first = wait_for("the first election", || {
-        won(traces(&service(&first_leader))?, &[]).filter(|trace| has_verdict(trace))
+        new_won_election(traces(&service(&first_leader))?, &[]).filter(|trace| has_verdict(trace))
     });
+
     cluster.kill(&first_leader);
     let second_leader = wait_for("a second leader", || cluster.leader(&[&first_leader]));
     let second = wait_for("the second election", || {
-        won(traces(&service(&second_leader))?, &[&root(&first).trace])
+        new_won_election(traces(&service(&second_leader))?, &[&root(&first).trace])
             .filter(|trace| has_verdict(trace))
     });
+
     assert_eq!((&root(&first).service, &root(&second).service), (&first_leader, &second_leader));
     assert_tree(&first);
     assert_tree(&second);
     (first, second)
 }
 
-/// Under which name the elections of a node are found.
+/// Returns the `service.name` of a node's spans.
 fn service(node: &str) -> String {
     format!("demo/{node}")
 }
 
-/// The second election leads back to the first, also in a viewer that hides the attributes of
-/// links.
-fn assert_leads_back(first: &[Span], second: &[Span]) {
+/// Asserts that the second election names the first in a span attribute, which also shows in a
+/// viewer that hides the attributes of links.
+fn assert_links_to_previous(first: &[Span], second: &[Span]) {
     let before = root(second).text("raft.link.previous_election");
     assert_eq!(before, Some(root(first).trace.as_str()), "{second:?}");
 }
@@ -142,9 +147,9 @@ fn is_emitted(name: &str) -> bool {
     })
 }
 
-fn jaeger_traces(page: &str, service: &str) -> Option<Vec<Vec<Span>>> {
+fn jaeger_traces(address: &str, service: &str) -> Option<Vec<Vec<Span>>> {
     let found = get_json(
-        page,
+        address,
         &format!("/api/traces?service={service}&operation={WON}&limit=50&lookback=1h"),
     )?;
     Some(found["data"].as_array()?.iter().map(of_jaeger).collect())
@@ -153,15 +158,19 @@ fn jaeger_traces(page: &str, service: &str) -> Option<Vec<Vec<Span>>> {
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
-    let (_jaeger, page, [endpoint, _]) = jaeger();
+    let (_jaeger, address, [endpoint, _]) = jaeger();
+
     let (first, second) =
-        two_elections(&endpoint, None, &[], |service| jaeger_traces(&page, service));
-    assert_leads_back(&first, &second);
-    tool::assert_explains(["--jaeger", &page], &first, &second);
-    // By its id, too.
+        two_elections(&endpoint, None, &[], |service| jaeger_traces(&address, service));
+    assert_links_to_previous(&first, &second);
+    tool::assert_explains(["--jaeger", &address], &first, &second);
+
+    // The trace can also be fetched by its id.
     let by_id =
-        get_json(&page, &format!("/api/traces/{}", root(&second).trace)).expect("the trace");
+        get_json(&address, &format!("/api/traces/{}", root(&second).trace)).expect("the trace");
     assert!(of_jaeger(&by_id["data"][0]).len() >= second.len());
+
+    // The manual's searches name real spans, and those with tags find a trace.
     for (operation, tags) in queries::searches_of_jaeger() {
         assert!(operation.as_deref().is_none_or(is_emitted), "no span is called {operation:?}");
         if tags.is_empty() {
@@ -175,32 +184,33 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
             MEMBERS.iter().find_map(|id| {
                 let service = service(id);
                 let search = format!("service={service}{operation}&tags={tags}&lookback=1h");
-                let found = get_json(&page, &format!("/api/traces?{search}"))?;
+                let found = get_json(&address, &format!("/api/traces?{search}"))?;
                 (!found["data"].as_array()?.is_empty()).then_some(())
             })
         });
     }
+
     // The dead leader was asked: the call failed, or was still open when the round was decided.
     let dead = &root(&first).service;
-    let asked = second
+    let requests = second
         .iter()
         .filter(|span| span.text("raft.peer.id") == Some(dead) && span.name.ends_with(".request"));
-    let silent = |span: &Span| {
+    let is_unanswered = |span: &Span| {
         span.text("raft.vote.reason") == Some("unanswered") || span.text("error.type").is_some()
     };
     assert!(
-        asked.clone().count() > 0 && asked.clone().all(silent),
+        requests.clone().count() > 0 && requests.clone().all(is_unanswered),
         "{:?}",
-        asked.collect::<Vec<_>>()
+        requests.collect::<Vec<_>>()
     );
 }
 
-/// A member whose wall clock is 2 s ahead: Jaeger's page draws it where it belongs all the same.
-/// By gRPC, and by HTTP with gzip.
+/// One member's wall clock is 2 s ahead, and Jaeger still places each vote within its request. The
+/// test exports once by gRPC, and once by HTTP with gzip.
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_orders_spans_correctly_despite_clock_skew() {
-    let (_jaeger, page, endpoints) = jaeger();
+    let (_jaeger, address, endpoints) = jaeger();
     let http = [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
         ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
@@ -209,19 +219,20 @@ fn jaeger_orders_spans_correctly_despite_clock_skew() {
         ["a", "b"].into_iter().zip(&endpoints).zip([&[][..], &http])
     {
         let (first, second) = two_elections(endpoint, Some(ahead), variables, |service| {
-            jaeger_traces(&page, service)
+            jaeger_traces(&address, service)
         });
+
         for trace in [&first, &second] {
             for span in trace.iter().filter(|span| span.name == "raft.vote.grant") {
-                let asker = trace
+                let request = trace
                     .iter()
                     .find(|other| Some(&other.id) == span.parent.as_ref())
                     .expect("a parent");
-                // Once the round is decided, nobody waits for the others.
-                let is_awaited = asker.text("raft.vote.reason") != Some("unanswered");
+                // A request's span ends when the round is decided, so a late vote may outlast it.
+                let is_awaited = request.text("raft.vote.reason") != Some("unanswered");
                 assert!(
-                    asker.start <= span.start && (span.end <= asker.end || !is_awaited),
-                    "{span:?} is outside {asker:?}"
+                    request.start <= span.start && (span.end <= request.end || !is_awaited),
+                    "{span:?} is outside {request:?}"
                 );
             }
         }
@@ -229,8 +240,8 @@ fn jaeger_orders_spans_correctly_despite_clock_skew() {
 }
 
 /// The ids of the traces that a query finds.
-fn tempo_search(page: &str, query: &str) -> Option<BTreeSet<String>> {
-    let found = get_json(page, &format!("/api/search?limit=100&q={}", escaped(query)))?;
+fn tempo_search(address: &str, query: &str) -> Option<BTreeSet<String>> {
+    let found = get_json(address, &format!("/api/search?limit=100&q={}", escaped(query)))?;
     let ids = found["traces"].as_array()?.iter().filter_map(|trace| trace["traceID"].as_str());
     // Tempo leaves leading zeros out.
     Some(ids.map(|id| format!("{id:0>32}")).collect())
@@ -239,15 +250,18 @@ fn tempo_search(page: &str, query: &str) -> Option<BTreeSet<String>> {
 #[test]
 #[ignore = "needs tempo"]
 fn live_tempo_finds_elections_by_term_and_by_reason() {
-    let (_tempo, page, endpoint) = tempo();
-    let by_id = |id: &str| Some(of_tempo(id, &get_json(&page, &format!("/api/traces/{id}"))?));
-    let search = |query: &str| tempo_search(&page, query);
+    let (_tempo, address, endpoint) = tempo();
+
+    let by_id = |id: &str| Some(of_tempo(id, &get_json(&address, &format!("/api/traces/{id}"))?));
+    let search = |query: &str| tempo_search(&address, query);
+
     let (first, second) = two_elections(&endpoint, None, &[], |service| {
         let query = format!("{{ resource.service.name = \"{service}\" && name = \"{WON}\" }}");
         Some(search(&query)?.iter().filter_map(|id| by_id(id)).collect())
     });
-    assert_leads_back(&first, &second);
-    tool::assert_explains(["--tempo", &page], &first, &second);
+    assert_links_to_previous(&first, &second);
+    tool::assert_explains(["--tempo", &address], &first, &second);
+
     // Numbers are found by number, reasons by text.
     let term = root(&second).int("raft.term").expect("a term");
     for query in [
@@ -256,23 +270,23 @@ fn live_tempo_finds_elections_by_term_and_by_reason() {
     ] {
         wait_for(&query, || search(&query)?.contains(&root(&second).trace).then_some(()));
     }
+
     let others =
         search(&format!("{{ name =~ \"raft.election.*\" && span.raft.term = {} }}", term + 7))
             .expect("an answer");
     assert!(others.is_empty(), "{others:?}");
 }
 
-/// Has the leader hand over and leave.
-fn leave_as_leader(cluster: &mut Cluster, gone: &[&str]) -> String {
+/// Stops the leader with SIGTERM, and returns its name. `gone` lists those stopped before.
+fn stop_leader(cluster: &mut Cluster, gone: &[&str]) -> String {
     let leader = wait_for("a leader", || cluster.leader(gone));
     cluster.terminate(&leader);
     cluster.wait_for_exit(&leader);
     leader
 }
 
-/// The collector keeps the story of two hand-overs, and here nothing else: the share of the rest is
-/// set to none. The second leader misses the first, so that its heartbeats have errors. Only a
-/// round that ends a gap may be kept.
+/// Two leaders hand over, and the collector keeps 0% of uneventful traces. Heartbeats to the first
+/// leader fail once it has stopped, but only a heartbeat trace that ends a gap may be kept.
 #[test]
 #[ignore = "needs otelcol"]
 fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
@@ -286,18 +300,20 @@ fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
             .flat_map(|line| of_otlp(&line))
             .collect()
     };
+
     let mut cluster = Cluster::new(&MEMBERS, &endpoint);
     for id in MEMBERS {
         cluster.start(id);
     }
-    let first = leave_as_leader(&mut cluster, &[]);
-    let leaders = [first.clone(), leave_as_leader(&mut cluster, &[&first])];
-    // What a member exports last is judged last.
+    let first = stop_leader(&mut cluster, &[]);
+    let leaders = [first.clone(), stop_leader(&mut cluster, &[&first])];
+    // The second leadership ends last, so by its arrival the earlier spans have been sampled.
     let spans = wait_for("the second leadership", || {
         let spans = kept();
         let ended = |span: &Span| span.is_a("raft.leadership") && span.service == leaders[1];
         spans.iter().any(ended).then_some(spans)
     });
+
     let of_leader = |name: &str, leader: &String| {
         spans.iter().find(|span| span.is_a(name) && span.service == *leader).cloned()
     };
@@ -309,6 +325,7 @@ fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
         let voters = spans.iter().filter(|span| span.trace == election && span.service != *leader);
         assert!(voters.count() > 0, "each member exports by itself");
     }
+
     let gaps = spans.iter().filter(|span| span.kind_of("raft.heartbeat.gap").is_some());
     let gaps: BTreeSet<_> = gaps.map(|span| &span.trace).collect();
     let is_noise =
@@ -317,7 +334,6 @@ fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
     assert!(noise.is_empty(), "{noise:?}");
 }
 
-/// The alerts say what their own test says that they say.
 #[test]
 #[ignore = "needs promtool"]
 fn the_alert_rules_pass_their_promtool_tests() {
@@ -328,35 +344,36 @@ fn the_alert_rules_pass_their_promtool_tests() {
         let mut command = std::process::Command::new(&promtool);
         let output =
             command.args([what, "rules"]).arg(config(file)).output().expect("promtool runs");
-        let said = String::from_utf8_lossy(&output.stdout).into_owned()
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned()
             + &String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && said.contains("SUCCESS"), "{what}: {said}");
+        assert!(output.status.success() && printed.contains("SUCCESS"), "{what}: {printed}");
     }
 }
 
-/// By the collector, as Zipkin speaks no OTLP. Its jar is not on anybody's PATH: a variable says
-/// where it is.
+/// Zipkin does not accept OTLP, so the collector converts the spans.
 #[test]
 #[ignore = "needs otelcol, java and HUSTINGS_ZIPKIN_JAR"]
 fn zipkin_shows_the_span_tree_through_the_collector() {
     let jar = std::env::var_os("HUSTINGS_ZIPKIN_JAR")
         .expect("set HUSTINGS_ZIPKIN_JAR to Zipkin's server jar");
     let java = find("java");
-    let [page] = addresses();
+    let [address] = addresses();
     let mut zipkin = Program::start("zipkin", &java, |command, _| {
-        command.arg("-Xmx256m").arg("-jar").arg(jar).env("QUERY_PORT", port(&page));
+        command.arg("-Xmx256m").arg("-jar").arg(jar).env("QUERY_PORT", port(&address));
     });
-    zipkin.ready(&page, "/health");
+    zipkin.ready(&address, "/health");
     let (_collector, [endpoint, _]) =
-        otelcol(&["otelcol.yaml", "otelcol-zipkin.yaml"], "100", Some(&page));
-    let by_id = |id: &str| Some(of_zipkin(&get_json(&page, &format!("/api/v2/trace/{id}"))?));
+        otelcol(&["otelcol.yaml", "otelcol-zipkin.yaml"], "100", Some(&address));
+
+    let by_id = |id: &str| Some(of_zipkin(&get_json(&address, &format!("/api/v2/trace/{id}"))?));
+
     let (first, second) = two_elections(&endpoint, None, &[], |service| {
         let found = get_json(
-            &page,
+            &address,
             &format!("/api/v2/traces?serviceName={service}&spanName={WON}&limit=50"),
         )?;
         let ids = found.as_array()?.iter().filter_map(|trace| trace[0]["traceId"].as_str());
         Some(ids.filter_map(by_id).collect())
     });
-    assert_leads_back(&first, &second);
+    assert_links_to_previous(&first, &second);
 }

@@ -6,9 +6,14 @@ use std::collections::BTreeSet;
 use super::collector::{Collector, ReceivedSpan};
 use super::member::{Cluster, wait_for};
 
-/// An election that was won, by the service that won it.
-fn won<'a>(spans: &'a [ReceivedSpan], not: &BTreeSet<String>) -> Option<&'a ReceivedSpan> {
-    spans.iter().find(|span| span.name == "raft.election.won" && !not.contains(&span.trace_id))
+/// Returns the root span of a won election whose trace is not among `known_traces`.
+fn won_election<'a>(
+    spans: &'a [ReceivedSpan],
+    known_traces: &BTreeSet<String>,
+) -> Option<&'a ReceivedSpan> {
+    spans
+        .iter()
+        .find(|span| span.name == "raft.election.won" && !known_traces.contains(&span.trace_id))
 }
 
 /// Returns the voter, span name and reason of each vote in a trace.
@@ -20,7 +25,9 @@ fn verdicts(spans: &[ReceivedSpan], trace: &str) -> BTreeSet<(String, String, St
     votes.map(|span| (span.service.clone(), span.name.clone(), reason(span))).collect()
 }
 
-fn assert_sound(collector: &Collector, trace: &str) {
+/// Asserts that each span of the trace has its parent, ordered times, unique keys and integer
+/// terms.
+fn assert_well_formed(collector: &Collector, trace: &str) {
     // Each member exports its own batches, so a span can arrive before its parent.
     let spans = wait_for("the parent of every span in the trace", || {
         let mut spans = collector.spans();
@@ -63,14 +70,13 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     let others: BTreeSet<String> =
         ["a", "b", "c"].map(String::from).into_iter().filter(|id| *id != first_leader).collect();
 
-    // The first election: both other processes tell their verdicts with the reasons, in the
-    // winner's trace.
+    // The winner's trace of the first election has the votes of both others, with their reasons.
     let none = BTreeSet::new();
     let first = wait_for("the first election's trace, with two voters", || {
         let spans = collector.spans();
-        let root = won(&spans, &none)?.clone();
+        let root = won_election(&spans, &none)?.clone();
         let voters: BTreeSet<String> =
-            verdicts(&spans, &root.trace_id).into_iter().map(|(who, ..)| who).collect();
+            verdicts(&spans, &root.trace_id).into_iter().map(|(voter, ..)| voter).collect();
         (voters == others).then_some(root)
     });
     assert_eq!(first.service, first_leader);
@@ -88,25 +94,30 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     let known = BTreeSet::from([first.trace_id.clone()]);
     let second = wait_for("the second election's trace, with the survivor's verdict", || {
         let spans = collector.spans();
-        let root = won(&spans, &known)?.clone();
-        verdicts(&spans, &root.trace_id).iter().any(|(who, ..)| *who == survivor).then_some(root)
+        let root = won_election(&spans, &known)?.clone();
+        verdicts(&spans, &root.trace_id)
+            .iter()
+            .any(|(voter, ..)| *voter == survivor)
+            .then_some(root)
     });
     assert_eq!(second.service, second_leader);
     let spans = collector.spans();
-    let to_the_dead = |span: &&ReceivedSpan| {
+
+    let is_request_to_killed = |span: &&ReceivedSpan| {
         span.trace_id == second.trace_id
             && span.kind == "client"
             && span.text("raft.peer.id") == Some(first_leader.as_str())
             && (span.name == "raft.pre_vote.request" || span.name == "raft.vote.request")
     };
-    let unheard: Vec<&ReceivedSpan> = spans.iter().filter(to_the_dead).collect();
-    assert!(!unheard.is_empty(), "the dead peer was asked");
-    for span in &unheard {
+    let unanswered: Vec<&ReceivedSpan> = spans.iter().filter(is_request_to_killed).collect();
+    assert!(!unanswered.is_empty(), "the dead peer was asked");
+    for span in &unanswered {
         let failed = span.attribute("error.type").is_some();
         assert!(failed || span.text("raft.vote.reason") == Some("unanswered"), "{span:?}");
     }
-    let errors = unheard.iter().filter(|span| span.is_error).count();
-    assert!(errors <= 1, "red where somebody should look: {unheard:?}");
+    let errors = unanswered.iter().filter(|span| span.is_error).count();
+    assert!(errors <= 1, "red where somebody should look: {unanswered:?}");
+
     let links =
         spans.iter().filter(|span| span.trace_id == second.trace_id).flat_map(|span| &span.links);
     let to_first: Vec<_> = links.filter(|(trace, _)| *trace == first.trace_id).collect();
@@ -132,7 +143,9 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
             .find(|span| span.name.starts_with("raft.transfer") && span.service == second_leader)
     });
     let known = BTreeSet::from([first.trace_id.clone(), second.trace_id.clone()]);
-    let third = wait_for("the third election's trace", || won(&collector.spans(), &known).cloned());
+    let third = wait_for("the third election's trace", || {
+        won_election(&collector.spans(), &known).cloned()
+    });
     assert_eq!(third.service, third_leader);
     assert_eq!(transfer.int("raft.term"), Some(term), "the returned node cost no term");
     // The returned node may still refuse votes. Then there is no handover, and a vote can split.
@@ -140,15 +153,15 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     assert_ne!(transfer.trace_id, third.trace_id);
 
     for trace in [&second.trace_id, &third.trace_id] {
-        assert_sound(&collector, trace);
+        assert_well_formed(&collector, trace);
     }
     for span in &collector.spans() {
         assert!(span.name.starts_with("raft."), "{} is none of the election's spans", span.name);
     }
 }
 
-/// A member that the others cannot reach, for it listens where they do not look: every vote is denied
-/// to it as long as they hear a leader, and its trace says so.
+/// A follower restarts on a port that its peers do not know, so it gets no heartbeats and
+/// campaigns. The others still have a leader, and deny its pre-votes.
 #[test]
 fn when_every_vote_is_denied_the_trace_says_why() {
     let collector = Collector::start();
@@ -157,15 +170,16 @@ fn when_every_vote_is_denied_the_trace_says_why() {
         cluster.start(id);
     }
     let leader = wait_for("a leader", || cluster.leader(&[]));
-    let odd = ["a", "b", "c"].into_iter().find(|id| *id != leader).expect("a follower");
-    cluster.kill(odd);
-    cluster.start_with(odd, &["--listen", "127.0.0.1:0"]);
+
+    let misplaced = ["a", "b", "c"].into_iter().find(|id| *id != leader).expect("a follower");
+    cluster.kill(misplaced);
+    cluster.start_with(misplaced, &["--listen", "127.0.0.1:0"]);
 
     let refused = wait_for("an election in which both voters refused", || {
         let spans = collector.spans();
-        let roots = spans
-            .iter()
-            .filter(|span| span.name == "raft.election.pre_vote_refused" && span.service == odd);
+        let roots = spans.iter().filter(|span| {
+            span.name == "raft.election.pre_vote_refused" && span.service == misplaced
+        });
         roots.into_iter().find_map(|root| {
             let in_trace = |span: &&ReceivedSpan| {
                 span.trace_id == root.trace_id && span.name == "raft.pre_vote.deny"
@@ -174,13 +188,14 @@ fn when_every_vote_is_denied_the_trace_says_why() {
             (denied.len() == 2).then(|| (root.clone(), denied))
         })
     });
+
     let (root, denied) = refused;
     assert_eq!(root.text("raft.election.outcome"), Some("pre_vote_refused"));
     assert!(!root.is_error, "a lost election is an outcome, not an error");
     for span in denied {
         assert_eq!(span.text("raft.vote.reason"), Some("leader_alive"), "{span:?}");
-        assert_ne!(span.service, odd);
+        assert_ne!(span.service, misplaced);
         assert!(!span.is_error, "a denied vote is an outcome, not an error");
     }
-    assert_eq!(cluster.leader(&[odd]), Some(leader), "nobody was disturbed");
+    assert_eq!(cluster.leader(&[misplaced]), Some(leader), "nobody was disturbed");
 }

@@ -44,7 +44,7 @@ fn leads(cluster: &Cluster, id: &str) -> bool {
 }
 
 struct Proxy {
-    front: String,
+    frontend: String,
     dns: Dns,
     _program: Program,
 }
@@ -52,23 +52,24 @@ struct Proxy {
 impl Proxy {
     /// The example with this DNS server, and with the ports of each application and its member.
     fn start(dns: Dns, servers: &[[String; 2]]) -> Proxy {
-        let front = ports::free();
+        let frontend = ports::free();
         let mut text = include_str!("../../examples/haproxy.cfg").to_owned();
         let mut replace = |old: &str, new: &str| {
             assert!(text.contains(old), "{old}");
             text = text.replace(old, new);
         };
-        replace("bind 127.0.0.1:8080", &format!("bind {front}"));
+        replace("bind 127.0.0.1:8080", &format!("bind {frontend}"));
         replace("parse-resolv-conf", &format!("nameserver test {}", dns.address));
         for (n, [application, member]) in servers.iter().enumerate() {
             let server = format!("{}:{} check port {}", name(n), port(application), port(member));
             replace(&format!("{}:8080 check port 7300", name(n)), &server);
         }
+
         let program = Program::start("haproxy", &process::find("haproxy"), |command, folder| {
             std::fs::write(folder.join("haproxy.cfg"), text).expect("a file");
             command.arg("-db").arg("-f").arg(folder.join("haproxy.cfg"));
         });
-        Proxy { front, dns, _program: program }
+        Proxy { frontend, dns, _program: program }
     }
 
     /// Three members with the default tolerance of `hustings run`, and a proxy for them.
@@ -87,7 +88,7 @@ impl Proxy {
 
     /// Round robin would spread these requests over all servers that are up.
     fn reaches_only(&self, id: &str) -> bool {
-        (0..10).all(|_| get(&self.front, "/").is_some_and(|body| body == id.as_bytes()))
+        (0..10).all(|_| get(&self.frontend, "/").is_some_and(|body| body == id.as_bytes()))
     }
 
     fn await_leader(&self, cluster: &Cluster) -> &'static str {
@@ -98,7 +99,7 @@ impl Proxy {
 
     /// Sends a request that stays in flight. The result finishes it, and returns the answer's body.
     fn begin_request(&self) -> impl FnOnce() -> String + use<> {
-        let mut stream = TcpStream::connect(&self.front).expect("it listens");
+        let mut stream = TcpStream::connect(&self.frontend).expect("it listens");
         write!(stream, "POST /slow HTTP/1.0\r\ncontent-length: 1\r\n\r\n").expect("it is sent");
         let mut reader = BufReader::new(stream);
         let head = (&mut reader).lines().map_while(Result::ok);
@@ -115,6 +116,7 @@ impl Proxy {
 fn haproxy_follows_the_leader_through_a_kill_and_cuts_no_request() {
     let (proxy, mut cluster) = Proxy::with_cluster();
     let first = proxy.await_leader(&cluster);
+
     let finish = proxy.begin_request();
     cluster.kill(first);
     let second = proxy.await_leader(&cluster);
@@ -123,7 +125,7 @@ fn haproxy_follows_the_leader_through_a_kill_and_cuts_no_request() {
 
     // The last member has no quorum.
     cluster.kill(second);
-    let is_refused = |_| get(&proxy.front, "/").is_none();
+    let is_refused = |_| get(&proxy.frontend, "/").is_none();
     wait_for("no server to be up", || (0..10).all(is_refused).then_some(()));
 }
 
@@ -147,6 +149,7 @@ fn haproxy_serves_every_request_during_a_tolerated_pause() {
             }
             (served, pause.join().expect("no panic"))
         });
+
         (took? < PAUSE + PAUSE / 10).then(|| {
             assert_eq!(finish(), leader, "the request in flight was cut");
             assert!(served && proxy.reaches_only(leader), "a new request was refused");

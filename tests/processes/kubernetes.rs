@@ -26,9 +26,11 @@ fn node(ipv6: bool) -> Option<Kubelet> {
         container::host("ip link set dev lo up");
         return Some(Kubelet::start(ipv6));
     }
+
     // Several control planes at once would starve the members on a small machine.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+
     let binary = process::this_binary();
     let flags = ["--net", "--pid", "--kill-child", "--mount-proc", binary.to_str().expect("UTF-8")];
     let mut child = process::child_running(Path::new("unshare"), &flags, &process::current_test());
@@ -60,12 +62,12 @@ impl Kubelet {
     fn await_pods(&mut self, pods: usize) {
         self.until("the pods to be up to date and ready", |node| {
             let counts = ["replicas", "updatedReplicas", "readyReplicas"];
-            let has_all = |set: Value| counts.iter().all(|count| set["status"][count] == pods);
-            node.has_seen_the_change() && has_all(node.set()) && node.ready().len() == pods
+            let has_all_pods = |set: Value| counts.iter().all(|count| set["status"][count] == pods);
+            node.has_seen_the_change() && has_all_pods(node.set()) && node.ready().len() == pods
         });
     }
 
-    /// The same, and until the guide's check passes.
+    /// Like `await_pods`, and then waits until the guide's health check passes.
     fn settle(&mut self, pods: usize) {
         self.await_pods(pods);
         self.until("the check to pass", |node| node.check(node.ready()[0]).0);
@@ -158,6 +160,7 @@ mod long {
             node.api.must("get events").contains("cost the quorum") || !node.stopped.is_empty()
         });
         assert_eq!(node.stopped, [""; 0]);
+
         node.api.must("delete pod planner-0 --wait=false");
         node.settle(3);
         assert_eq!(node.stopped, ["planner-0", "planner-2", "planner-1"]);
@@ -181,6 +184,7 @@ mod long {
         node.crash("planner-0");
         let (passes, table) = node.check("planner-1");
         assert!(!passes && table.contains("does not answer"), "{table}");
+
         node.api.start_controllers("--feature-gates=MaxUnavailableStatefulSet=true");
         node.begin_rollout(2);
         node.until("the controller to act", Kubelet::has_seen_the_change);
@@ -223,10 +227,12 @@ mod long {
         assert!(!node.evict("planner-2"));
         node.settle(3);
         assert!(!node.check("planner-0").1.contains("planner-3"));
+
         node.api.must(&budget(1));
         assert!(node.evict("planner-2"));
         node.until("the pod to stop", |node| node.stopped.ends_with(&["planner-2".to_owned()]));
         node.settle(3);
+
         // A removed pod returns with its old disk.
         node.api.must("scale statefulset planner --replicas=4");
         node.settle(4);
@@ -251,6 +257,7 @@ mod long {
             assert!(manifest.contains(old), "{old}");
             manifest = manifest.replace(old, new);
         }
+
         node.api.apply(&manifest);
         node.settle(4);
         let table = node.check("planner-9").1;

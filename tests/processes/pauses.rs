@@ -10,8 +10,8 @@ use crate::support::waiting::PATIENCE;
 
 const IDS: [&str; 3] = ["a", "b", "c"];
 
-/// Three members with these options, all following one that leads alone.
-fn led(options: &[&str]) -> (Cluster, String) {
+/// Starts three members with these options, and returns them with their exclusive leader's name.
+fn cluster_with_leader(options: &[&str]) -> (Cluster, String) {
     let mut cluster = Cluster::plain(&IDS);
     IDS.iter().for_each(|id| cluster.start_with(id, options));
     let leader = wait_for("a leader", || cluster.leader(&[]));
@@ -26,6 +26,7 @@ fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
 #[test]
 fn pauses_within_the_tolerance_do_not_interrupt_the_work() {
     let lines = wait_for("pauses within the tolerance", lines_during_pauses);
+
     let troubles = ["leadership ended", "no longer leading", "campaign", "raft.condition"];
     for (id, lines) in IDS.into_iter().zip(lines) {
         let is_trouble = |line: &String| troubles.iter().any(|text| line.contains(text));
@@ -33,12 +34,15 @@ fn pauses_within_the_tolerance_do_not_interrupt_the_work() {
     }
 }
 
+/// Pauses the leader, one follower, both followers and then all. Returns each member's output since
+/// the first pause, or `None` if a pause may have reached the tolerance.
 fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
-    let (cluster, leader) = led(&["--tolerate-pauses", "2000"]);
+    let (cluster, leader) = cluster_with_leader(&["--tolerate-pauses", "2000"]);
     let followers: Vec<&str> = IDS.into_iter().filter(|id| *id != leader).collect();
     for id in &followers {
         line_with(&cluster, id, &format!("leader {leader} of T"));
     }
+
     let before = IDS.map(|id| cluster.lines_after(id, 0).len());
     for paused in [&[leader.as_str()][..], &followers[..1], &followers, &IDS] {
         if cluster.pause(paused, Duration::from_millis(1500)) >= Duration::from_millis(2000) {
@@ -50,16 +54,17 @@ fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
     Some(IDS.into_iter().zip(before).map(|(id, before)| cluster.lines_after(id, before)).collect())
 }
 
-/// A first start can take as long as the tolerance, so that cannot be much longer.
+/// The tolerance is only 6 s, because the cluster's first start can take that long.
 #[test]
 fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     let mut cluster = Cluster::plain(&IDS);
     let options = ["--tolerate-pauses", "6000", "--start-when", "elected"];
     IDS.iter().for_each(|id| cluster.start_with(id, &options));
-    let works = |cluster: &Cluster, but: &str| {
-        IDS.into_iter().find(|id| *id != but && cluster.has_printed(id, "leading as elected"))
+    let worker_other_than = |cluster: &Cluster, excluded: &str| {
+        IDS.into_iter().find(|id| *id != excluded && cluster.has_printed(id, "leading as elected"))
     };
-    let leader = wait_for("a leader", || works(&cluster, ""));
+    let leader = wait_for("a leader", || worker_other_than(&cluster, ""));
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     for id in IDS {
         wait_for("every member to be ready", || {
@@ -67,21 +72,26 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
             runtime.block_on(asked).ok().filter(|status| status.ready)
         });
     }
+
     let killed = Instant::now();
     cluster.kill(leader);
-    wait_for("a successor", || works(&cluster, leader));
+    wait_for("a successor", || worker_other_than(&cluster, leader));
     assert!(killed.elapsed() < Duration::from_secs(5), "{:?}", killed.elapsed());
 }
 
 #[test]
 fn a_lease_lost_to_a_stall_logs_a_sufficient_tolerance() {
-    for is_own in [true, false] {
-        let (cluster, leader) = led(&["--tolerate-pauses", "600"]);
-        let paused: Vec<&str> = IDS.into_iter().filter(|id| (*id == leader) == is_own).collect();
+    for pauses_leader in [true, false] {
+        let (cluster, leader) = cluster_with_leader(&["--tolerate-pauses", "600"]);
+        let paused: Vec<&str> =
+            IDS.into_iter().filter(|id| (*id == leader) == pauses_leader).collect();
         cluster.pause(&paused, Duration::from_millis(1500));
+
         let line = line_with(&cluster, &leader, "the lease was lost");
-        let cause = if is_own { "this process stalled for" } else { "no quorum answered for" };
+        let cause =
+            if pauses_leader { "this process stalled for" } else { "no quorum answered for" };
         assert!(line.contains("WARN") && line.contains(cause), "{line}");
+
         let advised = line.split("_pauses` to ").nth(1).and_then(|rest| rest.split('s').next());
         let advised: u64 = advised.expect("advice").parse().expect("a number");
         assert!((2..10).contains(&advised), "{line}");

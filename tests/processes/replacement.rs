@@ -16,6 +16,7 @@ fn every_member_is_replaced_twice_with_a_full_restart_between() {
         for id in generation {
             site.replace_oldest(id);
         }
+
         let before = site.settle();
         site.restart_all();
         assert!(site.settle() > before, "the fence rises across a full restart");
@@ -27,7 +28,7 @@ fn every_member_is_replaced_twice_with_a_full_restart_between() {
 struct Host {
     id: &'static str,
     process: Cluster,
-    /// Those of its first start.
+    /// The flags of its first start, which every restart repeats.
     options: Vec<String>,
 }
 
@@ -111,11 +112,13 @@ impl Site {
             };
             self.hosts.iter().all(follows).then_some(fence)
         });
+
         assert!(fence >= self.fence, "fence {fence} after {}", self.fence);
         self.fence = fence;
         fence
     }
 
+    /// Returns the index and the fence of the working host with the highest fence.
     fn leader(&self) -> Option<(usize, u64)> {
         let working = self.hosts.iter().enumerate().filter_map(|(at, it)| Some((at, it.fence()?)));
         working.max_by_key(|(_, fence)| *fence)
@@ -131,11 +134,13 @@ impl Site {
         assert_eq!(self.hosts[1].command("add-member", &[id, new.address()]), Ok(()));
         self.hosts.push(new);
         self.settle();
+
         if self.leader().is_some_and(|(at, _)| at == 0) {
             assert_eq!(self.hosts[1].command("transfer", &["--to-member", id]), Ok(()));
             wait_for("the successor to work", || self.leader().filter(|(at, _)| *at != 0));
             self.settle();
         }
+
         assert_eq!(self.hosts[1].command("remove-member", &[self.hosts[0].id]), Ok(()));
         self.hosts.remove(0);
         self.settle();

@@ -16,12 +16,12 @@ use crate::support::{ports, process};
 #[expect(dead_code, reason = "its `main` has fixed ports")]
 mod example;
 
-/// In a child: its number, and all addresses.
+/// The variable that gives a child its replica number and all addresses, separated by spaces.
 const REPLICA: &str = "HUSTINGS_TEST_REPLICA";
 
 struct Run {
     spans: Vec<ReceivedSpan>,
-    /// When the signal was sent, as in a span.
+    /// When the signal was sent, in Unix nanoseconds.
     signalled: u64,
     /// The answers in the database, in the order of the steps.
     answers: Vec<String>,
@@ -32,6 +32,7 @@ impl Run {
         self.spans.iter().filter(|span| span.name == name).collect()
     }
 
+    /// Returns the name of the step for each start of one, in order.
     fn begun(&self) -> Vec<&str> {
         self.named("task.award").iter().filter_map(|span| span.text("agent.task.step")).collect()
     }
@@ -60,21 +61,25 @@ fn run(signal: Signal) -> Option<Run> {
         serve(&["trip"]);
         return None;
     }
+
     let (collector, folder) = (Collector::start(), tempfile::tempdir().unwrap());
     let addresses = [(); 3].map(|()| ports::free()).join(" ");
     let start = |replica| start(replica, &addresses, folder.path(), &collector);
     let replicas: Vec<_> = (0..3).map(start).collect();
+
     let find =
         |key, value| collector.spans().into_iter().find(|span| span.text(key) == Some(value));
     let begun = wait_for("the second step begins", || find("agent.task.step", "write"));
     let leader: usize = begun.text("raft.node.id").unwrap()["tasks-".len()..].parse().unwrap();
     let middle = UNIX_EPOCH + Duration::from_nanos(begun.start) + Duration::from_millis(1500);
     std::thread::sleep(middle.duration_since(SystemTime::now()).unwrap_or_default());
+
     let db = rusqlite::Connection::open(folder.path().join("data/tasks.db")).unwrap();
     let fence = || db.query_row("SELECT newest FROM raft_fence", (), |row| row.get::<_, i64>(0));
     let old_fence = fence().unwrap();
     let signalled = UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap();
     control::signal(replicas[leader].pid(), signal);
+
     wait_for("a successor", || collector.spans().iter().any(|span| span.name == "task.resume"));
     assert!(fence().unwrap() > old_fence, "it enters the fence before it reads the task");
     wait_for("the task is done", || find("agent.task.outcome", "done"));
@@ -86,6 +91,7 @@ fn run(signal: Signal) -> Option<Run> {
         spans.iter().all(|span| span.trace_id == begun.trace_id && !span.is_error),
         "{spans:#?}"
     );
+
     let mut answers = db.prepare("SELECT answer FROM answers ORDER BY rowid").unwrap();
     let answers = answers.query_map((), |row| row.get(0)).unwrap().map(Result::unwrap).collect();
     let run = Run { spans, signalled, answers };
@@ -100,6 +106,7 @@ fn after_a_kill_only_the_running_step_is_repeated_and_the_gap_is_the_outage() {
     let Some(run) = run(Signal::KILL) else { return };
     assert_eq!(run.begun(), ["research", "write", "write", "review"]);
     assert!(run.answers[0] != run.answers[1] && run.answers[1] == run.answers[2]);
+
     let (wait, again) = (run.named("task.wait")[0], run.named("task.award")[2]);
     let apart = Duration::from_nanos(wait.start.abs_diff(run.signalled));
     assert!(apart < Duration::from_secs(1), "the wait begins {apart:?} from the kill");

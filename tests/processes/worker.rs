@@ -30,7 +30,7 @@ struct Report {
 #[test]
 #[ignore = "needs jaeger and worker-python"]
 fn each_report_links_to_its_election_and_an_old_fence_is_refused() {
-    let (_jaeger, page, [_, endpoint]) = jaeger();
+    let (_jaeger, query_address, [_, endpoint]) = jaeger();
     let (folder, addresses) = (tempfile::tempdir().unwrap(), addresses());
     let database = folder.path().join("reports.db");
     let export = [
@@ -48,7 +48,8 @@ fn each_report_links_to_its_election_and_an_old_fence_is_refused() {
 
     // A killed process loses the spans that it has not exported yet.
     let first = wait_for("a report", || reports(&database).first().cloned());
-    assert_leads_to_its_election(&page, &first);
+    assert_links_to_its_election(&query_address, &first);
+
     let old = reports(&database).pop().unwrap();
     assert!(supervisors[member(&old)].process.signal(Signal::KILL));
     let new = wait_for("a successor's report", || {
@@ -63,10 +64,11 @@ fn each_report_links_to_its_election_and_an_old_fence_is_refused() {
     for supervisor in &mut supervisors {
         supervisor.wait();
     }
+
     let written = reports(&database);
     assert!(written.is_sorted_by_key(|report| report.fence), "{written:?}");
     for report in written.iter().filter(|report| report.fence == new.fence) {
-        assert_leads_to_its_election(&page, report);
+        assert_links_to_its_election(&query_address, report);
     }
 
     // The former leader's worker, as if it had been frozen until now.
@@ -94,21 +96,22 @@ fn reports(database: &Path) -> Vec<Report> {
 }
 
 /// Follows the link of the report's span, as a reader would in Jaeger.
-fn assert_leads_to_its_election(page: &str, report: &Report) {
-    let write = span(page, &report.trace, "report.write");
+fn assert_links_to_its_election(query_address: &str, report: &Report) {
+    let write = span(query_address, &report.trace, "report.write");
     assert_eq!(tag(&write, "raft.fence"), report.fence, "{write}");
     let references = write["references"].as_array().unwrap();
     let link = references.iter().find(|reference| reference["traceID"] != report.trace);
     let link = link.unwrap_or_else(|| panic!("no link in {write}"));
-    let election = span(page, link["traceID"].as_str().unwrap(), "raft.election.won");
+
+    let election = span(query_address, link["traceID"].as_str().unwrap(), "raft.election.won");
     assert_eq!(election["spanID"], link["spanID"], "{election}");
     assert_eq!(tag(&election, "raft.term"), report.fence, "{election}");
     assert_eq!(tag(&election, "raft.node.id"), &report.node, "{election}");
 }
 
-fn span(page: &str, trace: &str, name: &str) -> Value {
+fn span(query_address: &str, trace: &str, name: &str) -> Value {
     poll(&format!("span {name} of trace {trace} in Jaeger"), || {
-        let found = get_json(page, &format!("/api/traces/{trace}"))?;
+        let found = get_json(query_address, &format!("/api/traces/{trace}"))?;
         let spans = found["data"][0]["spans"].as_array()?;
         spans.iter().find(|span| span["operationName"] == name).cloned()
     })

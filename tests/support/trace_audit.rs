@@ -12,7 +12,7 @@ use hustings::record::RecordId;
 use hustings::telemetry::ELECTIONS_PER_MINUTE;
 use hustings::types::{NodeId, Term, Time};
 
-/// The campaigns of one candidate that are all traced, between two leaders.
+/// The number of a candidate's campaigns that are always traced between two leaders.
 const BURST: u32 = 2 * ELECTIONS_PER_MINUTE;
 
 /// One start of a member.
@@ -30,7 +30,7 @@ pub(crate) struct Span {
     /// Zero for a root.
     pub(crate) parent: u64,
     pub(crate) attributes: BTreeMap<String, String>,
-    /// The name and the sequence number of each.
+    /// The name and the sequence number of each span event.
     pub(crate) events: Vec<(String, u64)>,
     /// The traces of its links. An attribute that mirrors a link does not count.
     pub(crate) links: Vec<u128>,
@@ -61,13 +61,13 @@ pub(crate) fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
     let mut faults = Vec::new();
 
     for process in processes {
-        let mut member = Member::default();
+        let mut open = OpenOperations::default();
         for (at, event) in process.events.iter().enumerate() {
             let rest = &process.events[at..];
-            member.begin(rest);
+            open.begin(rest);
             if event.at < process.excused_from
-                && !member.is_rate_limited(event)
-                && let Err(fault) = index.check(&member, rest)
+                && !open.is_rate_limited(event)
+                && let Err(fault) = index.check(&open, rest)
             {
                 let Event { sequence, term, kind, .. } = event;
                 let margin = process.excused_from.since(event.at);
@@ -76,7 +76,7 @@ pub(crate) fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
                     process_of(event)
                 ));
             }
-            member.end(event);
+            open.end(event);
         }
     }
 
@@ -94,22 +94,23 @@ fn process_of(event: &Event) -> (&str, u64) {
     (event.who.node.as_str(), event.who.incarnation.0)
 }
 
-/// The operations of a process at one of its events, each as the event that began it.
+/// The operations in progress as a process's events are replayed. Each is its starting event.
 #[derive(Default)]
-struct Member<'a> {
+struct OpenOperations<'a> {
     campaign: Option<&'a Event>,
     round: Option<&'a Event>,
     transfer: Option<&'a Event>,
     calls: BTreeMap<CallId, &'a Event>,
     /// The voters whose next request is a retry, which continues the failed one's span.
     failed: BTreeSet<&'a NodeId>,
-    /// The newest term with a known leader, and each candidate's campaigns since.
-    led: Term,
+    /// The newest term with a known leader.
+    leader_term: Term,
+    /// The number of each candidate's campaigns since then.
     campaigns: BTreeMap<&'a NodeId, u32>,
     is_campaign_limited: bool,
 }
 
-impl<'a> Member<'a> {
+impl<'a> OpenOperations<'a> {
     /// Notes the operation that the first of `rest` begins.
     fn begin(&mut self, rest: &'a [Event]) {
         let event = &rest[0];
@@ -143,14 +144,15 @@ impl<'a> Member<'a> {
             E::RequestAnswered { call, .. } => drop(self.calls.remove(call)),
             E::CallFailed { to, kind: RequestVote, .. } => drop(self.failed.insert(to)),
             E::RequestSent { to, .. } => drop(self.failed.remove(to)),
-            E::LeaderChanged { .. } | E::Elected { .. } if event.term > self.led => {
-                self.led = event.term;
+            E::LeaderChanged { .. } | E::Elected { .. } if event.term > self.leader_term => {
+                self.leader_term = event.term;
                 self.campaigns.clear();
             }
             _ => {}
         }
     }
 
+    /// Whether the event belongs to a pre-vote beyond the rate limit, which need not be traced.
     fn is_rate_limited(&self, event: &Event) -> bool {
         match &event.kind {
             E::RequestReceived { kind: PreVote, from, context, .. } => {
@@ -173,6 +175,7 @@ impl<'a> Member<'a> {
     }
 }
 
+/// The error names the fault, such as "missing".
 type Verdict<T = ()> = Result<T, &'static str>;
 
 fn require(holds: bool, fault: &'static str) -> Verdict {
@@ -191,6 +194,7 @@ struct Index<'a> {
     spans: BTreeMap<u64, &'a Span>,
     /// Each span with the traces that it or a child links to.
     links: BTreeSet<(u64, u128)>,
+    /// The traces whose root span was exported.
     rooted: BTreeSet<u128>,
     /// The `ElectionStarted` of each term's winner.
     winners: BTreeMap<Term, &'a Event>,
@@ -263,35 +267,37 @@ impl<'a> Index<'a> {
     }
 
     /// Judges the first event of `rest`.
-    fn check(&self, member: &Member<'a>, rest: &'a [Event]) -> Verdict {
+    fn check(&self, open: &OpenOperations<'a>, rest: &'a [Event]) -> Verdict {
         let event = &rest[0];
         match &event.kind {
             E::RoleChanged { .. }
             | E::TermAdvanced { .. }
             | E::LeaderChanged { .. }
-            | E::LeaderLost { .. } => self.check_transition(member, rest),
-            E::LeadershipEnded { .. } => self.check_election_link(self.find(event)?, member.led),
-            E::RequestSent { to, kind: RequestVote, .. } if member.failed.contains(to) => Ok(()),
+            | E::LeaderLost { .. } => self.check_transition(open, rest),
+            E::LeadershipEnded { .. } => {
+                self.check_election_link(self.find(event)?, open.leader_term)
+            }
+            E::RequestSent { to, kind: RequestVote, .. } if open.failed.contains(to) => Ok(()),
             E::RoundStarted { .. }
             | E::QuorumReached { .. }
             | E::Elected { .. }
             | E::RequestSent { kind: PreVote | RequestVote, .. }
             | E::ReplyReceived { kind: PreVote | RequestVote, counted: Counted::Yes, .. } => {
-                let campaign = self.find(member.campaign.expect("it campaigns"))?;
+                let campaign = self.find(open.campaign.expect("it campaigns"))?;
                 require(self.find(event)?.trace == campaign.trace, "misplaced")
             }
-            E::RoundEnded { .. } => self.ended(member.round).map(drop),
-            E::TransferEnded { .. } => self.ended(member.transfer).map(drop),
+            E::RoundEnded { .. } => self.ended(open.round).map(drop),
+            E::TransferEnded { .. } => self.ended(open.transfer).map(drop),
             E::ElectionEnded { outcome, .. } => {
-                let exported = self.ended(member.campaign)?.text("raft.election.outcome");
+                let exported = self.ended(open.campaign)?.text("raft.election.outcome");
                 require(exported == outcome.code(), "wrong outcome")
             }
             E::RequestReceived { .. } => self.check_request(event),
-            E::RequestAnswered { .. } => self.check_answer(member, event),
+            E::RequestAnswered { .. } => self.check_answer(open, event),
             E::PersistStarted { causes, .. } if causes.iter().any(is_vote) => {
                 self.find(event).map(drop)
             }
-            E::RequestSent { kind: AppendEntries, .. } if member.campaign.is_none() => Ok(()),
+            E::RequestSent { kind: AppendEntries, .. } if open.campaign.is_none() => Ok(()),
             E::RecordAppended { id, .. } | E::RecordAccepted { id, .. } | E::Committed { id }
                 if !self.no_ops.contains(id) =>
             {
@@ -307,7 +313,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    fn check_transition(&self, member: &Member<'a>, rest: &'a [Event]) -> Verdict {
+    fn check_transition(&self, open: &OpenOperations<'a>, rest: &'a [Event]) -> Verdict {
         let event = &rest[0];
         let span = self.find(event)?;
 
@@ -317,27 +323,30 @@ impl<'a> Index<'a> {
             return self.check_election_link(span, changed.term);
         }
 
-        let call = member.calls.values().copied().rfind(|call| call.at == event.at);
-        match call.into_iter().chain(member.campaign).max_by_key(|cause| cause.sequence) {
+        let call = open.calls.values().copied().rfind(|call| call.at == event.at);
+        match call.into_iter().chain(open.campaign).max_by_key(|cause| cause.sequence) {
             Some(Event { kind: E::RequestReceived { context, .. }, .. }) if !context.is_valid() => {
-                self.check_election_link(span, member.led)
+                self.check_election_link(span, open.leader_term)
             }
-            Some(cause) => require(self.leads_to(span, self.find(cause)?.trace), "unlinked"),
+            Some(cause) => {
+                require(self.is_in_or_links_to(span, self.find(cause)?.trace), "unlinked")
+            }
             // A refusal has just ended the campaign, and its term follows.
             None if span.name == "raft.election.higher_term" => Ok(()),
-            None => self.check_election_link(span, member.led),
+            None => self.check_election_link(span, open.leader_term),
         }
     }
 
     fn check_election_link(&self, span: &Span, term: Term) -> Verdict {
         match self.winners.get(&term).map(|winner| self.find(winner)) {
-            Some(Ok(election)) => require(self.leads_to(span, election.trace), "unlinked"),
-            // There was no leader yet, or the loss of its election is judged by itself.
+            Some(Ok(election)) => require(self.is_in_or_links_to(span, election.trace), "unlinked"),
+            // There was no leader yet, or its election's span is missing, which is a separate
+            // fault.
             _ => Ok(()),
         }
     }
 
-    fn leads_to(&self, span: &Span, trace: u128) -> bool {
+    fn is_in_or_links_to(&self, span: &Span, trace: u128) -> bool {
         span.trace == trace || self.links.contains(&(span.id, trace))
     }
 
@@ -361,20 +370,20 @@ impl<'a> Index<'a> {
         )
     }
 
-    fn check_answer(&self, member: &Member<'a>, event: &Event) -> Verdict {
+    fn check_answer(&self, open: &OpenOperations<'a>, event: &Event) -> Verdict {
         let E::RequestAnswered { call, to, kind, verdict, .. } = &event.kind else {
             unreachable!()
         };
         if *kind != AppendEntries {
-            let span = self.ended(member.calls.get(call).copied())?;
+            let span = self.ended(open.calls.get(call).copied())?;
             let reasons = ["raft.vote.reason", "raft.rpc.reason"].map(|key| span.text(key));
             return require(reasons.contains(&verdict.code()), "wrong verdict");
         }
 
         // An acknowledgement also supersedes the leader's earlier records.
-        let mut over = member.calls.range(..=call).filter_map(|(_, call)| self.find(call).ok());
+        let mut superseded = open.calls.range(..=call).filter_map(|(_, call)| self.find(call).ok());
         let is_open = |it: &Span| it.is_snapshot() && it.text("raft.leader.id") == to.as_str();
-        require(!verdict.is_granted() || !over.any(is_open), "left open")
+        require(!verdict.is_granted() || !superseded.any(is_open), "left open")
     }
 
     /// Whether the span lacks its parent, and no kill explains that.

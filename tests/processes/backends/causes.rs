@@ -1,4 +1,4 @@
-//! What fires where something is wrong: clusters in this process, each with a trouble of its own.
+//! Each fault fires its alert in a real Prometheus. Each has a cluster of its own in this process.
 
 use std::time::Duration;
 
@@ -20,13 +20,13 @@ use super::MEMBERS;
 use crate::processes::member::wait_for;
 use crate::support::backends::prometheus::Prometheus;
 
-/// Where the members run, and where their measurements go.
-struct Hall {
+/// The runtime and the meter provider that the members share.
+struct Harness {
     runtime: Runtime,
     meters: SdkMeterProvider,
 }
 
-impl Hall {
+impl Harness {
     fn spans(&self) -> Spans {
         Spans::builder().metrics(Metrics::with_provider(self.meters.clone())).build()
     }
@@ -42,20 +42,20 @@ impl Hall {
     }
 
     /// The only member of its cluster.
-    fn alone(&self, cluster: &str) -> ElectorBuilder {
+    fn single(&self, cluster: &str) -> ElectorBuilder {
         self.member(&MemoryNetwork::new(1), cluster, "a").members(["a"])
     }
 
     fn start(&self, member: ElectorBuilder) -> Elector {
-        self.start_told(member, self.spans())
+        self.start_with_spans(member, self.spans())
     }
 
-    fn start_told(&self, member: ElectorBuilder, spans: Spans) -> Elector {
+    fn start_with_spans(&self, member: ElectorBuilder, spans: Spans) -> Elector {
         self.runtime.block_on(member.telemetry(spans).start()).expect("it starts")
     }
 }
 
-/// A disk that takes its time.
+/// A disk on which each write takes 200 ms.
 #[derive(Default)]
 struct SlowDisk(VolatileStorage);
 
@@ -74,10 +74,10 @@ impl Storage for SlowDisk {
     }
 }
 
-/// Tells the trace a hundred times what happened once: more than a span holds.
-struct Chatter(Spans);
+/// Records each new term 100 times, which exceeds a span's limit on events.
+struct EventFlood(Spans);
 
-impl Observer for Chatter {
+impl Observer for EventFlood {
     fn observe(&mut self, event: &Event) {
         if matches!(event.kind, EventKind::TermAdvanced { .. }) {
             (0..100).for_each(|_| self.0.record(event));
@@ -95,40 +95,46 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
 fn each_fault_fires_its_alert() {
     let prometheus = Prometheus::start(20);
     let runtime = Runtime::new().expect("a runtime");
-    let hall = Hall { runtime, meters: prometheus.meters() };
+    let harness = Harness { runtime, meters: prometheus.meters() };
+
     // Without a tracer provider no span is built, so none could drop events.
     let spans = Spans::builder().provider(SdkTracerProvider::builder().build());
-    let spans = spans.metrics(Metrics::with_provider(hall.meters.clone())).build();
+    let spans = spans.metrics(Metrics::with_provider(harness.meters.clone())).build();
     let mut all = vec![
-        hall.start(hall.alone("idle")),
-        hall.start(hall.alone("slow-disk").storage(SlowDisk::default())),
-        hall.start_told(hall.alone("chatter").observer(Chatter(spans.clone())), spans),
+        harness.start(harness.single("idle")),
+        harness.start(harness.single("slow-disk").storage(SlowDisk::default())),
+        harness
+            .start_with_spans(harness.single("chatter").observer(EventFlood(spans.clone())), spans),
     ];
 
+    // Members of two different clusters contact each other.
     let invaded = MemoryNetwork::new(2);
-    all.push(hall.start(hall.member(&invaded, "invaded", "a")));
-    all.push(hall.start(hall.member(&invaded, "invaders", "b")));
+    all.push(harness.start(harness.member(&invaded, "invaded", "a")));
+    all.push(harness.start(harness.member(&invaded, "invaders", "b")));
 
-    // Its runtime stands still from here until it is asked to lead.
+    // Nothing drives this runtime until the campaign below, so the member's driver lags.
     let starved = Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let starving = hall.alone("starved").telemetry(hall.spans()).on_current_runtime().start();
+    let starving =
+        harness.single("starved").telemetry(harness.spans()).on_current_runtime().start();
     let starving = starved.block_on(starving).expect("it starts");
 
+    // All links stay cut for over 6 s, which makes the failover slow.
     let cut = MemoryNetwork::new(3);
     for node in MEMBERS {
-        let member = hall.start(hall.member(&cut, "cut", node));
-        let works = member.clone();
-        hall.runtime.spawn(async move { works.while_leader(work).await });
+        let member = harness.start(harness.member(&cut, "cut", node));
+        let worker = member.clone();
+        harness.runtime.spawn(async move { worker.while_leader(work).await });
         all.push(member);
     }
     wait_for("work", || prometheus.answer(r#"raft_work_running{raft_cluster_id="cut"} == 1"#));
     cut.shape_all(|link| link.cut = true);
 
-    let flapping = hall.start(hall.alone("flapping"));
+    let flapping = harness.start(harness.single("flapping"));
     for _ in 0..12 {
-        drop(hall.runtime.block_on(flapping.campaign()).expect("it leads"));
+        drop(harness.runtime.block_on(flapping.campaign()).expect("it leads"));
     }
     starved.block_on(starving.campaign()).expect("it leads");
+
     let silence = r#"min(raft_leader_contact_age_seconds{raft_cluster_id="cut"}) > 6"#;
     wait_for("a long silence", || prometheus.answer(silence));
     cut.shape_all(|link| link.cut = false);
@@ -144,8 +150,9 @@ fn each_fault_fires_its_alert() {
     ] {
         prometheus.wait_for_alert(alert, cluster);
     }
+
     all.push(flapping);
     for member in all {
-        hall.runtime.block_on(member.shutdown());
+        harness.runtime.block_on(member.shutdown());
     }
 }

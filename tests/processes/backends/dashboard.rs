@@ -19,9 +19,10 @@ fn prometheus_answers_every_query_of_dashboard_and_rules() {
     let prometheus = Prometheus::start(1);
     let (_jaeger, _, [traces, _]) = jaeger();
     let mut cluster = Cluster::new(&MEMBERS, &traces);
-    let stopped = assert_every_query_is_answered(&mut cluster, &prometheus);
-    // What happened once, at the very first, counts.
-    let first = format!(r#"increase(raft_leader_changes_total{{raft_node_id="{stopped}"}}[1h])"#);
+    let suspended = assert_every_query_is_answered(&mut cluster, &prometheus);
+
+    // `increase` must also count the first change of leader, just after the member's start.
+    let first = format!(r#"increase(raft_leader_changes_total{{raft_node_id="{suspended}"}}[1h])"#);
     let changes = prometheus.answer(&first).expect("a series");
     assert!(changes[0] >= 1.5, "two leaders were known: {changes:?}");
 }
@@ -42,8 +43,9 @@ fn prometheus_answers_every_query_when_it_scrapes() {
 fn assert_every_query_is_answered(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
     let _agents = agents::Workload::start(prometheus);
     let _jobs = run_jobs();
-    let stopped = stage_incidents(cluster, prometheus);
-    let mut asked = 0;
+    let suspended = stage_incidents(cluster, prometheus);
+
+    let mut query_count = 0;
     for query in queries::all() {
         // These members have no certificates.
         if let Query::Metrics { of, text } = &query
@@ -61,18 +63,19 @@ fn assert_every_query_is_answered(cluster: &mut Cluster, prometheus: &Prometheus
                 }
                 is_right.then_some(())
             });
-            asked += 1;
+            query_count += 1;
         }
     }
-    assert!(asked > 25, "only {asked} queries were found");
+
+    assert!(query_count > 25, "only {query_count} queries were found");
     prometheus.assert_no_rule_failed();
-    stopped
+    suspended
 }
 
 #[test]
 #[ignore = "needs tempo, prometheus"]
 fn live_tempo_answers_every_query_of_dashboard_and_guide() {
-    let (_tempo, page, traces) = tempo();
+    let (_tempo, address, traces) = tempo();
     let prometheus = Prometheus::start(1);
     let mut cluster = Cluster::new(&MEMBERS, &traces);
     stage_incidents(&mut cluster, &prometheus);
@@ -82,7 +85,7 @@ fn live_tempo_answers_every_query_of_dashboard_and_guide() {
         wait_for(&query.to_string(), || {
             (2..9).find(|term| {
                 let text = text.replace("term = 2", &format!("term = {term}"));
-                tempo_search(&page, &text).is_some_and(|found| !found.is_empty())
+                tempo_search(&address, &text).is_some_and(|found| !found.is_empty())
             })
         });
     }
@@ -116,38 +119,43 @@ fn stage_incidents(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
         cluster.start(id);
     }
     let killed = wait_for("a first leader", || cluster.leader(&[]));
-    let measures = |query: &str| prometheus.answer(query);
+    let values_of = |query: &str| prometheus.answer(query);
     wait_for("the first election to be measured", || {
-        measures("raft_elections_total")?.first().copied()
+        values_of("raft_elections_total")?.first().copied()
     });
-    // A follower is silent for a while, and heard again.
+
+    // Suspend a follower for a while, to cause a heartbeat gap.
     let silent = MEMBERS.into_iter().find(|id| *id != killed).expect("a follower");
     cluster.suspend(silent);
-    let unheard = r#"raft_heartbeats_total{error_type!=""}"#;
+    let failed_heartbeats = r#"raft_heartbeats_total{error_type!=""}"#;
     wait_for("heartbeats that nobody answers", || {
-        measures(unheard)?.iter().any(|v| *v >= 3.0).then_some(())
+        values_of(failed_heartbeats)?.iter().any(|v| *v >= 3.0).then_some(())
     });
     cluster.resume(silent);
-    wait_for("the silence to have ended", || measures("raft_heartbeat_gaps_total"));
+    wait_for("the silence to have ended", || values_of("raft_heartbeat_gaps_total"));
+
     let killed = cluster.leader(&[]).unwrap_or(killed);
     cluster.kill(&killed);
-    let stopped = wait_for("a second leader", || cluster.leader(&[&killed]));
+    let suspended = wait_for("a second leader", || cluster.leader(&[&killed]));
+
     let elsewhere = tempfile::tempdir().expect("a temporary folder");
     let directory = elsewhere.path().to_str().expect("UTF-8");
     cluster.start_with(&killed, &["--cluster", "other", "--data", directory]);
-    wait_for("an alarm", || measures("raft_alarms_total"));
+    wait_for("an alarm", || values_of("raft_alarms_total"));
     cluster.kill(&killed);
-    // It hears no leader where nobody looks for it, and is refused.
+
+    // On a port that its peers do not know, it gets no heartbeats and loses its campaigns.
     cluster.start_with(&killed, &["--listen", "127.0.0.1:0"]);
     wait_for("elections that nobody wins", || {
         let lost = r#"raft_elections_total{raft_election_outcome!="won"}"#;
-        measures(lost)?.iter().any(|value| *value >= 2.0).then_some(())
+        values_of(lost)?.iter().any(|value| *value >= 2.0).then_some(())
     });
     cluster.kill(&killed);
+
     cluster.set("OTEL_RESOURCE_ATTRIBUTES", "service.instance.id=restarted");
     cluster.start(&killed);
-    cluster.suspend(&stopped);
-    wait_for("a third leader", || cluster.leader(&[&stopped]));
-    cluster.resume(&stopped);
-    stopped
+    cluster.suspend(&suspended);
+    wait_for("a third leader", || cluster.leader(&[&suspended]));
+    cluster.resume(&suspended);
+    suspended
 }

@@ -16,11 +16,13 @@ fn scraped_names_equal_pushed_names() {
     if passed_in_child() {
         return;
     }
+
     let prometheus = Prometheus::scraping(1, &["all"]);
     let pushed = prometheus.meters();
     let count = record_all(&pushed.meter("names"), "push");
     scraped::serve(prometheus.target("all").expect("a target"));
     record_all(&opentelemetry::global::meter("names"), "scrape");
+
     let [pushed, scraped] = ["push", "scrape"].map(|way| {
         let names = || prometheus.labels(&format!("{{way=\"{way}\"}}"), "__name__");
         poll(way, || names().filter(|names| names.len() == count))
@@ -31,13 +33,15 @@ fn scraped_names_equal_pushed_names() {
     }
 }
 
-/// Returns the number of names that Prometheus makes of them.
+/// Records each metric once, with the label `way`. Returns the number of names that Prometheus
+/// derives from them.
 fn record_all(meter: &Meter, way: &'static str) -> usize {
     let raft =
         registry::METRICS.iter().map(|it| (it.name, it.unit, format!("{:?}", it.instrument)));
     let agents =
         conventions::METRICS.iter().map(|it| (it.name, it.unit, format!("{:?}", it.instrument)));
     let way = [KeyValue::new("way", way)];
+
     let mut names = 0;
     for (name, unit, instrument) in raft.chain(agents) {
         match instrument.as_str() {

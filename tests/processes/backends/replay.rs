@@ -7,8 +7,8 @@ use crate::support::backends::servers::jaeger;
 use crate::support::samples;
 use crate::support::waiting::poll;
 
-/// More than two pages.
-const SIGNS: u64 = 2_500;
+/// The number of `raft.alive` spans, which fill more than two pages of search results.
+const ALIVE_SPANS: u64 = 2_500;
 const RECORDED: [&str; 4] = ["--since", "2026-12-20T11:00:00Z", "--until", "2026-12-20T16:00:00Z"];
 
 /// `jaeger.yaml` has Jaeger adjust clock skew, which must not reach the answers.
@@ -25,10 +25,12 @@ fn jaeger_gives_every_span_once_and_with_its_own_clock() {
         }
     }
     exports.push(signs_of_life());
+
     let file = tempfile::NamedTempFile::new().expect("a file");
     let text: String = exports.iter().map(|export| format!("{export}\n")).collect();
     std::fs::write(&file, &text).expect("it is written");
-    let (_jaeger, page, [_, otlp]) = jaeger();
+
+    let (_jaeger, address, [_, otlp]) = jaeger();
     for export in text.lines() {
         let post = || ureq::post(format!("{otlp}/v1/traces")).content_type("application/json");
         poll("Jaeger to take spans", || post().send(export).ok());
@@ -44,13 +46,17 @@ fn jaeger_gives_every_span_once_and_with_its_own_clock() {
         lines
     };
     let expected = lines(&[file.path().to_str().expect("UTF-8")]);
-    assert!(expected.len() as u64 > SIGNS, "{expected:?}");
-    let source = [&["--jaeger", &page][..], &RECORDED].concat();
-    let stored = |found: &Vec<String>| found.len() >= expected.len();
-    assert_eq!(poll("Jaeger to store all spans", || Some(lines(&source)).filter(stored)), expected);
+    assert!(expected.len() as u64 > ALIVE_SPANS, "{expected:?}");
+
+    let source = [&["--jaeger", &address][..], &RECORDED].concat();
+    let is_complete = |found: &Vec<String>| found.len() >= expected.len();
+    assert_eq!(
+        poll("Jaeger to store all spans", || Some(lines(&source)).filter(is_complete)),
+        expected
+    );
 }
 
-/// By two seconds.
+/// Adds two seconds to every timestamp in an OTLP value.
 fn set_ahead(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(set_ahead),
@@ -65,6 +71,7 @@ fn set_ahead(value: &mut Value) {
     }
 }
 
+/// Returns an OTLP export of `raft.alive` spans of member `a`, five seconds apart.
 fn signs_of_life() -> Value {
     let pair =
         |key: &str, kind: &str, value: Value| json!({ "key": key, "value": { kind: value } });
@@ -80,6 +87,7 @@ fn signs_of_life() -> Value {
     for (kind, value, keys) in groups {
         attributes.extend(keys.iter().map(|key| pair(&format!("raft.{key}"), kind, value.clone())));
     }
+
     let span = |at: u64| {
         let time = ((1_797_765_300 + 5 * at) * 1_000_000_000).to_string();
         json!({
@@ -87,7 +95,8 @@ fn signs_of_life() -> Value {
             "startTimeUnixNano": time, "endTimeUnixNano": time, "attributes": attributes,
         })
     };
+
     let resource = json!({ "attributes": [pair("service.name", "stringValue", json!("demo/a"))] });
-    let scope = json!({ "spans": (1..=SIGNS).map(span).collect::<Value>() });
+    let scope = json!({ "spans": (1..=ALIVE_SPANS).map(span).collect::<Value>() });
     json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [scope] }] })
 }

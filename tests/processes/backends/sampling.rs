@@ -43,12 +43,13 @@ fn the_election_sampler_keeps_the_evidence() {
         let result = sampler.should_sample(Some(&parent), trace, name, &kind, &attributes, &[]);
         result.decision == SamplingDecision::RecordAndSample
     };
+
     for incident in INCIDENTS {
         let all = recorded(incident);
         let kept: Vec<Value> = all.iter().filter(is_kept).cloned().collect();
         assert_same_answers(incident, &all, &kept);
     }
-    assert_eq!(registered().iter().find(|span| !is_kept(span)), None);
+    assert_eq!(one_span_of_each_kind().iter().find(|span| !is_kept(span)), None);
 }
 
 /// Each incident is followed by more traces of the application than the collector can hold.
@@ -60,12 +61,14 @@ fn the_collector_keeps_the_evidence_in_a_burst_of_other_traces() {
     for all in &recordings {
         all.chunks(10).for_each(|spans| send(&otlp, spans));
     }
-    send(&otlp, &registered());
+    send(&otlp, &one_span_of_each_kind());
     send(&otlp, &(1..=12_000).map(|trace| span("GET", trace, 1)).collect::<Vec<_>>());
+
     let exported = flush(&collector, &otlp, 20_000);
     assert!(exported.iter().all(|span| span["name"] != "GET"));
     let is_kept = |span: &Value| exported.iter().any(|it| it["traceId"] == span["traceId"]);
-    assert_eq!(registered().iter().find(|span| !is_kept(span)), None);
+    assert_eq!(one_span_of_each_kind().iter().find(|span| !is_kept(span)), None);
+
     for (incident, all) in INCIDENTS.iter().zip(&recordings) {
         let traces: BTreeSet<&str> = all.iter().map(|span| text(&span["traceId"])).collect();
         let kept = exported.iter().filter(|span| traces.contains(text(&span["traceId"])));
@@ -83,9 +86,11 @@ fn the_collector_keeps_a_gap_that_arrives_after_its_round_was_dropped() {
         send(&otlp, &[span("raft.heartbeat", trace, 1)]);
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
+
     let mut late = span("raft.heartbeat", 1, 2);
     late["attributes"] = json!([{ "key": GAP, "value": { "doubleValue": 6.0 } }]);
     send(&otlp, &[late]);
+
     let exported = flush(&collector, &otlp, 100);
     let heartbeats = exported.iter().filter(|span| span["name"] == "raft.heartbeat");
     assert_eq!(heartbeats.map(ends_gap).collect::<Vec<_>>(), [true]);
@@ -95,6 +100,7 @@ fn assert_same_answers(incident: &str, all: &[Value], kept: &[Value]) {
     assert!(kept.len() < all.len(), "{incident}: routine heartbeats are dropped");
     let gaps = |spans: &[Value]| spans.iter().filter(|span| ends_gap(span)).count();
     assert_eq!(gaps(kept), gaps(all), "{incident}: gaps");
+
     let [kept, all] = [kept, all].map(|spans| {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&file, export(spans)).expect("it is written");
@@ -110,7 +116,8 @@ fn answer(command: &str, file: &tempfile::NamedTempFile) -> Vec<Value> {
     let values = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let mut values: Vec<Value> = values.map(|value| value.expect("JSON")).collect();
     assert!(!values.is_empty(), "{output:?}");
-    // It counts up to the present.
+
+    // `silent_for_s` depends on the current time, so it differs between two commands.
     for silent in values.iter_mut().filter_map(|it| it.pointer_mut("/state/silent_for_s")) {
         silent.take();
     }
@@ -122,7 +129,7 @@ fn recorded(incident: &str) -> Vec<Value> {
 }
 
 /// A trace for each kind of span but heartbeats, since the recordings lack newer kinds.
-fn registered() -> Vec<Value> {
+fn one_span_of_each_kind() -> Vec<Value> {
     let names = registry::SPANS.iter().map(|span| span.name);
     let names = names.filter(|name| !name.starts_with("raft.heartbeat"));
     names.zip(30_000..).map(|(name, trace)| span(name, trace, 1)).collect()
@@ -146,7 +153,7 @@ fn send(otlp: &str, spans: &[Value]) {
     request.send(export(spans)).expect("the collector takes spans");
 }
 
-/// All that was exported before a last span, which has this trace id.
+/// Sends a marker span with this trace id, waits for it, and returns all exported spans.
 fn flush(collector: &Program, otlp: &str, trace: u64) -> Vec<Value> {
     send(otlp, &[span("task.wait", trace, 1)]);
     poll("the last span", || {

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::kubelet::Kubelet;
 use super::{GUARD, MANIFEST, node, started};
 
-/// The guard of b7a8ccd, which read the `StatefulSet`'s status.
+/// The guard of an earlier release, which read the `StatefulSet`'s status.
 const RELEASED: &str = include_str!("released-guard.yaml");
 
 impl Kubelet {
@@ -23,12 +23,14 @@ impl Kubelet {
             "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}],
         });
         let binding = json!({"policyName": name, "validationActions": ["Deny"]});
+
         for (kind, spec) in [("Policy", policy), ("PolicyBinding", binding)] {
             let kind = format!("ValidatingAdmission{kind}");
             let object =
                 json!({"apiVersion": api, "kind": kind, "metadata": {"name": name}, "spec": spec});
             self.api.apply(&object.to_string());
         }
+
         let create = format!("create configmap {name} --dry-run=server");
         self.until("the policies to be loaded", |node| node.api.kubectl(&create, "").is_err());
     }

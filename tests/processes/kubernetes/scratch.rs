@@ -7,6 +7,7 @@ fn section() -> &'static str {
     GUIDE.split_once("## Without persistent volumes").expect("the section").1
 }
 
+/// Returns the shipped manifest with the guide's `emptyDir` in place of its volume claims.
 fn manifest() -> String {
     let volume = "- {name: data, emptyDir: {}}";
     assert!(section().contains(volume));
@@ -14,6 +15,7 @@ fn manifest() -> String {
     format!("{rest}      {volume}\n")
 }
 
+/// Returns the lines of the section's first shell block, without comments.
 fn commands() -> Vec<&'static str> {
     let lines = section().lines().skip_while(|line| *line != "```sh").skip(1);
     lines.take_while(|line| *line != "```").filter_map(|line| line.split(" #").next()).collect()
@@ -21,7 +23,7 @@ fn commands() -> Vec<&'static str> {
 
 impl Kubelet {
     /// The kubelet acts only while the test waits, so the waiting is done here and not by kubectl.
-    fn follow(&mut self, command: &str) {
+    fn run_guide_command(&mut self, command: &str) {
         let arguments = command.trim_start_matches("kubectl ");
         match arguments.split(' ').next() {
             Some("until") => self.settle(3),
@@ -43,18 +45,20 @@ mod long {
         node.api.apply(&manifest().replace("minReadySeconds: 10", "minReadySeconds: 1"));
         node.api.apply(GUARD);
         node.settle(3);
+
         node.fewest_ready = usize::MAX;
-        node.follow(commands().last().expect("a command"));
+        node.run_guide_command(commands().last().expect("a command"));
         node.settle(3);
         assert_eq!((node.stopped.len(), node.fewest_ready), (3, 2));
 
         node.crash("planner-0");
         node.crash("planner-1");
-        node.follow("kubectl delete pod planner-0 planner-1");
+        node.run_guide_command("kubectl delete pod planner-0 planner-1");
         node.until("the lost majority to be reported", |node| {
             node.check("planner-2").1.contains("too few members with their disks")
         });
-        commands().into_iter().for_each(|command| node.follow(command));
+
+        commands().into_iter().for_each(|command| node.run_guide_command(command));
         node.settle(3);
         node.until("a fence above the floor", |node| node.runtime.log().contains("fence 10047"));
         node.assert_work();

@@ -8,7 +8,7 @@ use super::LONG_LEASE;
 use super::cluster::{Cluster, exists, signal};
 use crate::support::waiting::wait_for;
 
-fn nodes(cluster: &Cluster) -> Vec<String> {
+fn nodes_in_start_order(cluster: &Cluster) -> Vec<String> {
     cluster.notes("start").into_iter().map(|note| note.node).collect()
 }
 
@@ -16,14 +16,17 @@ fn nodes(cluster: &Cluster) -> Vec<String> {
 fn one_failure_ends_all_descendants_hands_over_at_once_and_is_no_fault() {
     let cluster = Cluster::three(&LONG_LEASE, "setsid sh -c 'sleep 600 & sleep 600' & work");
     let first = cluster.settle();
+
     let began = Instant::now();
     signal(first.pid, Signal::KILL);
     let second = cluster.note("start", 1);
     assert!(began.elapsed() < Duration::from_secs(6));
     assert!(second.node != first.node && second.fence > first.fence, "{second:?}");
+
     cluster.wait_for_log(&first.node, ": signal 9, SIGKILL");
     let work = &cluster.get(&first.node, "/status").1["work"];
     assert_eq!((&work["failures"], &work["last_failure"]["signal"]), (&1.into(), &9.into()));
+
     wait_for("a healthy status", || cluster.status_code(&first.node) == Some(0));
     let status = cluster.status(&first.node);
     assert!(status.contains(&format!("the work failed on {} once", first.node)), "{status}");
@@ -37,7 +40,7 @@ fn the_healthy_member_is_tried_after_the_two_broken_ones() {
     cluster.move_to("a");
     cluster.touch("go");
     cluster.note("start", 2);
-    assert_eq!(nodes(&cluster), ["a", "b", "c"]);
+    assert_eq!(nodes_in_start_order(&cluster), ["a", "b", "c"]);
 }
 
 #[test]
@@ -51,22 +54,25 @@ fn a_command_that_fails_everywhere_fails_the_status_backs_off_and_is_in_the_jour
         );
     }
     cluster.move_to("a");
+
     let began = Instant::now();
     cluster.touch("go");
     // The backoffs add up to 3.1 s, less the runs, which a busy machine makes long.
     cluster.note("start", 7);
     assert!(began.elapsed() >= Duration::from_millis(1500));
-    assert_eq!(nodes(&cluster)[..8], ["a", "b", "c", "a", "b", "c", "a", "b"]);
+    assert_eq!(nodes_in_start_order(&cluster)[..8], ["a", "b", "c", "a", "b", "c", "a", "b"]);
     for node in ["a", "b", "c"] {
         assert_eq!(cluster.status_code(node), Some(1));
         assert_eq!(cluster.get(node, "/ready").0, 200);
     }
+
     let status = wait_for("a status during the backoff", || {
         Some(cluster.status("a"))
             .filter(|status| status.contains("no work is running: it has failed"))
     });
     let condition = "(last failure: exit status 3; ends when one leader has lasted ";
     assert!(status.contains(condition), "{status}");
+
     wait_for("the journal", || {
         let journal = cluster.read("b.journal");
         journal.contains(r#""failure":"exit","exit_status":3"#)
@@ -93,6 +99,7 @@ fn a_command_that_stops_touching_its_file_is_stopped_and_handed_over() {
     let mut cluster = Cluster::three(&["--work-timeout", "1s", "--drain-limit", "200ms"], script);
     let first = cluster.settle();
     assert_eq!(cluster.note("outlasted", 0).pid, first.pid, "progress keeps it running");
+
     cluster.touch(&format!("hang-{}", first.node));
     assert_ne!(cluster.note("start", 1).node, first.node);
     assert!(!exists(first.pid));

@@ -15,7 +15,7 @@ const JOURNAL: &str = "hustings.journal";
 const ROTATED: &str = "hustings.journal.1";
 
 /// The exit code, and what it printed on both streams.
-fn said(command: &mut Command) -> (i32, String) {
+fn code_and_output(command: &mut Command) -> (i32, String) {
     let output = command.output().expect("it runs");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     (output.status.code().expect("it exits"), text)
@@ -23,12 +23,13 @@ fn said(command: &mut Command) -> (i32, String) {
 
 fn wait_for_why(cluster: &Cluster, node: &str, words: &str) -> String {
     wait_for(words, || {
-        Some(said(&mut cluster.admin("why", node, &[])).1).filter(|text| text.contains(words))
+        Some(code_and_output(&mut cluster.admin("why", node, &[])).1)
+            .filter(|text| text.contains(words))
     })
 }
 
 /// One member `a` with a port and a data directory, whose command runs.
-fn one(flags: &[&str]) -> Cluster {
+fn start_single(flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::of(&["a"]);
     cluster.start("a", &[&["--single"], flags].concat(), "work");
     cluster.note("start", 0);
@@ -43,15 +44,16 @@ fn stop(cluster: &mut Cluster, node: &str) {
 /// Makes the member write its state, and waits for its next command.
 fn resign(cluster: &Cluster) {
     let starts = cluster.notes("start").len();
-    assert_eq!(said(&mut cluster.admin("resign", "a", &[])).0, 0);
+    assert_eq!(code_and_output(&mut cluster.admin("resign", "a", &[])).0, 0);
     cluster.note("start", starts);
 }
 
-fn names(directory: &Path) -> Vec<String> {
+fn file_names(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("a directory").flatten();
-    let mut names: Vec<_> = entries.map(|it| it.file_name().to_string_lossy().into()).collect();
-    names.sort();
-    names
+    let mut file_names: Vec<_> =
+        entries.map(|it| it.file_name().to_string_lossy().into()).collect();
+    file_names.sort();
+    file_names
 }
 
 #[test]
@@ -68,39 +70,40 @@ fn why_names_a_failing_command_and_a_frozen_member_with_nothing_set_up() {
     cluster.touch("fail");
     wait_for_why(&cluster, "w", "exit status 3");
     signal(cluster.pid("w"), Signal::STOP);
-    let (code, report) = said(&mut cluster.admin("why", "a", &[]));
+    let (code, report) = code_and_output(&mut cluster.admin("why", "a", &[]));
     assert!(code == 0 && report.contains("exit status 3"), "{report}");
     assert!(report.contains("Note: no journal from w at ") && report.contains("no answer"));
 
-    let (code, report) =
-        said(Command::new(HUSTINGS).arg("why").args(["a", "b", "w"].map(|it| cluster.path(it))));
+    let (code, report) = code_and_output(
+        Command::new(HUSTINGS).arg("why").args(["a", "b", "w"].map(|it| cluster.path(it))),
+    );
     assert!(code == 0 && report.contains("exit status 3"), "{report}");
     assert!(!report.contains("no evidence in") && !report.contains("no records from"), "{report}");
 }
 
 #[test]
 fn settings_resize_replace_or_disable_the_journal() {
-    let mut small = one(&["--journal-bytes-max", "8192"]);
+    let mut small = start_single(&["--journal-bytes-max", "8192"]);
     resign(&small);
     stop(&mut small, "a");
     let sizes = [JOURNAL, ROTATED].map(|name| small.read(&format!("a/{name}")).len());
     assert!(sizes.iter().all(|size| (1..=4096).contains(size)), "{sizes:?}");
 
-    let mut named = one(&["--journal", "off"]);
+    let mut named = start_single(&["--journal", "off"]);
     wait_for_why(&named, "a", "work is running on a");
     named.wait_for_log("a", "names a file called \"off\"");
-    let mut off = one(&["--journal-bytes-max", "off"]);
+    let mut off = start_single(&["--journal-bytes-max", "off"]);
     wait_for_why(&off, "a", "it keeps no journal");
     for cluster in [&mut named, &mut off] {
         stop(cluster, "a");
-        assert_eq!(names(&cluster.path("a")), ["command.lock", "group-main.state", "lock"]);
+        assert_eq!(file_names(&cluster.path("a")), ["command.lock", "group-main.state", "lock"]);
     }
     assert!(named.read("off").contains("work_started"));
 }
 
 #[test]
 fn a_refused_start_keeps_the_journal_and_a_journal_alone_counts_as_no_state() {
-    let mut cluster = one(&[]);
+    let mut cluster = start_single(&[]);
     stop(&mut cluster, "a");
     let (data, journal) = (cluster.path("a"), cluster.read(&format!("a/{JOURNAL}")));
     fs::write(data.join("group-main.state"), "damaged").expect("a file");
@@ -110,7 +113,8 @@ fn a_refused_start_keeps_the_journal_and_a_journal_alone_counts_as_no_state() {
 
     fs::remove_file(data.join("group-main.state")).expect("it exists");
     for command in ["show", "recover"] {
-        let (code, text) = said(Command::new(HUSTINGS).args(["disk", command]).arg(&data));
+        let (code, text) =
+            code_and_output(Command::new(HUSTINGS).args(["disk", command]).arg(&data));
         assert!(code == 1 && text.contains("no state"), "{text}");
     }
     cluster.start("a", &["--single", "--cluster", "other"], "work");
@@ -119,7 +123,7 @@ fn a_refused_start_keeps_the_journal_and_a_journal_alone_counts_as_no_state() {
 
 #[test]
 fn the_journal_resumes_once_a_deleted_directory_is_restored() {
-    let cluster = one(&[]);
+    let cluster = start_single(&[]);
     fs::rename(cluster.path("a"), cluster.path("gone")).expect("it exists");
     resign(&cluster);
     let journal = wait_for("the journal", || {
@@ -134,6 +138,7 @@ fn a_limit_on_file_sizes_does_not_kill_the_member() {
     let mut cluster = Cluster::of(&["a"]);
     fs::create_dir(cluster.path("a")).expect("a directory");
     fs::write(cluster.path("a").join(JOURNAL), "\n".repeat(511 * 1024)).expect("a file");
+
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"ulimit -f 1024; exec "$@""#, "sh", HUSTINGS]);
     cluster.spawn("a", with_script(cluster.member(shell, "a").arg("--single"), "work"));
@@ -163,7 +168,7 @@ impl Volume {
         self.path("data").display().to_string()
     }
 
-    /// As another program would.
+    /// Fills the volume, as another program might.
     fn take_all_blocks(&self) {
         let mut file =
             File::options().append(true).create(true).open(self.path("other")).expect("a file");
@@ -195,7 +200,7 @@ impl Drop for Volume {
 fn on_a_tiny_volume_the_journal_stays_in_memory_and_why_still_answers() {
     for options in ["size=600k", "size=8m,nr_inodes=10"] {
         let volume = Volume::mount(options);
-        let cluster = one(&["--data", &volume.data()]);
+        let cluster = start_single(&["--data", &volume.data()]);
         wait_for_why(&cluster, "a", "work is running on a");
         cluster.wait_for_log("a", "the disk is almost full");
         assert!(!volume.path("data").join(JOURNAL).exists(), "{options}");
@@ -206,8 +211,9 @@ fn on_a_tiny_volume_the_journal_stays_in_memory_and_why_still_answers() {
 #[ignore = "needs unshare and user namespaces"]
 fn when_another_program_fills_the_disk_the_state_takes_the_journals_space() {
     let volume = Volume::mount("size=8m,nr_inodes=40").with_old_journal();
-    let cluster = one(&["--data", &volume.data()]);
+    let cluster = start_single(&["--data", &volume.data()]);
     let has = |name| volume.path("data").join(name).exists();
+
     volume.take_all_blocks();
     resign(&cluster);
     wait_for_why(&cluster, "a", "a leads T2");
@@ -218,7 +224,7 @@ fn when_another_program_fills_the_disk_the_state_takes_the_journals_space() {
     assert!(has(JOURNAL) && !has(ROTATED), "a new state file needs blocks");
 
     volume.take_all_inodes();
-    assert_eq!(said(&mut cluster.admin("drain", "a", &["--force"])).0, 0);
+    assert_eq!(code_and_output(&mut cluster.admin("drain", "a", &["--force"])).0, 0);
     assert!(has("drained") && !has(JOURNAL), "a drain needs an inode");
     wait_for_why(&cluster, "a", "jobs/main at the end of the evidence");
 }
@@ -229,7 +235,7 @@ fn a_wiped_member_starts_on_a_disk_that_its_journal_helped_to_fill() {
     for fill in [Volume::take_all_blocks, Volume::take_all_inodes] {
         let volume = Volume::mount("size=8m,nr_inodes=40").with_old_journal();
         fill(&volume);
-        one(&["--data", &volume.data()]);
+        start_single(&["--data", &volume.data()]);
     }
 }
 
@@ -239,7 +245,7 @@ fn a_disk_without_room_for_the_archive_keeps_the_rotated_file_and_costs_no_vote(
     for fill in [Volume::take_all_blocks, Volume::take_all_inodes] {
         let volume = Volume::mount("size=8m,nr_inodes=40");
         let flags = ["--single", "--data", &volume.data(), "--journal-bytes-max", "1048576"];
-        let mut cluster = one(&flags[1..]);
+        let mut cluster = start_single(&flags[1..]);
         stop(&mut cluster, "a");
 
         let data = volume.path("data");
@@ -253,7 +259,7 @@ fn a_disk_without_room_for_the_archive_keeps_the_rotated_file_and_costs_no_vote(
 
         wait_for_why(&cluster, "a", "a leads T2");
         assert!(fs::read(data.join(ROTATED)).expect("it is kept") == earlier);
-        assert!(!names(&data).iter().any(|name| name.contains("archive")));
+        assert!(!file_names(&data).iter().any(|name| name.contains("archive")));
     }
 }
 
@@ -276,15 +282,17 @@ mod long {
         let wall = line["run"]["wall_unix_ns"].as_u64().expect("a time") - 600_000_000_000;
         line.as_object_mut().expect("an object").remove("v");
         line["run"]["start"] = "1".into();
-        let mut written = |age: u64| {
+
+        let mut line_at_age = |age: u64| {
             line["run"]["wall_unix_ns"] = (wall - age * 5_000_000_000).into();
             line["run"]["at"] = ((1_000_000 - age) * 5_000_000_000).into();
             format!("{{\"v\":2,{}\n", &line.to_string()[1..])
         };
+
         // Leaves room for the lines of the test.
-        let count = ((FILE_LEN - 256 * 1024) / written(0).len()) as u64;
-        let rotated: String = (count..2 * count).rev().map(&mut written).collect();
-        let current: String = (0..count).rev().map(&mut written).collect();
+        let count = ((FILE_LEN - 256 * 1024) / line_at_age(0).len()) as u64;
+        let rotated: String = (count..2 * count).rev().map(&mut line_at_age).collect();
+        let current: String = (0..count).rev().map(&mut line_at_age).collect();
         fs::write(data.join(ROTATED), rotated).expect("a file");
         fs::write(data.join(JOURNAL), current + &journal).expect("a file");
     }
@@ -306,15 +314,17 @@ mod long {
         }
         nodes.into_iter().for_each(|node| cluster.start(node, &["--heartbeat", "100ms"], "work"));
         let leader = cluster.settle().node;
+
         let mut times = [0; 3].map(|_| {
             let began = Instant::now();
-            let (code, report) = said(&mut cluster.admin("why", "a", &["--strict"]));
+            let (code, report) = code_and_output(&mut cluster.admin("why", "a", &["--strict"]));
             assert!(
                 code == 0 && report.contains(&format!("work is running on {leader}")),
                 "{report}"
             );
             began.elapsed()
         });
+
         times.sort();
         eprintln!("hustings why took {times:?}");
         assert_eq!(cluster.notes("start").len(), 1);

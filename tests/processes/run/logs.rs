@@ -18,12 +18,14 @@ use crate::support::waiting::{PATIENCE, wait_for};
 #[test]
 fn a_full_log_pipe_stops_neither_the_command_nor_signals_and_dropped_lines_are_reported() {
     let (reader, writer) = std::io::pipe().unwrap();
+    // Fill the pipe through a second, non-blocking descriptor, so that the member's writes block.
     let mut filler = OpenOptions::new()
         .write(true)
         .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
         .open(format!("/proc/self/fd/{}", writer.as_raw_fd()))
         .unwrap();
     while filler.write(b"\n").is_ok() {}
+
     let mut cluster = Cluster::of(&["a", "b", "c"]);
     let script = "work";
     let mut member = cluster.member(Command::new(HUSTINGS), "b");
@@ -63,6 +65,7 @@ fn a_command_whose_log_reader_is_gone_is_started_again_without_its_output() {
     with_script(&mut member, script).stdout(writer.try_clone().unwrap()).stderr(writer);
     cluster.spawn_as_is("a", &mut member);
     cluster.note("start", 0);
+
     drop(reader);
     cluster.touch("go");
     assert_eq!(cluster.note("survived", 0).pid, cluster.note("start", 1).pid);
@@ -76,11 +79,14 @@ fn a_supervisor_whose_thread_is_stuck_loses_leadership() {
 for request in 0x4206, 0x4207:
     assert ctypes.CDLL(None).ptrace(request, int(sys.argv[1]), None, None) == 0
 sys.stdin.read()";
+
     let cluster = Cluster::three(&[], "work");
     let first = cluster.settle();
+
     let pid = cluster.pid(&first.node).to_string();
     let mut freeze =
         Command::new("python3").args(["-c", FREEZE, &pid]).stdin(Stdio::piped()).spawn().unwrap();
+
     let second = cluster.note("start", 1);
     assert!(second.node != first.node && !is_running(first.pid));
     let status = cluster.status(&second.node);

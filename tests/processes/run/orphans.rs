@@ -17,7 +17,8 @@ fn kill(cluster: &mut Cluster, node: &str) {
     cluster.exit_code(node);
 }
 
-/// The guard is suspended, so the old command runs for as long as the test likes.
+/// A member finds the old command by a lock in `TMPDIR`, or by one in its data directory. The guard
+/// is suspended, so the old command runs until the test resumes it.
 #[test]
 fn a_single_member_waits_for_the_old_command_by_either_lock() {
     for (data, same_tmpdir) in [(&[][..], true), (&["--data", "a"], false)] {
@@ -28,10 +29,12 @@ fn a_single_member_waits_for_the_old_command_by_either_lock() {
             member.args(data).env("TMPDIR", cluster.path(tmpdir));
             cluster.spawn("a", with_script(&mut member, STUBBORN));
         };
+
         start(&mut cluster, "tmp");
         let first = cluster.note("start", 0);
         signal(first.guard, Signal::STOP);
         kill(&mut cluster, "a");
+
         start(&mut cluster, if same_tmpdir { "tmp" } else { "private" });
         cluster.wait_for_log("a", "waiting for the command of this member's previous process");
         signal(cluster.pid("a"), Signal::TERM);
@@ -54,6 +57,7 @@ fn the_files_of_a_member_that_was_killed_with_its_guard_are_removed_at_the_next_
     kill(&mut cluster, "a");
     signal(first.guard, Signal::KILL);
     wait_for("the command's end", || !is_running(first.pid));
+
     let file = std::path::Path::new(&first.text["start ".len()..]);
     assert!(file.exists());
     cluster.start("a", &["--data", "a"], script);
@@ -65,6 +69,7 @@ fn the_files_of_a_member_that_was_killed_with_its_guard_are_removed_at_the_next_
 fn a_new_cluster_waits_for_the_command_of_the_one_that_was_wiped() {
     let mut cluster = Cluster::three(&["--tolerate-pauses", "4s"], STUBBORN);
     cluster.settle();
+
     for node in NODES {
         kill(&mut cluster, node);
         fs::remove_dir_all(cluster.path(node)).expect("a data directory");
@@ -89,6 +94,7 @@ fn a_rolling_restart_can_change_the_tolerance() {
     signal(cluster.pid("c"), Signal::TERM);
     cluster.exit_code("c");
     cluster.start("c", &["--tolerate-pauses", "1s"], "work");
+
     wait_for("a status that names the timing and passes", || {
         let status = cluster.admin("status", "a", &[]).output().expect("it runs");
         status.status.success()
@@ -121,6 +127,7 @@ mod long {
         let mut cluster = Cluster::three(&flags(0), STUBBORN);
         let mut down = *NODES.iter().find(|it| **it != cluster.settle().node).expect("a follower");
         kill(&mut cluster, down);
+
         for turn in 0..200 {
             let newest = || cluster.notes("start").pop().filter(|note| is_running(note.guard));
             let leader = wait_for("a command", newest).node;
@@ -128,6 +135,7 @@ mod long {
                 *NODES.iter().find(|it| ![&*leader, down].contains(it)).expect("a third");
             kill(&mut cluster, follower);
             kill(&mut cluster, &leader);
+
             let runs = cluster.notes("start").len();
             cluster.start(&leader, &flags(turn), STUBBORN);
             cluster.start(down, &flags(turn / 3), STUBBORN);

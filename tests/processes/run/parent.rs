@@ -20,12 +20,14 @@ fn single(option: &str, script: &str) -> Cluster {
 fn an_ignored_signal_stays_ignored_in_the_member_and_the_command() {
     let mut cluster = single("--ignore-signal=HUP,INT", "trap 'note usr1' USR1; work");
     let first = cluster.note("start", 0);
+
     for sent in [Signal::HUP, Signal::INT] {
         signal(cluster.pid("a"), sent);
         signal(first.pid, sent);
     }
     signal(cluster.pid("a"), Signal::USR1);
     assert_eq!(cluster.note("usr1", 0).pid, first.pid);
+
     signal(cluster.pid("a"), Signal::TERM);
     assert_eq!((cluster.exit_code("a"), cluster.notes("start").len()), (Some(0), 1));
 }
@@ -34,6 +36,7 @@ fn an_ignored_signal_stays_ignored_in_the_member_and_the_command() {
 fn a_blocked_signal_is_unblocked() {
     let mut cluster = single("--block-signal=TERM,CHLD", "trap 'note term; exit' TERM; work");
     cluster.note("start", 0);
+
     signal(cluster.pid("a"), Signal::TERM);
     assert_eq!((cluster.exit_code("a"), cluster.notes("term").len()), (Some(0), 1));
 }
@@ -45,6 +48,7 @@ fn the_stop_signal_replaces_sigterm_and_also_stops_the_member() {
     let mut cluster = Cluster::three(&flags, script);
     let first = cluster.settle();
     assert!(cluster.admin("transfer", &first.node, &[]).status().unwrap().success());
+
     for (at, sent) in [(1, Signal::WINCH), (2, Signal::TERM)] {
         let node = cluster.note("start", at).node;
         signal(cluster.pid(&node), sent);
@@ -61,6 +65,7 @@ fn with_stop_target_command_a_child_finishes_its_job_and_the_rest_is_killed() {
     let flags = ["--stop-target", "command", "--drain-limit", "1h"];
     let mut cluster = Cluster::single(&flags, script);
     let idle = cluster.note("start", 0).text["start ".len()..].parse().unwrap();
+
     signal(cluster.pid("a"), Signal::TERM);
     cluster.note("asked", 0);
     cluster.touch("go");
@@ -76,22 +81,26 @@ fn each_start_follows_the_symbolic_link_of_the_working_directory() {
         symlink("../notes", cluster.path(release).join("notes")).unwrap();
         fs::write(cluster.path(release).join("release"), release).unwrap();
     }
+
     let current = cluster.path("current");
     symlink("1", &current).unwrap();
     let mut member = cluster.member(Command::new(HUSTINGS), "a");
     with_script(&mut member, "note start $(cat release); exec sleep 600");
     cluster.spawn("a", member.current_dir(&current).env("PWD", &current));
     let first = cluster.note("start", 0);
+
     fs::remove_file(&current).unwrap();
     symlink("2", &current).unwrap();
     signal(first.pid, Signal::KILL);
     assert_eq!([first.text, cluster.note("start", 1).text], ["start 1", "start 2"]);
 }
 
-/// `hustings` under a seccomp filter that fails one system call with EINVAL, if its first argument
-/// is `first`.
+/// Runs `hustings` under a seccomp filter that fails system call `number` with EINVAL. With
+/// `first`, only calls with that first argument fail.
 #[cfg(target_arch = "x86_64")]
-fn without_call(number: u32, first: Option<u32>) -> Command {
+fn with_failing_syscall(number: u32, first: Option<u32>) -> Command {
+    // The BPF steps: load and compare the call's number, load and compare its first argument,
+    // return EINVAL, allow. The `prctl` calls are `PR_SET_NO_NEW_PRIVS` and `PR_SET_SECCOMP`.
     const FILTER: &str = "import ctypes, os, struct, sys
 number, first = int(sys.argv[1]), int(sys.argv[2])
 steps = [(0x20, 0, 0, 0), (0x15, 0, 3, number), (0x20, 0, 0, 16),
@@ -101,6 +110,7 @@ prctl = ctypes.CDLL(None).prctl
 assert prctl(38, 1, 0, 0, 0) == 0
 assert prctl(22, 2, struct.pack('HP', len(steps), ctypes.addressof(code)), 0, 0) == 0
 os.execv(sys.argv[3], sys.argv[3:])";
+
     let mut command = Command::new("python3");
     let first = first.map_or("-1".to_owned(), |first| first.to_string());
     command.args(["-c", FILTER, &number.to_string(), &first, HUSTINGS]);
@@ -113,7 +123,7 @@ os.execv(sys.argv[3], sys.argv[3:])";
 fn without_a_subreaper_the_member_runs_and_warns() {
     let (prctl, set_child_subreaper) = (157, 36);
     let mut cluster = Cluster::of(&[]);
-    let mut member = cluster.member(without_call(prctl, Some(set_child_subreaper)), "a");
+    let mut member = cluster.member(with_failing_syscall(prctl, Some(set_child_subreaper)), "a");
     cluster.spawn("a", with_script(&mut member, "note start; exec sleep 600"));
     signal(cluster.note("start", 0).pid, Signal::KILL);
     cluster.note("start", 1);
@@ -126,7 +136,7 @@ fn without_a_subreaper_the_member_runs_and_warns() {
 fn the_member_fails_at_once_if_its_guard_exits() {
     let setsid = 112;
     let mut cluster = Cluster::of(&[]);
-    let mut member = cluster.member(without_call(setsid, None), "a");
+    let mut member = cluster.member(with_failing_syscall(setsid, None), "a");
     cluster.spawn("a", with_script(&mut member, "work"));
     assert_eq!(cluster.exit_code("a"), Some(2));
     assert!(cluster.log("a").contains("cannot start the guard process: it ended at once"));

@@ -12,12 +12,13 @@ const NODES: [&str; 3] = ["a", "b", "c"];
 /// The manual's example: the highest number that was found, and the floor that follows from it.
 const EXAMPLE: [u64; 2] = [4711, 1_004_711];
 
-/// In a crash loop it fails before it has stored its fence in the resource.
+/// Stores its fence in the file `resource`. While the file `crash` exists, it fails without storing
+/// it.
 const JOB: &str = r#"[ -e crash ] || echo "$HUSTINGS_FENCE" >>resource
     note start; await crash; exit 1"#;
 
 /// The text between two marks in the manual's procedure, with this floor in place of the example's.
-fn manual(from: &str, to: &str, floor: u64) -> String {
+fn manual_excerpt(from: &str, to: &str, floor: u64) -> String {
     let (_, steps) = RECOVERY.split_once("\n## Bootstrap again").expect("the procedure");
     let (text, _) = steps.split_once(from).and_then(|(_, rest)| rest.split_once(to)).expect(from);
     text.replace(&EXAMPLE[1].to_string(), &floor.to_string())
@@ -60,10 +61,11 @@ fn fences(cluster: &Cluster) -> Vec<u64> {
 
 /// Steps 3 to 6 of "Bootstrap again".
 fn bootstrap(cluster: &mut Cluster, floor: u64) {
-    let (flags, starts) = (manual("hustings.toml ", " -- ", floor), fences(cluster).len());
+    let (flags, starts) = (manual_excerpt("hustings.toml ", " -- ", floor), fences(cluster).len());
     NODES.iter().for_each(|node| start_empty(cluster, node, &flags));
     await_health(cluster);
-    fs::write(cluster.path("hustings.toml"), manual("```toml", "```", floor)).expect("a file");
+    fs::write(cluster.path("hustings.toml"), manual_excerpt("```toml", "```", floor))
+        .expect("a file");
     wait_for("work", || fences(cluster).len() > starts);
 }
 

@@ -15,16 +15,17 @@ use crate::support::waiting::{PATIENCE, wait_for};
 
 pub(super) struct Client {
     stream: BufReader<UnixStream>,
+    /// When the last request was sent. A lease in its answer counts from then.
     sent: Instant,
     /// The end of the newest lease.
-    until: Instant,
+    lease_end: Instant,
 }
 
 impl Client {
     pub(super) fn of(path: &Path) -> Client {
         let stream = wait_for("the socket", || UnixStream::connect(path).ok());
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-        Client { stream: BufReader::new(stream), sent: Instant::now(), until: Instant::now() }
+        Client { stream: BufReader::new(stream), sent: Instant::now(), lease_end: Instant::now() }
     }
 
     pub(super) fn send(&mut self, line: &str) {
@@ -37,7 +38,7 @@ impl Client {
         self.stream.read_line(&mut line).expect("an answer");
         let answer: Value = serde_json::from_str(&line).expect("JSON");
         if let Some(lease) = answer["lease_ms"].as_u64() {
-            self.until = self.sent + Duration::from_millis(lease);
+            self.lease_end = self.sent + Duration::from_millis(lease);
         }
         answer
     }
@@ -47,7 +48,7 @@ impl Client {
         self.read()
     }
 
-    /// Returns the fence.
+    /// Asks to lead, waits for the grant, and returns its fence.
     pub(super) fn lead(&mut self) -> u64 {
         let fence = self.ask("lead")["fence"].as_u64().expect("a grant");
         assert_eq!(self.ask("renew")["state"], "leading");
@@ -73,6 +74,7 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
         b.ask("renew");
         cluster.status("b").contains("no other member waits to run the work")
     });
+
     let mut sibling = Client::of(&cluster.path("b.sock"));
     sibling.send(r#"{"v":1,"op":"lead"}"#);
     a.send(r#"{"v":1,"op":"lead"}"#);
@@ -80,9 +82,10 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
         b.ask("renew");
         cluster.get("b", "/status").1["members"][0]["willingness"] == "willing"
     });
+
     b.send(r#"{"v":1,"op":"release","error":"no database"}"#);
     assert!(a.read()["fence"].as_u64() > Some(first));
-    assert!(Instant::now() < b.until, "a release hands over before the lease ends");
+    assert!(Instant::now() < b.lease_end, "a release hands over before the lease ends");
     assert_eq!(cluster.get("b", "/status").1["work"]["last_failure"]["message"], "no database");
 
     a.ask("renew");
@@ -133,17 +136,18 @@ fn a_closed_connection_and_a_killed_member_are_waited_out() {
     let mut cluster = Cluster::of(&[]);
     let mut first = start_sidecar(&mut cluster, "a", &["--tolerate-pauses", "1s"]);
     first.lead();
-    let until = first.until;
+    let lease_end = first.lease_end;
     drop(first);
+
     let mut second = Client::of(&cluster.path("a.sock"));
     second.ask("lead");
-    assert!(Instant::now() >= until);
+    assert!(Instant::now() >= lease_end);
 
     second.ask("renew");
     signal(cluster.pid("a"), Signal::KILL);
     cluster.exit_code("a");
     start_sidecar(&mut cluster, "a", &["--tolerate-pauses", "10ms"]).ask("lead");
-    assert!(Instant::now() >= second.until);
+    assert!(Instant::now() >= second.lease_end);
 }
 
 #[test]
@@ -165,6 +169,7 @@ fn bad_clients_are_refused_and_cost_no_lease() {
     let path = cluster.path("a.sock");
     assert_eq!(path.metadata().expect("a socket").permissions().mode() & 0o777, 0o600);
     holder.lead();
+
     for (line, error) in [
         ("x".repeat(100_000), "line_too_long"),
         ("GET / HTTP/1.1".to_owned(), "invalid_request"),
@@ -175,11 +180,14 @@ fn bad_clients_are_refused_and_cost_no_lease() {
         holder.send(&line);
         assert_eq!(holder.read()["error"], error);
     }
+
     let mut slow = Client::of(&path);
     slow.send(&[r#"{"v":1,"op":"renew"}"#; 1000].join("\n"));
     // Writing fails once the member has closed the connection.
     wait_for("the close", || slow.stream.get_ref().write_all(b" ").is_err());
     wait_for("the refusal", || slow.read()["error"] == "slow_reader");
+
+    // With the holder, the last of these is one client too many.
     let mut crowd: Vec<Client> = (0..128).map(|_| Client::of(&path)).collect();
     assert_eq!(crowd[127].read()["error"], "too_many_clients");
     assert_eq!(crowd[126].ask("renew")["state"], "idle");
@@ -197,11 +205,13 @@ fn a_standby_command_is_started_again_and_stopped_only_after_the_job() {
         Cluster::single(&["--standby"], &script.replace("note ", "HUSTINGS_FENCE=0 note "));
     cluster.note("start", 1);
     cluster.wait_for_log("a", "the command ended (exit status 3)");
+
     cluster.touch("up");
     let running =
         wait_for("a start", || cluster.notes("start").pop().filter(|it| is_running(it.pid)));
     let mut holder = Client::of(Path::new(&running.text["start ".len()..]));
     holder.lead();
+
     signal(cluster.pid("a"), Signal::TERM);
     wait_for("the stop", || holder.ask("renew")["stop"] == true);
     holder.ask("renew");
@@ -217,6 +227,7 @@ fn wrong_flags_and_paths_are_refused_before_anything_is_written() {
     let _serving = start_sidecar(&mut cluster, "a", &[]);
     cluster.touch("file");
     let long = "s".repeat(120);
+
     for (flags, problem) in [
         (&["--standby"][..], "--standby needs a command"),
         (&["--socket", "s", "--", "true"], "needs --standby"),
@@ -229,8 +240,8 @@ fn wrong_flags_and_paths_are_refused_before_anything_is_written() {
     ] {
         let mut member = cluster.member(Command::new(HUSTINGS), "b");
         let output = member.args(["--data", "b"]).args(flags).output().expect("it runs");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(2) && said.contains(problem), "{said}");
+        let stderr_text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && stderr_text.contains(problem), "{stderr_text}");
     }
     assert!(!cluster.path("b").exists() && cluster.path("a.sock").exists());
 }

@@ -23,6 +23,7 @@ fn mistakes_are_refused_before_anything_is_written() {
         fs::write(cluster.path(name), content).expect("a file");
         fs::set_permissions(cluster.path(name), fs::Permissions::from_mode(mode)).expect("a mode");
     }
+
     let mistakes: [(&[&str], &str); 10] = [
         (&[], "no command to run"),
         (&["--", "no-such-program"], "\"no-such-program\": PATH has no executable"),
@@ -35,6 +36,7 @@ fn mistakes_are_refused_before_anything_is_written() {
         (&["--", "./moved"], "interpreter \"/no/such/python\""),
         (&["--trust-connection-refused", "--", "true"], "trust_connection_refused is unsafe"),
     ];
+
     for (arguments, expected) in mistakes {
         cluster.spawn("a", cluster.member(Command::new(HUSTINGS), "a").args(arguments));
         assert_eq!(cluster.exit_code("a"), Some(2), "{arguments:?}");
@@ -58,6 +60,7 @@ fn an_upgrade_may_replace_the_binary() {
     fs::hard_link(HUSTINGS, &binary).expect("a link");
     cluster.spawn("a", with_script(&mut cluster.member(Command::new(&binary), "a"), "work"));
     let first = cluster.note("start", 0);
+
     fs::remove_file(&binary).expect("it exists");
     fs::write(&binary, "another release").expect("a file");
     signal(first.guard, Signal::KILL);
@@ -72,6 +75,7 @@ fn a_process_started_before_exec_is_not_taken_for_the_commands() {
     cluster.spawn("a", with_script(&mut cluster.member(shell, "a"), "work"));
     signal(cluster.note("start", 0).guard, Signal::KILL);
     cluster.note("start", 1);
+
     let sidecar = cluster.read("sidecar").trim().parse().expect("a pid");
     assert!(is_running(sidecar));
     signal(sidecar, Signal::KILL);
@@ -107,6 +111,7 @@ fn the_command_reads_a_terminal_and_ctrl_c_ends_the_member() {
     script.arg("--default-signal").arg(find("script"));
     script.args(["--quiet", "--return", "--command", line, "/dev/null"]).env("BINARY", HUSTINGS);
     cluster.spawn("a", script.current_dir(cluster.path("")).stdin(Stdio::from(keys)));
+
     keyboard.write_all(b"hello\n").expect("it is read");
     wait_for("the line", || cluster.read("typed") == "hello\n");
     keyboard.write_all(b"\x03").expect("it is read");

@@ -15,6 +15,7 @@ const STUBBORN: &str = "trap 'note term' TERM; setsid sleep 600 & work";
 fn the_command_of_a_killed_supervisor_gets_sigterm_and_then_sigkill() {
     let cluster = Cluster::three(&[], STUBBORN);
     let first = cluster.settle();
+
     signal(cluster.pid(&first.node), Signal::KILL);
     assert_eq!(cluster.note("term", 0).pid, first.pid);
     assert!(cluster.note("start", 1).fence > first.fence);
@@ -33,6 +34,7 @@ fn a_killed_single_member_leaves_no_process() {
 fn a_stopped_supervisor_loses_its_command_even_if_that_is_stopped_too() {
     let cluster = Cluster::three(&[], STUBBORN);
     let first = cluster.settle();
+
     signal(first.pid, Signal::STOP);
     signal(cluster.pid(&first.node), Signal::STOP);
     assert_ne!(cluster.note("start", 1).node, first.node);
@@ -46,6 +48,7 @@ fn a_stopped_supervisor_loses_its_command_even_if_that_is_stopped_too() {
 fn a_leader_without_a_quorum_ends_its_command() {
     let cluster = Cluster::three(&[], STUBBORN);
     let first = cluster.settle();
+
     for other in ["a", "b", "c"].into_iter().filter(|node| *node != first.node) {
         signal(cluster.pid(other), Signal::STOP);
     }
@@ -57,6 +60,7 @@ fn a_leader_without_a_quorum_ends_its_command() {
 fn a_pause_within_the_tolerance_keeps_the_command_running() {
     let cluster = Cluster::three(&["--tolerate-pauses", "4s"], STUBBORN);
     let first = cluster.settle();
+
     // Together the pauses are longer than the lease.
     for pid in [cluster.pid(&first.node), first.guard] {
         signal(pid, Signal::STOP);
@@ -64,6 +68,7 @@ fn a_pause_within_the_tolerance_keeps_the_command_running() {
         signal(pid, Signal::CONT);
         sleep(Duration::from_millis(700));
     }
+
     assert!(is_running(first.pid));
     assert_eq!(cluster.notes(""), [first]);
 }
@@ -72,6 +77,7 @@ fn a_pause_within_the_tolerance_keeps_the_command_running() {
 fn a_killed_guard_is_replaced_and_its_command_killed() {
     let cluster = Cluster::single(&[], STUBBORN);
     let first = cluster.note("start", 0);
+
     signal(first.guard, Signal::KILL);
     let second = cluster.note("start", 1);
     assert!(second.guard != first.guard && second.fence > first.fence);
@@ -92,6 +98,7 @@ fn a_stopped_guard_is_replaced_and_its_command_killed() {
 fn a_guard_that_was_paused_starts_nothing_under_a_lapsed_lease() {
     let cluster = Cluster::three(&["--restart", "always"], "note start; await go");
     let first = cluster.settle();
+
     // After these short runs the member waits seconds, which is long enough to stop the guard.
     cluster.touch("go");
     cluster.note("start", 7);
@@ -100,9 +107,11 @@ fn a_guard_that_was_paused_starts_nothing_under_a_lapsed_lease() {
     signal(first.guard, Signal::STOP);
     std::fs::remove_file(cluster.path("go")).expect("it exists");
     let before = cluster.notes("start").len();
+
     wait_for("the order to start", || state() == "running");
     signal(cluster.pid(&first.node), Signal::STOP);
     assert_ne!(cluster.note("start", before).node, first.node);
+
     signal(first.guard, Signal::CONT);
     signal(cluster.pid(&first.node), Signal::CONT);
     cluster.wait_for_log(&first.node, "the lease was not renewed");
@@ -113,6 +122,7 @@ fn a_guard_that_was_paused_starts_nothing_under_a_lapsed_lease() {
 fn the_command_dies_with_supervisor_and_guard() {
     let cluster = Cluster::single(&[], "trap '' TERM HUP; note start; exec sleep 600");
     let first = cluster.note("start", 0);
+
     for sent in [Signal::STOP, Signal::KILL] {
         signal(first.guard, sent);
         signal(cluster.pid("a"), sent);
@@ -138,6 +148,7 @@ fn other_signals_reach_the_command_and_end_nothing() {
     let script = r#"for s in HUP USR1 USR2 WINCH; do trap "note $s" $s; done; work"#;
     let cluster = Cluster::single(&[], script);
     let first = cluster.note("start", 0);
+
     let all = [Signal::HUP, Signal::USR1, Signal::USR2, Signal::WINCH];
     for (sent, name) in all.into_iter().zip(["HUP", "USR1", "USR2", "WINCH"]) {
         signal(first.guard, sent);
@@ -152,6 +163,7 @@ fn the_whole_group_may_drain_for_longer_than_a_lease() {
     let script = "(trap 'sleep 3.5; note drained; exit' TERM; work) & wait";
     let mut cluster = Cluster::three(&["--drain-limit", "50s"], script);
     let first = cluster.settle();
+
     signal(cluster.pid(&first.node), Signal::TERM);
     assert_ne!(cluster.note("start", 1).node, first.node);
     assert_eq!(cluster.notes("drained").len(), 1);
@@ -173,6 +185,7 @@ fn admin_commands_and_shutdown_kill_at_the_drain_limit_and_hand_over() {
             let work = || cluster.get(&leader.node, "/status").1["work"].clone();
             wait_for("the kill in the status", || work()["killed_ago_ms"].is_u64());
         }
+
         cluster.note("start", index + 1);
         assert!(began.elapsed() >= Duration::from_secs(1));
         assert_eq!(cluster.note("term", index).pid, leader.pid);

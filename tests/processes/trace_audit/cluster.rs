@@ -20,6 +20,7 @@ use crate::support::waiting::poll;
 type Node = &'static str;
 
 pub(super) const MEMBERS: [Node; 3] = ["a", "b", "c"];
+/// A killed process may lose the spans of this last part of its life.
 const LOSS_MAX: Duration = Duration::from_millis(300);
 
 pub(super) struct Cluster {
@@ -35,6 +36,7 @@ struct Start {
     node: Node,
     child: ChildProcess,
     events: PathBuf,
+    /// Events from this time on may be missing from the traces. `NEVER` unless it was killed.
     excused_from: Time,
 }
 

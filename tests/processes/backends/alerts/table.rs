@@ -63,7 +63,7 @@ job_table                 page   blocks DEGRADED   page   1 RWL  RaftJobFault   
 const ROWS_AT_ONCE: usize = 8;
 
 struct Row {
-    /// The condition's code, and after a slash the circumstance in which the member lowers it.
+    /// The condition's code. A suffix such as `/drained` names a case with a lower severity.
     name: &'static str,
     severity: &'static str,
     blocks_rollout: bool,
@@ -74,6 +74,7 @@ struct Row {
     exit: i32,
     /// Which of `/ready`, `/ready/work` and `/leader` pass on the member that has the condition.
     probes: &'static str,
+    /// The alert that the condition fires.
     alert: &'static str,
     /// The only alert that pages; `=` in the table is the condition's own.
     page: Option<&'static str>,

@@ -36,11 +36,13 @@ pub(super) fn raise(row: &str, stage: &mut Stage) -> &'static str {
         "storage_failed" => (disks, "b"),
         "no_quorum" | "too_far" | "commit_stalled" | "replication_stalled" => (network, "a"),
         "absurd_term" => (network, "b"),
-        "wrong_address" | "other_cluster" | "other_bootstrap" | "unknown_node" => (strangers, "a"),
-        "other_timing" | "clocks_differ" => (differences, "a"),
+        "wrong_address" | "other_cluster" | "other_bootstrap" | "unknown_node" => {
+            (foreign_nodes, "a")
+        }
+        "other_timing" | "clocks_differ" => (mismatched_members, "a"),
         "certificate_rejected" | "certificate_expiring" => (certificates, "a"),
         "work_absent" | "command_failing" | "command_failing/drained" => (standby_command, "b"),
-        "job_undeclared" => (differences, "b"),
+        "job_undeclared" => (mismatched_members, "b"),
         "job_paused" | "job_order_ignored" | "job_clock" => (stored_jobs, "a"),
         _ if row.starts_with("job_") => (jobs, "a"),
         _ => (work, "a"),
@@ -105,7 +107,7 @@ fn disks(row: &str, stage: &mut Stage) {
     stage.start_three();
     stage.faults["b"].set(&writes, Fault::Fails);
 
-    // Both voters still answer, and refuse.
+    // With two failed disks, both voters still answer but refuse to vote.
     if row == "no_leader" {
         stage.faults["c"].set(&writes, Fault::Fails);
         stage.wait(stage.members["a"].resign()).expect("it leads");
@@ -143,8 +145,8 @@ fn drop_records_for_b(request: &mut Request) -> bool {
     !has_record || request.to != node("b")
 }
 
-/// A node that is not watched contacts a, or answers it.
-fn strangers(row: &str, stage: &mut Stage) {
+/// Makes a misconfigured node `c` meet member `a`. The views do not query `c`.
+fn foreign_nodes(row: &str, stage: &mut Stage) {
     match row {
         "other_bootstrap" => {
             stage.start_three();
@@ -169,7 +171,7 @@ fn strangers(row: &str, stage: &mut Stage) {
     stage.watched.retain(|name| *name != "c");
 }
 
-fn differences(row: &str, stage: &mut Stage) {
+fn mismatched_members(row: &str, stage: &mut Stage) {
     let network = stage.network.clone();
     stage.start_all(&["a", "b"], |name, builder| match (row, name) {
         ("other_timing", "b") => builder.timing(Timing::of(HEARTBEAT * 2)),

@@ -83,7 +83,7 @@ impl Stage {
             .node(name)
             .members(members.iter().copied())
             .timing(Timing::of(HEARTBEAT))
-            // If a busy host costs a its lease, leadership returns to it.
+            // If member `a` loses its lease on a busy host, leadership returns to it.
             .priority(if name == "a" { 200 } else { 100 })
             .failback_after(Duration::from_secs(3))
             .drain_limit(Duration::from_secs(1))
@@ -107,7 +107,7 @@ impl Stage {
         self.work(name, idle);
     }
 
-    /// Starts a as the only member, without work.
+    /// Starts `a` as the only member, without work.
     pub(super) fn start_single(&mut self) {
         self.start("a", self.builder("a", &["a"]));
     }
@@ -116,7 +116,7 @@ impl Stage {
         self.start_all(&THREE, |_, builder| builder);
     }
 
-    /// Starts working members, and waits until all are ready and a leads.
+    /// Starts working members, and waits until all are ready and `a` leads.
     pub(super) fn start_all(
         &mut self,
         names: &[Name],
@@ -153,7 +153,7 @@ impl Stage {
         self.work(name, move |lead| jobs.run(lead));
     }
 
-    /// Has a propose a record, and does not wait for its commit.
+    /// Makes `a` propose a record, and does not wait for its commit.
     pub(super) fn write_record(&self) {
         let leader = self.members["a"].clone();
         self.runtime.spawn(async move { leader.proclaim("value").await });
