@@ -34,7 +34,7 @@ impl<S: tracing::Subscriber> Layer<S> for Listener {
             return;
         }
         CAPTURED.with_borrow_mut(|captured| {
-            captured.iter_mut().for_each(|it| it.0.push(Line::of(event)))
+            captured.iter_mut().for_each(|it| it.0.push(Line::of(event)));
         });
     }
 }
@@ -112,7 +112,7 @@ fn a_missing_provider_is_logged_once_with_the_required_version() {
     }
 
     let lines = logged_by(|| {
-        campaign_twice(&mut Player::with("a", Spans::builder().anchor(anchor).build()))
+        campaign_twice(&mut Player::with("a", Spans::builder().anchor(anchor).build()));
     });
 
     let missing = lines.named("raft.telemetry.provider_missing");

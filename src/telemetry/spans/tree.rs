@@ -117,7 +117,7 @@ struct OpenSpan {
     last: Time,
     parent: Option<Key>,
     /// A root's links, until it has a child to carry them.
-    links: Links,
+    pending_links: Links,
     early_end: EarlyEnd,
     content: Content,
     events_dropped: u64,
@@ -140,7 +140,7 @@ impl OpenSpan {
             start: at,
             last: at,
             parent,
-            links: Vec::new(),
+            pending_links: Vec::new(),
             early_end: EarlyEnd::default(),
             content: Content::default(),
             events_dropped: 0,
@@ -213,7 +213,7 @@ impl Tree {
     fn defer_links(&mut self, root: Key, links: Links) -> Key {
         if let Some(open) = self.open.get_mut(&root) {
             open.content.links.clone_from(&links);
-            open.links = links;
+            open.pending_links = links;
         }
         root
     }
@@ -325,7 +325,7 @@ impl Tree {
         let Some(parent_span) = self.open.get_mut(&parent) else { return self.root(plan) };
         parent_span.last = parent_span.last.max(plan.at);
         mirror_links(&mut plan);
-        plan.links.append(&mut parent_span.links);
+        plan.links.append(&mut parent_span.pending_links);
         let (tracer, anchor) = (Arc::clone(&parent_span.tracer), parent_span.anchor);
         let (context, log_context) = (parent_span.context, parent_span.log_context);
         match parent_span.recorder {

@@ -92,7 +92,7 @@ fn jaeger_and_prometheus_answer_each_question() {
     start(&mut cluster, "c", &traces);
 
     let assert_answered = |question, wanted: &dyn Fn(&Span) -> bool| {
-        wait_for(question, || has_span(wanted).then_some(()))
+        wait_for(question, || has_span(wanted).then_some(()));
     };
     for (leader, term) in &leaderships {
         assert_answered("who led?", &|span| {

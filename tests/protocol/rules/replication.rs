@@ -1,4 +1,5 @@
 //! When a leader appends and commits a record, and which acknowledgements it reports as missing.
+//! Labels such as D2 refer to `src/properties.md`.
 
 use std::sync::Arc;
 
@@ -96,6 +97,8 @@ fn a_second_new_disk_waits_while_the_first_is_amnesiac_and_in_contact() {
     let appends = ack_from_new_disk(&mut a, &round[0]).requests;
     ack_all(&mut a, &appends[2..]);
     assert!(has_new_disk(&a, "b"));
+
+    // From now on b is silent, and c answers from a new disk.
     let silent_since = a.now;
     for _ in 0..5 {
         let round = a.round();
@@ -104,6 +107,7 @@ fn a_second_new_disk_waits_while_the_first_is_amnesiac_and_in_contact() {
         assert_eq!(has_new_disk(&a, "c"), a.now.since(silent_since) > PROMISE);
         a.pass(HEARTBEAT);
     }
+    assert!(has_new_disk(&a, "c"));
 }
 
 /// The disk of a node that was a member before is not amnesiac.
@@ -120,16 +124,22 @@ fn add_member_accepts_a_node_whose_disk_is_not_amnesiac() {
 #[test]
 fn a_non_voter_is_promoted_only_when_it_holds_the_record_and_its_promise_lasts() {
     for is_lagging in [true, false] {
+        // The requests go to b, c and d. Either d misses the record and lags, or it misses the
+        // heartbeat and its promise expires.
+        let (record_acks, heartbeat_acks) = if is_lagging { (2, 3) } else { (3, 2) };
         let mut a = with_members(abc(), ["d".to_owned()], false);
         let appends = a.become_leader();
-        ack_all(&mut a, &appends[..if is_lagging { 2 } else { 3 }]);
+        ack_all(&mut a, &appends[..record_acks]);
         let first_promises_end = a.node.lease().expect("it leads").end;
         a.pass(HEARTBEAT);
         let round = a.round();
-        ack_all(&mut a, &round[..if is_lagging { 3 } else { 2 }]);
+        ack_all(&mut a, &round[..heartbeat_acks]);
+
         a.now = first_promises_end;
         a.step(Input::AddMember(node("d")));
         assert_eq!(member(&a, "d").map(|d| d.voter), Some(false), "lagging: {is_lagging}");
+
+        // d makes up for what it missed.
         let round = a.round();
         assert_eq!(asked(&round), ["b", "c", "d"], "one heartbeat for each member");
         a.ack(if is_lagging { &appends[2] } else { &round[2] });

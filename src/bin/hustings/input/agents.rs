@@ -13,8 +13,8 @@ pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conve
     OpenLLMetry (traceloop.*, llm.*), OpenInference, the Vercel AI SDK and its own agent spans";
 
 impl Input {
-    /// Returns the spans of agents and tasks, and the losses. Fails like [`Input::records`], or
-    /// if there are none.
+    /// Returns the spans of agents and tasks, and notes on work that was killed or cancelled.
+    /// Fails like [`Input::records`], or if there are no such spans.
     pub(crate) fn acts(&self) -> Result<(Vec<Act>, Notes), String> {
         self.read_agents(Reader::new().with_acts(), None)
     }
@@ -51,7 +51,8 @@ impl Input {
         let (mut acts, mut notes) = reader.take_acts_and_notes();
         let had_acts = !acts.is_empty();
 
-        // If the wanted trace is absent anyway, the error must not blame the filters.
+        // `selection` remembers what it rejects, and the error then blames the filters. So give it
+        // nothing to reject if the wanted trace is absent anyway.
         if !has_wanted_act(&acts, trace) {
             acts.clear();
         }
@@ -59,17 +60,17 @@ impl Input {
         selection.retain(&mut acts);
         selection.retain_notes(&mut notes);
 
-        let not_found = match trace {
-            _ if has_wanted_act(&acts, trace) => None,
-            Some(id) if had_acts => {
-                Some(scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"))
-            }
-            _ if !notes.sampled.is_empty() => {
-                let error = no_agent_spans_error(&scan);
-                Some(format!("{error}. The traces are sampled, which may have dropped every call"))
-            }
-            _ => Some(no_agent_spans_error(&scan)),
+        let not_found = if has_wanted_act(&acts, trace) {
+            None
+        } else if had_acts && let Some(id) = trace {
+            Some(scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"))
+        } else if notes.sampled.is_empty() {
+            Some(no_agent_spans_error(&scan))
+        } else {
+            let error = no_agent_spans_error(&scan);
+            Some(format!("{error}. The traces are sampled, which may have dropped every call"))
         };
+
         // Prints the flaws as warnings, and fails with `not_found` if that is set.
         scan.finish(flaws, not_found)?;
         Ok((acts, notes))

@@ -18,35 +18,39 @@ impl Tree {
         to: TraceContext,
     ) {
         let Some(open) = self.open.get_mut(&key) else { return };
-        let mirror = mirror(relation, to);
-        let mirrored = open.content.attributes.iter().find(|known| known.key == mirror.key);
-        if !to.is_valid() || to.trace_id == open.context.trace_id || mirrored == Some(&mirror) {
+        let attribute = mirror(relation, to);
+        let existing = open.content.attributes.iter().find(|known| known.key == attribute.key);
+        let is_linked = existing == Some(&attribute);
+        if !to.is_valid() || to.trace_id == open.context.trace_id || is_linked {
             return;
         }
 
+        // Snapshots copy `content`. Only the first link of each relation has an attribute.
         open.content.links.push((relation, to));
         let is_root = open.parent.is_none();
-        if mirrored.is_none() {
-            self.set(key, mirror);
+        if existing.is_none() {
+            self.set(key, attribute);
         }
-        let carrier = match self.open.values_mut().find(|open| open.parent == Some(key)) {
-            Some(child) if is_root => Some(child),
-            _ => self.open.get_mut(&key),
-        };
-        let Some(carrier) = carrier else { return };
 
-        // A root without an open child keeps the link for its next child.
-        if carrier.parent.is_none() {
-            carrier.links.push((relation, to));
+        let carrier = if is_root {
+            self.open.values_mut().find(|child| child.parent == Some(key))
         } else {
+            self.open.get_mut(&key)
+        };
+        if let Some(carrier) = carrier {
             carrier.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
+        } else if let Some(root) = self.open.get_mut(&key) {
+            // `child` gives these to the root's next child.
+            root.pending_links.push((relation, to));
         }
     }
 
     /// Adds the child `raft.links` for the links that no other child has taken. Only a change of
     /// state gets one, or each routine commit would cost two spans.
     pub(super) fn carry_links(&mut self, key: Key) {
-        let Some(open) = self.open.get(&key).filter(|open| !open.links.is_empty()) else { return };
+        let Some(open) = self.open.get(&key).filter(|open| !open.pending_links.is_empty()) else {
+            return;
+        };
         let changes_state = open.content.name == span::LEADERSHIP
             || open.content.events.iter().any(|event| keys::changes_state(&event.name));
         if !changes_state {

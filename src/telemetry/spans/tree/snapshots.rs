@@ -85,7 +85,7 @@ impl Tree {
 
     /// Exports the span. It stays in the tree, so that it can get children and end them.
     fn release(&mut self, key: Key) {
-        self.open.entry(key).and_modify(|open| open.links.clone_from(&open.content.links));
+        self.open.entry(key).and_modify(|open| open.pending_links.clone_from(&open.content.links));
         self.carry_links(key);
         if let Some(open) = self.open.get_mut(&key) {
             let end = open.anchor.wall(open.last + DURATION_MIN);

@@ -14,9 +14,9 @@ use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::incident::IncidentKind;
-use crate::trace::explain::timeline::intervals::{Interval, IntervalKind};
+use crate::trace::explain::timeline::intervals::{AvailabilityBounds, Interval, IntervalKind};
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
-use crate::trace::explain::timeline::spread::{AvailabilityBounds, Spread};
+use crate::trace::explain::timeline::spread::Spread;
 use crate::trace::explain::timeline::work::{Stretch, Work};
 use crate::trace::{Ballot, Fact, Name};
 

@@ -12,7 +12,7 @@ use crate::monotonic::nanos;
 use crate::work::TICK;
 
 /// A leader whose work has not asked its guard for this long at the end has stopped working.
-const WORKS: Duration = Duration::from_millis(300);
+const IDLE_MAX: Duration = Duration::from_millis(300);
 
 /// The work under one fence. Times are [`crate::monotonic::now`].
 #[derive(Debug, Clone)]
@@ -33,21 +33,25 @@ pub struct Work<'a> {
     pub leaderships: Vec<Leadership>,
 }
 
-/// The member of which this is a life.
+/// Returns the member of a life, which is one process: `a.2` is the second of `a`.
 pub fn member(life: &Life) -> &str {
     life.name.split('.').next().unwrap_or_default()
 }
 
 impl<'a> Work<'a> {
     pub fn new(lives: &'a [Life], origin: u64, end: u64) -> Work<'a> {
+        // Find the first and the last successful lease check under each fence.
         let mut by_fence = BTreeMap::new();
         for life in lives {
             for entry in life.entries.iter().filter(|entry| entry.at() <= end) {
                 let Entry::Yes { fence, after, .. } = *entry else { continue };
-                by_fence.entry(fence).or_insert((life, after, after)).2 = after;
+                let (_life, _first, last) = by_fence.entry(fence).or_insert((life, after, after));
+                *last = after;
             }
         }
 
+        // After that check, a leadership lasts until its process learns of a change of leader, exits
+        // or is paused. The work records once in a `TICK`, so the end may be that much later.
         let leadership = |(fence, (life, first, last)): (u64, (&Life, u64, u64))| {
             let knows = life.entries.iter().filter(|entry| matches!(entry, Entry::Knows { .. }));
             let changes = knows.chain(life.entries.last()).map(Entry::at);
@@ -65,7 +69,7 @@ impl<'a> Work<'a> {
 
     /// Returns the leadership whose work ran at the end.
     pub fn leader(&self) -> Option<&Leadership> {
-        self.leaderships.last().filter(|it| it.last + nanos(WORKS) > self.end)
+        self.leaderships.last().filter(|it| it.last + nanos(IDLE_MAX) > self.end)
     }
 
     /// Returns the outage before the first leader. Its lower bound counts from when all first lives
@@ -77,15 +81,23 @@ impl<'a> Work<'a> {
     }
 
     /// The time after each leadership that has ended.
-    pub fn outages(&self, is_led: bool) -> Vec<Outage> {
-        let ended = self.leaderships.len().saturating_sub(usize::from(is_led));
+    pub fn outages(&self, has_leader_at_end: bool) -> Vec<Outage> {
+        let ended = self.leaderships.len().saturating_sub(usize::from(has_leader_at_end));
         let after = |(at, it): (usize, &Leadership)| {
             self.outage(it.last, it.ended, it.fence, self.leaderships.get(at + 1))
         };
         self.leaderships[..ended].iter().enumerate().map(after).collect()
     }
 
-    fn outage(&self, from: u64, surely: u64, fence: u64, next: Option<&Leadership>) -> Outage {
+    /// Bounds the outage after the leader with `fence`. It lasted at least until a member knew a
+    /// later leader, and at most until the next work began.
+    fn outage(
+        &self,
+        earliest_start: u64,
+        latest_start: u64,
+        fence: u64,
+        next: Option<&Leadership>,
+    ) -> Outage {
         let (min_s, max_s) = match next {
             Some(next) => {
                 let entries = self.lives.iter().flat_map(|life| &life.entries);
@@ -93,15 +105,18 @@ impl<'a> Work<'a> {
                     Entry::Knows { term, at } if term > fence => Some(at),
                     _ => None,
                 });
-                (between(surely, known.fold(next.first, u64::min)), between(from, next.first))
+                (
+                    between(latest_start, known.fold(next.first, u64::min)),
+                    between(earliest_start, next.first),
+                )
             }
             // The evidence may end one sign of life before it was copied.
             None => {
                 let recorded = self.end.saturating_sub(nanos(SIGN_OF_LIFE + EXPORT_DELAY));
-                (between(surely, recorded), between(from, self.end))
+                (between(latest_start, recorded), between(earliest_start, self.end))
             }
         };
-        Outage { from_s: self.seconds(from), min_s, max_s, is_over: next.is_some() }
+        Outage { from_s: self.seconds(earliest_start), min_s, max_s, is_over: next.is_some() }
     }
 
     /// Whether a heartbeat reached this member shortly before the end.
