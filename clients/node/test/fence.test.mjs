@@ -326,7 +326,7 @@ for (const shared of [false, true]) {
     const outer = transaction(pool, "orders", leader(1), body, { waitMax: 1000, shared });
 
     await assert.rejects(outer, { code: "25P03", message: /pool was full.* block's client/ });
-    assert.deepEqual(await committed(), [1]);
+    assert.deepEqual(await committed(), []);
   });
 }
 

@@ -39,11 +39,13 @@ export function codeOf(error: unknown): unknown {
 async function causeOf(error: Error, session: Session, claim: Claim, elapsed: number): Promise<string | undefined> {
   const code = codeOf(error);
   if (code === IDLE_TIMED_OUT && elapsed >= claim.idleMax) {
+    if (session.wasPoolFull) {
+      const remedy = "Give nested calls the block's client, not the pool, and do slow work outside the block";
+      return `the pool was full, and a fenced block idle for over ${claim.idleMax} ms. ${remedy}`;
+    }
+
     const cause = `the transaction was idle for over ${claim.idleMax} ms, which closes its connection`;
-    const remedy = session.wasPoolFull
-      ? "The pool was full: give nested calls the block's client, enlarge the pool, do slow work outside the block"
-      : "Do slow work outside the block";
-    return blame(claim, `${cause}. ${remedy}`);
+    return blame(claim, `${cause}. Do slow work outside the block`);
   }
 
   // The fence's own wait names its cause, and a cancellation is the application's.

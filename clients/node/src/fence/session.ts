@@ -204,6 +204,10 @@ async function borrowing<T>(pool: ObservablePool, resource: string, use: (sessio
 
   client.on("error", onLoss);
   try {
+    // This call got its connection only because the outer block failed, so it must not commit.
+    const failed = openBlocks().find((block) => block.pool === pool && block.wasPoolFull);
+    if (failed?.lostBy !== undefined) throw failed.lostBy;
+
     return await listening(session, use);
   } finally {
     release(session.lostBy !== undefined);
