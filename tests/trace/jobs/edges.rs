@@ -1,9 +1,9 @@
-//! What `why` says if the evidence begins just before an outage.
+//! What `why` says if the evidence begins just before an outage, or ends just after it.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn successes_before_the_first_sign_of_life_count_as_work() {
+async fn an_outage_lies_between_the_successes_around_it() {
     static IS_DOWN: AtomicBool = AtomicBool::new(false);
     fn query() -> Result<(), BoxError> {
         if IS_DOWN.load(Ordering::Relaxed) { Err("no database".into()) } else { Ok(()) }
@@ -25,6 +25,8 @@ async fn successes_before_the_first_sign_of_life_count_as_work() {
 
     IS_DOWN.store(true, Ordering::Relaxed);
     sleep(20 * SECOND).await;
+    IS_DOWN.store(false, Ordering::Relaxed);
+    sleep(8 * SECOND).await;
 
     let all = records(&group.journal());
     let mut evidence = all[skipped..before_outage].to_vec();
@@ -34,4 +36,5 @@ async fn successes_before_the_first_sign_of_life_count_as_work() {
     let brief = review(&history(evidence).unwrap(), Wanted::Newest).unwrap().brief();
     assert!(brief.contains("Gap: no work"), "{brief}");
     assert!(!brief.contains("from the beginning of the evidence"), "{brief}");
+    assert!(!brief.contains("to the end of the evidence"), "{brief}");
 }

@@ -42,7 +42,7 @@ impl fmt::Display for JobProblems {
             let place = if attempt.ran.is_some() { "on" } else { "as found by" };
             write!(f, "\nAt {} {place} {node}, {attempt}.", at.clock())?;
             if *runs_given_up > 1 {
-                write!(f, " In all, {runs_given_up} of its runs gave up.")?;
+                write!(f, " By these records, {runs_given_up} of its runs gave up.")?;
             }
             if let Some(cleared) = cleared {
                 write!(f, " Cleared at {}.", cleared.clock())?;

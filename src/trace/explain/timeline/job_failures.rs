@@ -35,6 +35,8 @@ pub(crate) struct FailingJob {
     pub(crate) failures: Vec<(usize, Run)>,
     /// Whether only this job failed: another one worked meanwhile.
     pub(crate) is_alone: bool,
+    /// The first success of any job after the last failure of this one, if it is continuous.
+    pub(crate) next_success: Option<Moment>,
     /// The times in which its attempts reported no progress.
     silences: Vec<(Moment, Moment)>,
     /// A continuous job records no success.
@@ -181,6 +183,7 @@ impl<'h> Finder<'h> {
             sequel: Sequel::StillFailing,
             failures: Vec::new(),
             is_alone: false,
+            next_success: None,
             silences: Vec::new(),
             has_given_up: false,
             is_continuous,
@@ -250,6 +253,12 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
             |at: Moment| at.since(failing.from).min(failing.until.since(at)) > 2 * BACKOFF_MAX;
         failing.is_alone = meanwhile.any(|(at, job)| !fails_too(job) || is_midway(*at))
             || failing.saw_progress(progress);
+
+        if failing.is_continuous
+            && let Some((_, last)) = failing.failures.last()
+        {
+            failing.next_success = later.iter().map(|(at, _)| *at).find(|at| *at > last.until);
+        }
     }
 }
 

@@ -73,7 +73,7 @@ pub(crate) fn timeline(
     }
     // If another job worked meanwhile, the work as a whole still ran.
     for job in jobs.iter().filter(|job| !job.is_alone) {
-        add(Work::Unproven, job.from, job.until);
+        add(Work::Unproven, job.from, job.next_success.map_or(job.until, |at| at.min(job.until)));
     }
     for silence in known.conditions.iter().filter(|it| it.silences_work()) {
         add(Work::Unproven, silence.from, silence.until.unwrap_or(last));
