@@ -128,6 +128,21 @@ async fn a_voter_that_answers_the_tool_but_not_the_leader_is_unreachable() {
 }
 
 #[tokio::test]
+async fn a_voter_that_does_not_hear_the_leader_pages_once_the_election_is_long_over() {
+    for (leader_ms, severity) in [(100, "ticket"), (9_000, "page")] {
+        let [a, ..] = group(|[a, b, _]| {
+            a["promise_ms"] = 2_600.into();
+            a["leader_ms"] = leader_ms.into();
+            b["leader"] = Value::Null;
+        })
+        .await;
+
+        let verdict = format!("DEGRADED ({severity}): other_leader; a rollout must wait");
+        assert_verdict(&[&a], 1, &verdict).await;
+    }
+}
+
+#[tokio::test]
 async fn a_partial_view_claims_neither_health_nor_the_lack_of_a_leader() {
     let unseen = "the conditions of b, c are not known from here";
     let [a, ..] = group(|_| {}).await;

@@ -18,6 +18,9 @@ use serde_json::{Value, json};
 use super::{partial, several_leaders};
 use crate::survey::{Group, format_age};
 
+const LINK_REMEDY: &str =
+    "Unless it has just started, check its connection to the leader, and both peer lists.";
+
 /// The state of a group at one poll. `Display` prints the verdict's line.
 #[derive(Debug)]
 pub(crate) struct Health {
@@ -252,13 +255,12 @@ fn cut_off_from_leader(group: &Group, node: &NodeId) -> Option<Problem> {
     // Followers do not talk to each other, so silence before the election does not count.
     let leads_for_ms = leader.leader_ms?;
     let silent_ms = leader.member(node)?.heard_ms.unwrap_or(leads_for_ms).min(leads_for_ms);
-    if silent_ms <= leader.promise_ms?.max(partial::CONTACT_WINDOW_MS_MIN) {
+    if !outlasts_lease(leader, silent_ms) {
         return None;
     }
 
     let text = format!("{node} answers here, but the leader {} does not hear it", leader.node);
-    let remedy = "Repair the network between the two, and check their peer lists.";
-    Some(Problem::outage("unreachable", Some(node), text).with_remedy(remedy))
+    Some(Problem::outage("unreachable", Some(node), text).with_remedy(LINK_REMEDY))
 }
 
 fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
@@ -269,7 +271,17 @@ fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
         Some(named) => format!("{node} follows {named} in term {term}"),
         None => format!("{node} knows no leader in term {term}"),
     };
+
+    // Long after the election, the leader's heartbeats do not reach it, so it is no spare.
+    let own = group.statuses.get(leader.0);
+    if own.is_some_and(|own| outlasts_lease(own, own.leader_ms.unwrap_or(0))) {
+        return Some(Problem::outage("other_leader", Some(node), text).with_remedy(LINK_REMEDY));
+    }
     Some(Problem::unsettled("other_leader", node, text))
+}
+
+fn outlasts_lease(leader: &Status, ms: u64) -> bool {
+    leader.promise_ms.is_some_and(|lease_ms| ms > lease_ms.max(partial::CONTACT_WINDOW_MS_MIN))
 }
 
 /// Every rolling upgrade passes through mixed versions, so they are only mentioned.
