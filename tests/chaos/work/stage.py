@@ -115,6 +115,8 @@ class Stage:
         (self.dir / "job").symlink_to(sys.executable)
         self.collector = ThreadingHTTPServer((HOST, 0), Collector)
         self.collector.stage = self
+        # Closing then waits for the handlers, which would write into a directory being removed.
+        self.collector.daemon_threads = False
         spawn(self.collector.serve_forever)
 
     def collect(self, calm):
