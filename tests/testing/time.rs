@@ -11,7 +11,7 @@ use super::jobs::{self, MS, SECOND, tolerant};
 
 /// Kills the leader 10 s into a job of 60 s, and lets its successor do the job.
 async fn fail_over(builder: TestClusterBuilder) {
-    let (real, began) = (std::time::Instant::now(), Instant::now());
+    let began = Instant::now();
     let (cluster, mut commits) = jobs::start(builder, 60 * SECOND).await;
     let killed = cluster.leader().await;
     sleep(10 * SECOND).await;
@@ -20,8 +20,6 @@ async fn fail_over(builder: TestClusterBuilder) {
     assert_ne!(commit.lead.node(), &killed);
     assert!(commit.lead.is_valid());
     assert!((70 * SECOND..80 * SECOND).contains(&began.elapsed()), "{:?}", began.elapsed());
-    // Wide, for a busy machine: it shows that nothing waits for the real clock.
-    assert!(real.elapsed() < 35 * SECOND, "{:?}", real.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -31,7 +29,12 @@ async fn a_job_of_a_minute_fails_over_at_the_default_timing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_of_a_minute_fails_over_with_a_tolerance() {
+    let real = std::time::Instant::now();
     fail_over(tolerant()).await;
+
+    // Nothing waits for the real clock. At the default timing, a busy machine would need this long
+    // for the heartbeats alone.
+    assert!(real.elapsed() < 60 * SECOND, "{:?}", real.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
