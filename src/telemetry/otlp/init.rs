@@ -10,7 +10,8 @@ use opentelemetry::global;
 use opentelemetry::propagation::{TextMapCompositePropagator, TextMapPropagator};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::propagation::{BaggagePropagator, TraceContextPropagator};
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing::Level;
+use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::{self, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
@@ -29,6 +30,29 @@ const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
     "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT",
 ];
+
+/// The crates that an export runs through. Exporting their spans would cause further ones: 1,500 for
+/// the first. OpenTelemetry also logs under its package names, which have hyphens.
+const EXPORTER_CRATES: [&str; 15] = [
+    "h2",
+    "hyper",
+    "hyper_rustls",
+    "hyper_timeout",
+    "hyper_util",
+    "opentelemetry",
+    "opentelemetry-http",
+    "opentelemetry-otlp",
+    "opentelemetry_http",
+    "opentelemetry_otlp",
+    "opentelemetry_sdk",
+    "reqwest",
+    "tonic",
+    "tonic_prost",
+    "tower",
+];
+
+/// `agent::TARGET`, which exists only with that feature.
+const AGENT_TARGET: &str = "hustings::agent";
 
 /// The log filter of a service without `RUST_LOG`.
 const SERVICE_LOG: &str = "warn,hustings::jobs=info,hustings::service=info";
@@ -329,7 +353,9 @@ fn install_subscriber(exporter: Option<&Exporter>, log_filter: &str) -> bool {
 
     let tracer = traces.zip(service).map(|((_, traces), service)| traces.tracer(service));
     let span_layer = tracer.map(|tracer| {
-        tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
+        let filter = filter_fn(|metadata| is_exported(metadata.target(), *metadata.level()))
+            .with_max_level_hint(Level::INFO);
+        tracing_opentelemetry::layer().with_tracer(tracer).with_filter(filter)
     });
     // Enable agent spans for their metrics, even if traces are not exported.
     let metrics_layer = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
@@ -350,29 +376,24 @@ fn install_subscriber(exporter: Option<&Exporter>, log_filter: &str) -> bool {
     subscriber.with(log_layer).try_init().is_ok()
 }
 
-/// Selects the `tracing` spans to export. Without it the exporter traces its own HTTP/2 frames: one
-/// span caused 1,500 more. Election spans bypass `tracing`, but agent spans need it.
-fn export_filter() -> Targets {
-    let noisy = [
-        "h2",
-        "hyper",
-        "hyper_util",
-        "tonic",
-        "tower",
-        "reqwest",
-        "opentelemetry",
-        "opentelemetry_sdk",
-    ];
-    let noisy = noisy.into_iter().chain(["opentelemetry_otlp", "hustings::"]);
-    Targets::new()
-        .with_default(LevelFilter::INFO)
-        .with_targets(noisy.map(|target| (target, LevelFilter::OFF)))
-        .with_targets(agent_targets())
-        .with_target(WORK_TARGET, LevelFilter::INFO)
+/// Selects the `tracing` spans to export. `Targets` would match by prefix, and so take `tower_http`
+/// or an application named `hyperion` for one of the exporter's crates.
+fn is_exported(target: &str, level: Level) -> bool {
+    if level > Level::INFO {
+        return false;
+    }
+
+    // Election spans bypass `tracing`, but those of agents and of the work need it.
+    if target.starts_with("hustings::") {
+        return target.starts_with(AGENT_TARGET) || target.starts_with(WORK_TARGET);
+    }
+
+    let crate_name = target.split("::").next().unwrap_or(target);
+    !EXPORTER_CRATES.contains(&crate_name)
 }
 
 fn agent_targets() -> Targets {
-    Targets::new().with_target("hustings::agent", LevelFilter::INFO)
+    Targets::new().with_target(AGENT_TARGET, LevelFilter::INFO)
 }
 
 impl Drop for Exporter {
@@ -393,7 +414,7 @@ mod tests {
 
     #[test]
     fn agent_spans_are_exported_and_transport_spans_are_not() {
-        let is_exported = |target| export_filter().would_enable(target, &tracing::Level::INFO);
+        let is_exported = |target| is_exported(target, Level::INFO);
         assert!(["planner", "hustings_agents", "hustings::agent"].into_iter().all(is_exported));
         assert!(!["hustings::election", "h2::codec", "tonic"].into_iter().any(is_exported));
     }

@@ -39,6 +39,22 @@ fn an_endpoint_gets_the_election_and_the_stamped_spans_of_the_work() {
 }
 
 #[test]
+fn a_crate_whose_name_begins_like_one_of_the_exporter_is_exported() {
+    if process::is_child() {
+        let _exporter = hustings::telemetry::init("hyperion").unwrap();
+        drop(tracing::info_span!(target: "hyperion", "application"));
+        drop(tracing::info_span!(target: "tower_http::trace", "request"));
+        drop(tracing::debug_span!(target: "hyperion", "detail"));
+        drop(tracing::info_span!(target: "hyper::client", "connection"));
+        return;
+    }
+
+    let (receiver, _) = run_child();
+    let names: Vec<String> = receiver.whole_spans().into_iter().map(|span| span.name).collect();
+    assert_eq!(names, ["application", "request"]);
+}
+
+#[test]
 fn the_applications_provider_is_kept_and_flushed() {
     if process::is_child() {
         let exported = Exported::default();
