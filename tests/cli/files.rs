@@ -144,7 +144,7 @@ fn a_directory_is_read_whole_and_other_files_are_named() {
 }
 
 #[test]
-fn a_banner_is_one_warning_and_fails_only_a_strict_check() {
+fn a_banner_is_one_warning_and_an_error_only_with_strict() {
     let text = format!("starting planner\n{}stopped\n", journals());
     let (status, _, err) = run_on(&["check"], &[("log", text.as_bytes())]);
     assert!(

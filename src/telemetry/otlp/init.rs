@@ -66,8 +66,9 @@ pub struct Init {
     /// Overrides of the variables `OTEL_EXPORTER_OTLP_*`, by suffix.
     settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
-    /// Whether the program is `hustings run`, or a service that exports as it does.
-    is_run: bool,
+    /// Whether OTLP is optional, as under `hustings run` and `Service`. There is then no default
+    /// endpoint, and `OTEL_METRICS_EXPORTER` may name `prometheus`.
+    is_otlp_optional: bool,
 }
 
 impl Init {
@@ -79,7 +80,7 @@ impl Init {
             endpoint: None,
             settings: Secret(BTreeMap::new()),
             subscriber: true,
-            is_run: false,
+            is_otlp_optional: false,
         }
     }
 
@@ -143,7 +144,7 @@ impl Init {
     #[cfg(feature = "cli")]
     #[doc(hidden)]
     pub fn without_default_endpoint(mut self) -> Init {
-        self.is_run = true;
+        self.is_otlp_optional = true;
         self
     }
 }
@@ -153,7 +154,7 @@ impl Init {
         let endpoint = self.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
         let mut resolved =
             Resolved::from(self.service.clone(), endpoint, |name| self.variable(name))?;
-        if self.is_run {
+        if self.is_otlp_optional {
             resolved.drop_default_routes();
         }
         Ok(resolved)
@@ -174,7 +175,7 @@ impl Init {
         }
 
         let value = std::env::var_os(name)?.to_string_lossy().into_owned();
-        if self.is_run && name == "OTEL_METRICS_EXPORTER" {
+        if self.is_otlp_optional && name == "OTEL_METRICS_EXPORTER" {
             return Some(without_prometheus(&value));
         }
         Some(value)
@@ -252,23 +253,25 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
 /// the environment is exported.
 #[cfg_attr(not(feature = "service"), allow(dead_code))]
 pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, InitError> {
-    let is_set_up =
-        Live::exists() || provider::has_own_provider() || setup_check::has_global_provider();
-    if is_set_up || !ENDPOINTS.into_iter().any(setup_check::is_set) {
-        // If the application traces, the warning should name the global provider, not the endpoint.
+    let has_provider = app_has_tracer_provider();
+    let has_endpoint = ENDPOINTS.into_iter().any(setup_check::is_set);
+    if has_provider || !has_endpoint {
+        // This chooses the remedy in `raft.telemetry.provider_missing`. An application that traces
+        // should make its provider global, and any other should set an endpoint.
         let is_tracing =
-            is_set_up || setup_check::has_batch_processor() || setup_check::has_layer();
+            has_provider || setup_check::has_batch_processor() || setup_check::has_layer();
         setup_check::LACKS_ENDPOINT.store(!is_tracing, Ordering::Relaxed);
+
         install_subscriber(None, SERVICE_LOG);
         return Ok(None);
     }
 
-    let mut resolved = Init { is_run: true, ..Init::new(service_name) }.resolve()?;
-    if !Metrics::new().lacks_provider() {
+    let mut resolved = Init { is_otlp_optional: true, ..Init::new(service_name) }.resolve()?;
+    if app_has_meter_provider() {
         resolved.metrics = None;
     }
     let mut exporter = Exporter::start(resolved)?;
-    if global::get_text_map_propagator(|propagator| propagator.fields().next().is_none()) {
+    if !app_has_propagator() {
         exporter.install_propagators();
     }
 
@@ -281,6 +284,20 @@ pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, Ini
     }
     exporter.log_settings();
     Ok(Some(exporter))
+}
+
+/// Whether the application has called `init` or `tracer_provider`, or has set a global provider.
+fn app_has_tracer_provider() -> bool {
+    Live::exists() || provider::has_own_provider() || setup_check::has_global_provider()
+}
+
+fn app_has_meter_provider() -> bool {
+    !Metrics::new().lacks_provider()
+}
+
+/// The default propagator has no fields.
+fn app_has_propagator() -> bool {
+    global::get_text_map_propagator(|propagator| propagator.fields().next().is_some())
 }
 
 impl Exporter {

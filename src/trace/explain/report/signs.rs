@@ -338,23 +338,22 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
 /// Describes `count` failed runs of the work or of jobs, from the run `first` to the run `last`.
 fn describe_failures(failures: &Failures) -> String {
     let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
+    let is_overdue_attempt = last.job.is_some() && !last.has_exact_until;
     let what = match (errors.is_empty(), has_stalled) {
-        (true, true) if last.job.is_some() && !last.has_exact_until && *count == 1 => {
-            "overran its next due time".to_owned()
-        }
+        (true, true) if is_overdue_attempt && *count == 1 => "overran its next due time".to_owned(),
         (true, true) if first.job.is_some() && last.job.is_some() => "timed out".to_owned(),
         (true, true) => "stopped showing progress".to_owned(),
         (true, false) => "ended by itself".to_owned(),
         (false, _) => format!("failed ({})", printable(&errors.join("; "))),
     };
 
-    let from = first.until.clock();
-    let until = last.until.clock();
+    let first_end = first.until.clock();
+    let last_end = last.until.clock();
     let when = match count {
-        1 if first.has_exact_until => format!("at {from}"),
-        1 => format!("before {from}"),
-        _ if *is_partial => format!("at least {count} times from {from} to {until}"),
-        _ => format!("{count} times from {from} to {until}"),
+        1 if first.has_exact_until => format!("at {first_end}"),
+        1 => format!("before {first_end}"),
+        _ if *is_partial => format!("at least {count} times from {first_end} to {last_end}"),
+        _ => format!("{count} times from {first_end} to {last_end}"),
     };
 
     let subject = describe_work(&Vec::from_iter(jobs.iter().cloned()));

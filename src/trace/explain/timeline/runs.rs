@@ -23,7 +23,7 @@ pub(crate) struct Run {
     pub(crate) until: Moment,
     /// False if the run began before `from`.
     pub(crate) has_start: bool,
-    /// False if the run ended at an unknown time before `until`.
+    /// False if the run ended at an unknown time before `until`, or is a job's overdue attempt.
     pub(crate) has_exact_until: bool,
     pub(crate) end: End,
     /// The job whose attempt this is, or whose failure ended this run of the scheduler.
