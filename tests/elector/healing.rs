@@ -99,7 +99,7 @@ async fn a_leader_whose_storage_fails_steps_down_and_follows_after_recovery() {
     until_told("it follows", follows).await;
 }
 
-/// A hung write delays the shutdown by at most the drain limit plus two seconds.
+/// The write stays blocked until the shutdown has returned.
 #[tokio::test]
 async fn a_hung_disk_does_not_hang_the_shutdown() {
     let disks = Disks::new();
@@ -111,6 +111,7 @@ async fn a_hung_disk_does_not_hang_the_shutdown() {
 
     disks.faults[faulty].set(&[Call::Save], Fault::Hangs);
     cluster.electors[leader].proclaim("x").await.expect("the others hold it");
+    until("its write hangs", || disks.faults[faulty].hung() > 0).await;
 
     tokio::time::timeout(PATIENCE, cluster.electors[faulty].shutdown()).await.expect("it gives up");
     assert_eq!(cluster.electors[faulty].health(), Health::Stopped);

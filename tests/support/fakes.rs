@@ -38,6 +38,7 @@ pub(crate) struct Faults {
     active: Arc<Mutex<Vec<(Call, Fault)>>>,
     changed: Arc<Condvar>,
     started_over: Arc<AtomicUsize>,
+    hung: Arc<AtomicUsize>,
 }
 
 impl Faults {
@@ -59,9 +60,19 @@ impl Faults {
         self.started_over.load(Ordering::SeqCst)
     }
 
+    /// The number of calls that have blocked.
+    pub(crate) fn hung(&self) -> usize {
+        self.hung.load(Ordering::SeqCst)
+    }
+
     fn check(&self, call: Call) -> Result<(), StorageError> {
         let hangs = |active: &mut Vec<_>| active.contains(&(call, Fault::Hangs));
-        let active = self.changed.wait_while(self.active.lock().unwrap(), hangs).unwrap().clone();
+        let mut active = self.active.lock().unwrap();
+        if hangs(&mut active) {
+            self.hung.fetch_add(1, Ordering::SeqCst);
+        }
+
+        let active = self.changed.wait_while(active, hangs).unwrap().clone();
         assert!(!active.contains(&(call, Fault::Panics)), "on purpose");
         if active.contains(&(call, Fault::Fails)) {
             return Err(StorageError::Other("input/output error".to_owned()));
