@@ -5,6 +5,7 @@ use super::run::RUN_KEYS;
 use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
+use crate::logging::warn_at_start;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
 
@@ -28,36 +29,33 @@ impl Settings {
 
         self.warn_of_lost_tolerance();
         if self.single && self.data.is_none() && !self.volatile {
-            tracing::warn!(
-                target: "hustings::election",
+            warn_at_start(&format!(
                 "single mode without a data directory: fences restart at {} with each start, and a store that has \
                  seen a higher fence refuses the writes. Set data to keep fences rising, or volatile to accept this",
                 self.fence_floor.unwrap_or(0) + 1
-            );
+            ));
         }
         for key in RUN_KEYS.into_iter().filter(|key| self.has(key)) {
-            tracing::warn!(
-                target: "hustings::election",
-                "{} has no effect in this program: only `hustings run` uses it", self.cite(key)
-            );
+            warn_at_start(&format!(
+                "{} has no effect in this program: only `hustings run` uses it",
+                self.cite(key)
+            ));
         }
         for (key, problem) in self.keys_with_unexpanded_syntax() {
-            tracing::warn!(target: "hustings::election", "{}: {problem}. It is used as it stands", self.cite(key));
+            warn_at_start(&format!("{}: {problem}. It is used as it stands", self.cite(key)));
         }
         if let Some(name) = self.journal.as_ref().and_then(|file| file.to_str())
             && (name == "none" || bool::read(&Value::Text(name.to_owned())) == Ok(false))
         {
-            tracing::warn!(
-                target: "hustings::election",
+            warn_at_start(&format!(
                 "{} names a file called {name:?}. To keep no journal, remove it and set journal_bytes_max to off",
                 self.cite("journal")
-            );
+            ));
         }
         if self.has_outgrown_single() {
-            tracing::warn!(
-                target: "hustings::election",
+            warn_at_start(
                 "the stored cluster has one member, and listing peers does not add any: start each new member with \
-                 join, and add it with `hustings add-member`"
+                 join, and add it with `hustings add-member`",
             );
         }
         Ok(builder)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::value::format_duration;
 use super::{Key, Settings, SettingsError, Source, TOLERATE_PAUSES, TimingSettings};
 use crate::config::{ConfigError, Timing};
+use crate::logging::warn_at_start;
 
 /// The keys that determine the lease length. Setting one turns off the default tolerance.
 const LEASE_KEYS: [&str; 5] = [
@@ -34,12 +35,11 @@ impl Settings {
         let is_short = self.derived_timing().is_ok_and(|it| it.tolerated_pause() < TOLERATE_PAUSES);
 
         if is_short && self.tolerate_pauses.is_none() && !self.single {
-            tracing::warn!(
-                target: "hustings::election",
+            warn_at_start(&format!(
                 "{} turns the default tolerance off, so a pause of under 2 s can stop the work. Remove it, or set \
                  tolerate_pauses to off to accept this",
                 self.cite(key)
-            );
+            ));
         }
     }
 

@@ -327,7 +327,8 @@ fn setting(name: &str, min: u32) -> Option<u32> {
     let text = std::env::var(name).ok().filter(|text| !text.trim().is_empty())?;
     let number = text.trim().parse().ok().filter(|number| *number >= min);
     if number.is_none() {
-        tracing::warn!(target: TARGET, "{name}={text} is ignored: use a whole number from {min}");
+        let warning = format!("{name}={text} is ignored: use a whole number from {min}");
+        crate::logging::warn_at_start(&warning);
     }
     number
 }

@@ -3,7 +3,7 @@
 use hustings::status::TelemetryStatus;
 use hustings::telemetry::tracer_provider;
 use hustings::transport::memory::MemoryNetwork;
-use hustings::{Leadership, Service};
+use hustings::{Leadership, Service, Settings};
 use opentelemetry::global;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::BaggagePropagator;
@@ -81,6 +81,25 @@ fn the_applications_subscriber_meters_and_propagator_are_kept() {
         1,
         "{log}"
     );
+}
+
+#[test]
+fn ignored_settings_are_warned_of_before_a_subscriber_exists() {
+    if process::is_child() {
+        drop(tracer_provider(Exported::default(), Sampler::AlwaysOn));
+        return drop(Settings::from_env().unwrap().builder().unwrap());
+    }
+
+    let variables = [
+        ("HUSTINGS_SINGLE", "true"),
+        ("HUSTINGS_TIMEOUT", "1h"),
+        ("OTEL_BSP_SCHEDULE_DELAY", "1s"),
+    ];
+    let output = process::child().envs(variables).output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    for warning in ["fences restart", "has no effect", "=1s is ignored"] {
+        assert!(log.contains(warning), "{warning}: {output:?}");
+    }
 }
 
 /// Runs the current test in a child that has a collector. Returns that, and the child's log.
