@@ -231,8 +231,8 @@ pub struct Exporter {
 ///
 /// An unreachable or slow collector never blocks the application. Spans wait in a queue of 8 MiB
 /// and are retried. When it is full, heartbeats and the application's spans are dropped first, then
-/// tasks and model calls, then `raft.alive` spans, and elections last. Delta metrics are retried
-/// too. Every loss is logged, and counted in `raft.telemetry.dropped`.
+/// tasks and model calls, then `raft.alive` and `raft.job`, and elections last. Delta metrics are
+/// retried too. Every loss is logged, and counted in `raft.telemetry.dropped`.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.

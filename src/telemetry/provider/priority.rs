@@ -16,8 +16,9 @@ pub(in crate::telemetry) const ROUTINE_DELAY: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::telemetry) enum Priority {
     Election,
-    /// `raft.alive` spans. They never stop, so in a long outage they would displace every election.
-    Liveness,
+    /// `raft.alive` and `raft.job`. They never stop, so in a long outage they would displace every
+    /// election, and the reports of failed and lost runs.
+    Periodic,
     /// Tasks, agents and model calls.
     Agent,
     /// Heartbeats, and the application's other spans.
@@ -27,7 +28,8 @@ pub(in crate::telemetry) enum Priority {
 impl Priority {
     pub(in crate::telemetry) fn of(span: &SpanData) -> Priority {
         match &*span.name {
-            name if name == Alive::DECLARATION.span => Priority::Liveness,
+            name if name == Alive::DECLARATION.span => Priority::Periodic,
+            "raft.job" => Priority::Periodic,
             name if name.starts_with(span::HEARTBEAT) => Priority::Routine,
             name if name.starts_with("raft.") => Priority::Election,
             name if name.starts_with("task.") || name.starts_with("agent.state") => Priority::Agent,

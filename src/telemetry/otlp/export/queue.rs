@@ -181,6 +181,14 @@ mod tests {
     }
 
     #[test]
+    fn a_frequent_job_evicts_neither_an_election_nor_a_lost_run() {
+        let mut queue = Queue::default();
+        let names = ["raft.election.won", "raft.job.lost"].into_iter().chain(["raft.job"; 8]);
+        let lost: Vec<_> = names.flat_map(|name| queue.push(0, large(name))).collect();
+        assert_eq!(lost.iter().map(|(_, span)| &*span.name).collect::<Vec<_>>(), ["raft.job"; 2]);
+    }
+
+    #[test]
     fn a_span_evicted_in_flight_is_lost_only_if_its_export_fails() {
         let mut queue = Queue::new(Some(1));
         assert!(queue.push(0, large("first")).is_empty());
