@@ -7,6 +7,7 @@ mod live;
 mod outage;
 mod providers;
 mod settings;
+mod subscriber;
 
 pub use error::InitError;
 pub(crate) use init::init_if_needed;

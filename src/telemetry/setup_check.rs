@@ -27,6 +27,10 @@ pub(super) static HAS_SAMPLER: AtomicBool = AtomicBool::new(false);
 /// Whether `init_if_needed` found neither a provider nor an endpoint.
 pub(super) static LACKS_ENDPOINT: AtomicBool = AtomicBool::new(false);
 
+/// Whether `init_if_needed` found that the `tracing` spans go to a provider other than its own.
+#[cfg(feature = "otel-sdk")]
+pub(super) static HAS_UNSTAMPED_LAYER: AtomicBool = AtomicBool::new(false);
+
 /// The name of the span that examines a provider.
 pub(super) const PROBE: &str = "hustings.probe";
 /// The key in `tracestate` with which `ElectionSampler` answers that span.

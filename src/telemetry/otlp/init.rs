@@ -2,27 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::IsTerminal as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use opentelemetry::global;
+use opentelemetry::global::{self, BoxedTracer};
 use opentelemetry::propagation::{TextMapCompositePropagator, TextMapPropagator};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::propagation::{BaggagePropagator, TraceContextPropagator};
-use tracing::Level;
-use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
-use tracing_subscriber::layer::{self, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer};
 
 use super::error::InitError;
 use super::live::Live;
 use super::providers::Providers;
 use super::settings::{Propagation, Resolved, Secret, Service};
-use crate::logging::{self, StderrLine};
+use super::subscriber;
+use crate::logging;
 use crate::telemetry::spans::SpansBuilder;
-use crate::telemetry::stamp::WORK_TARGET;
 use crate::telemetry::{Metrics, TARGET, provider, setup_check};
 
 const ENDPOINTS: [&str; 3] = [
@@ -31,31 +25,16 @@ const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT",
 ];
 
-/// The crates that an export runs through. Exporting their spans would cause further ones: 1,500 for
-/// the first. OpenTelemetry also logs under its package names, which have hyphens.
-const EXPORTER_CRATES: [&str; 15] = [
-    "h2",
-    "hyper",
-    "hyper_rustls",
-    "hyper_timeout",
-    "hyper_util",
-    "opentelemetry",
-    "opentelemetry-http",
-    "opentelemetry-otlp",
-    "opentelemetry_http",
-    "opentelemetry_otlp",
-    "opentelemetry_sdk",
-    "reqwest",
-    "tonic",
-    "tonic_prost",
-    "tower",
-];
-
-/// `agent::TARGET`, which exists only with that feature.
-const AGENT_TARGET: &str = "hustings::agent";
-
 /// The log filter of a service without `RUST_LOG`.
 const SERVICE_LOG: &str = "warn,hustings::jobs=info,hustings::service=info";
+
+const NO_LAYER: &str = "the application's spans are not exported, because its tracing subscriber has no \
+    OpenTelemetry layer: install no subscriber, or add the layer of tracing-opentelemetry with a \
+    provider from hustings::telemetry::tracer_provider";
+
+const LAYER_OF_OTHER_PROVIDER: &str = "the application's spans do not name their election, because the \
+    provider of its OpenTelemetry layer is not the global one: build that provider with \
+    hustings::telemetry::tracer_provider, and pass it to opentelemetry::global::set_tracer_provider";
 
 /// The settings of [`init`], which sets up OTLP export. Only the service name is required.
 #[derive(Debug, Clone)]
@@ -241,7 +220,7 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
     let mut exporter = Exporter::start(init.resolve()?)?;
     exporter.install_propagators();
 
-    if init.subscriber && !install_subscriber(Some(&exporter), "warn") {
+    if init.subscriber && !exporter.install_subscriber("warn") {
         let note = "a tracing subscriber is already installed, and was not replaced";
         exporter.resolved.notes.push(note.to_owned());
     }
@@ -262,7 +241,9 @@ pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, Ini
             has_provider || setup_check::has_batch_processor() || setup_check::has_layer();
         setup_check::LACKS_ENDPOINT.store(!is_tracing, Ordering::Relaxed);
 
-        install_subscriber(None, SERVICE_LOG);
+        let tracer =
+            setup_check::has_global_provider().then(|| global::tracer(service_name.to_owned()));
+        subscriber::install(tracer, false, SERVICE_LOG);
         return Ok(None);
     }
 
@@ -275,11 +256,12 @@ pub(crate) fn init_if_needed(service_name: &str) -> Result<Option<Exporter>, Ini
         exporter.install_propagators();
     }
 
-    let has_layer = install_subscriber(Some(&exporter), SERVICE_LOG) || setup_check::has_layer();
-    if !has_layer && exporter.resolved.endpoint().is_some() {
-        let note = "the application's spans are not exported, because its tracing subscriber has no \
-            OpenTelemetry layer: install no subscriber, or add the layer of tracing-opentelemetry \
-            with a provider from hustings::telemetry::tracer_provider";
+    let app_has_subscriber = !exporter.install_subscriber(SERVICE_LOG);
+    if app_has_subscriber && exporter.resolved.endpoint().is_some() {
+        // The application's layer is older than this exporter, so it has another provider.
+        let has_layer = setup_check::has_layer();
+        setup_check::HAS_UNSTAMPED_LAYER.store(has_layer, Ordering::Relaxed);
+        let note = if has_layer { LAYER_OF_OTHER_PROVIDER } else { NO_LAYER };
         exporter.resolved.notes.push(note.to_owned());
     }
     exporter.log_settings();
@@ -350,6 +332,17 @@ impl Exporter {
         }
     }
 
+    /// Returns `false` if a subscriber exists.
+    fn install_subscriber(&self, log_filter: &str) -> bool {
+        let providers = self.providers();
+        let traces = providers.as_ref().and_then(|all| all.traces.as_ref());
+        let has_meters = providers.as_ref().is_some_and(|all| all.meters.is_some());
+
+        let service = self.resolved.service().to_owned();
+        let tracer = traces.map(|(_, traces)| BoxedTracer::new(Box::new(traces.tracer(service))));
+        subscriber::install(tracer, has_meters, log_filter)
+    }
+
     fn install_propagators(&self) {
         let propagators = self.resolved.propagators.iter().map(|propagation| match propagation {
             Propagation::TraceContext => {
@@ -361,58 +354,6 @@ impl Exporter {
     }
 }
 
-/// Returns `false` if a subscriber exists. `log_filter` applies unless `RUST_LOG` is set.
-fn install_subscriber(exporter: Option<&Exporter>, log_filter: &str) -> bool {
-    let providers = exporter.and_then(Exporter::providers);
-    let traces = providers.as_ref().and_then(|all| all.traces.as_ref());
-    let meters = providers.as_ref().and_then(|all| all.meters.as_ref());
-    let service = exporter.map(|exporter| exporter.resolved.service().to_owned());
-
-    let tracer = traces.zip(service).map(|((_, traces), service)| traces.tracer(service));
-    let span_layer = tracer.map(|tracer| {
-        let filter = filter_fn(|metadata| is_exported(metadata.target(), *metadata.level()))
-            .with_max_level_hint(Level::INFO);
-        tracing_opentelemetry::layer().with_tracer(tracer).with_filter(filter)
-    });
-    // Enable agent spans for their metrics, even if traces are not exported.
-    let metrics_layer = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
-
-    let filter = EnvFilter::builder().with_default_directive(LevelFilter::WARN.into());
-    let filter = if setup_check::is_set("RUST_LOG") {
-        filter.from_env_lossy()
-    } else {
-        filter.parse_lossy(log_filter)
-    };
-    let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let log_layer = tracing_subscriber::fmt::layer()
-        .with_writer(StderrLine::prompt)
-        .with_ansi(colours)
-        .with_filter(filter);
-
-    let subscriber = tracing_subscriber::registry().with(span_layer).with(metrics_layer);
-    subscriber.with(log_layer).try_init().is_ok()
-}
-
-/// Selects the `tracing` spans to export. `Targets` would match by prefix, and so take `tower_http`
-/// or an application named `hyperion` for one of the exporter's crates.
-fn is_exported(target: &str, level: Level) -> bool {
-    if level > Level::INFO {
-        return false;
-    }
-
-    // Election spans bypass `tracing`, but those of agents and of the work need it.
-    if target.starts_with("hustings::") {
-        return target.starts_with(AGENT_TARGET) || target.starts_with(WORK_TARGET);
-    }
-
-    let crate_name = target.split("::").next().unwrap_or(target);
-    !EXPORTER_CRATES.contains(&crate_name)
-}
-
-fn agent_targets() -> Targets {
-    Targets::new().with_target(AGENT_TARGET, LevelFilter::INFO)
-}
-
 impl Drop for Exporter {
     fn drop(&mut self) {
         self.close();
@@ -422,17 +363,5 @@ impl Drop for Exporter {
 impl fmt::Debug for Exporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Exporter").field("resolved", &self.resolved).finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn agent_spans_are_exported_and_transport_spans_are_not() {
-        let is_exported = |target| is_exported(target, Level::INFO);
-        assert!(["planner", "hustings_agents", "hustings::agent"].into_iter().all(is_exported));
-        assert!(!["hustings::election", "h2::codec", "tonic"].into_iter().any(is_exported));
     }
 }

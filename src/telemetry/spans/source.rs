@@ -75,6 +75,10 @@ impl super::Spans {
         gauges: &crate::observer::DriverGauges,
         who: &Identity,
     ) -> Support {
+        if setup_check::HAS_UNSTAMPED_LAYER.load(std::sync::atomic::Ordering::Relaxed) {
+            return Support::None;
+        }
+
         let spans = gauges.spans().as_ref().and_then(Self::upgrade);
         let own = spans.map_or(Support::None, |spans| spans.shared.source.support(who));
         own.max(Source::Global.support(who))

@@ -1,15 +1,19 @@
 //! `Service` sets up only those parts of the telemetry that the application has not.
 
+use hustings::jobs::Job;
 use hustings::status::TelemetryStatus;
 use hustings::telemetry::tracer_provider;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{Leadership, Service, Settings};
 use opentelemetry::global;
+use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::BaggagePropagator;
 use opentelemetry_sdk::trace::Sampler;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::prelude::*;
 
 use super::receiver::Receiver;
 use crate::support::{electors, process};
@@ -60,6 +64,7 @@ fn the_applications_provider_is_kept_and_flushed() {
         let exported = Exported::default();
         global::set_tracer_provider(tracer_provider(exported.clone(), Sampler::AlwaysOn).build());
         serve();
+        assert_eq!(exported.named("item").len(), 1, "the service's subscriber exports to it");
         return assert!(exported.all().iter().any(|it| it.name.starts_with("raft.leadership.")));
     }
     assert!(run_child().0.posts().is_empty());
@@ -102,6 +107,26 @@ fn ignored_settings_are_warned_of_before_a_subscriber_exists() {
     }
 }
 
+#[test]
+fn a_layer_whose_provider_is_not_global_keeps_its_spans_below_the_job_and_is_warned_of() {
+    if process::is_child() {
+        let exported = Exported::default();
+        let provider = exported.provider();
+        tracing_subscriber::registry()
+            .with(tracing_opentelemetry::layer().with_tracer(provider.tracer("app")))
+            .with(tracing_subscriber::fmt::layer().with_writer(std::io::stderr))
+            .with(LevelFilter::INFO)
+            .init();
+        serve_consumer();
+        return eprintln!("parent {:?}", exported.named("item")[0].parent_span_id.to_bytes());
+    }
+
+    let (receiver, log) = run_child();
+    let job = receiver.whole_spans().into_iter().find(|span| span.name == "raft.job").unwrap();
+    assert!(log.contains(&format!("parent {:?}", job.span_id)), "{log}");
+    assert!(log.contains("set_tracer_provider"), "{log}");
+}
+
 /// Runs the current test in a child that has a collector. Returns that, and the child's log.
 fn run_child() -> (Receiver, String) {
     let receiver = Receiver::grpc(None);
@@ -130,4 +155,23 @@ async fn serve() -> TelemetryStatus {
     };
     service.run(work).await.unwrap();
     elector.status().await.telemetry.unwrap()
+}
+
+/// Runs a service until its continuous job has recorded the span `item`.
+#[tokio::main(flavor = "current_thread")]
+async fn serve_consumer() {
+    let service = Service::start(electors::builder(&MemoryNetwork::new(1), 1, 0)).await.unwrap();
+    let stop = CancellationToken::new();
+    let service = service.until(stop.clone().cancelled_owned());
+
+    let consumer = Job::continuous("consumer", move |lead: Leadership| {
+        let stop = stop.clone();
+        async move {
+            drop(tracing::info_span!("item"));
+            stop.cancel();
+            lead.lost().await;
+            Ok(())
+        }
+    });
+    service.run_jobs([consumer]).await.unwrap();
 }
