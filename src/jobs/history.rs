@@ -77,14 +77,20 @@ impl Entry {
         self.lost.iter().rfind(|loss| (loss.first..=loss.due).contains(&due))
     }
 
-    pub(super) fn record_loss(&mut self, loss: Loss) {
+    pub(super) fn record_loss(&mut self, loss: Loss, schedule: &Schedule) {
+        self.join_losses(schedule);
+        self.insert_loss(loss);
+    }
+
+    /// Adds a loss without making room, for a job whose schedule may be unknown.
+    pub(super) fn insert_loss(&mut self, loss: Loss) {
         let position = self.lost.partition_point(|other| other.first <= loss.first);
         self.lost.insert(position, loss);
         keep_last(&mut self.lost, LOSSES_MAX);
     }
 
     /// Makes room by joining consecutive losses of one kind, so that an outage keeps all its runs.
-    pub(super) fn join_losses(&mut self, schedule: &Schedule) {
+    fn join_losses(&mut self, schedule: &Schedule) {
         if self.lost.len() + 1 < LOSSES_MAX {
             return;
         }
@@ -115,10 +121,10 @@ impl Entry {
         if due > loss.first {
             let due = schedule.before(due).max(loss.first);
             let count = loss.count.saturating_sub(later_count + 1).max(1);
-            self.record_loss(Loss { due, count, ..loss.clone() });
+            self.record_loss(Loss { due, count, ..loss.clone() }, schedule);
         }
         if later_count > 0 {
-            self.record_loss(Loss { first, count: later_count, ..loss.clone() });
+            self.record_loss(Loss { first, count: later_count, ..loss.clone() }, schedule);
         }
         Some(loss)
     }
@@ -139,7 +145,7 @@ impl Entry {
                 loss.due = skipped.due;
                 loss.count += skipped.count;
             }
-            _ => self.record_loss(skipped),
+            _ => self.record_loss(skipped, schedule),
         }
         true
     }
@@ -178,4 +184,26 @@ impl Schedule {
 
 pub(super) fn keep_last<T>(items: &mut Vec<T>, count: usize) {
     items.drain(..items.len().saturating_sub(count));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_that_split_a_range_drop_no_loss_while_others_can_be_joined() {
+        let schedule = Schedule::parse("1s").unwrap();
+        let at = |second: u64| WallTime(0) + std::time::Duration::from_secs(second);
+        let mut entry = Entry::default();
+        entry.lost.push(Loss::between(at(1), at(20), &schedule, Reason::Failed, 1));
+        entry.lost.extend((21..=28).map(|second| Loss::of(at(second), Reason::Failed, 1)));
+
+        for second in [5, 10, 15] {
+            entry.forget_loss(at(second), &schedule);
+        }
+
+        let not_lost: Vec<u64> =
+            (1..=28).filter(|second| entry.loss_of(at(*second)).is_none()).collect();
+        assert_eq!(not_lost, [5, 10, 15]);
+    }
 }

@@ -191,8 +191,7 @@ impl Machine {
             was_uncertain || end.is_late || end.is_unseen || end.reason == Reason::Crashed;
         let error = end.error.as_deref().map(|it| error_text::shortened(it, HISTORY_ERROR_LEN_MAX));
         let loss = Loss { uncertain, error: error.clone(), ..Loss::of(due, reason, self.term) };
-        entry.join_losses(schedule);
-        entry.record_loss(loss.clone());
+        entry.record_loss(loss.clone(), schedule);
         self.losses.push((slot.spec.name.clone(), loss));
 
         self.close_orders(job, lane, reason, error.as_deref());

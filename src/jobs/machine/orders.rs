@@ -239,7 +239,7 @@ impl Machine {
                 && entry.loss_of(due).is_none()
             {
                 let loss = Loss::of(due, Reason::Cancelled, order.term);
-                entry.record_loss(Loss { uncertain: true, ..loss });
+                entry.insert_loss(Loss { uncertain: true, ..loss });
             }
         }
     }

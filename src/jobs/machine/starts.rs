@@ -214,7 +214,7 @@ impl Machine {
 
         let missed =
             Loss { first, count, ..Loss::of(schedule.before(due).max(first), reason, self.term) };
-        entry.record_loss(missed.clone());
+        entry.record_loss(missed.clone(), schedule);
         Some(missed)
     }
 
@@ -236,7 +236,7 @@ impl Machine {
         let missed = Loss::between(first, schedule.before(newest), schedule, reason, self.term);
         entry.missed = entry.missed.saturating_add(missed.count);
         entry.next = Some(newest);
-        entry.record_loss(missed.clone());
+        entry.record_loss(missed.clone(), schedule);
         self.losses.push((slot.spec.name.clone(), missed));
     }
 

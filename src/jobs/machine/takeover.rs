@@ -112,7 +112,7 @@ impl Machine {
         {
             let reason = if entry.due == Some(due) { entry.reason() } else { None };
             let loss = Loss::of(due, reason.unwrap_or(Reason::Unknown), entry.term);
-            entry.record_loss(Loss { uncertain: reason != Some(Reason::Failed), ..loss });
+            entry.insert_loss(Loss { uncertain: reason != Some(Reason::Failed), ..loss });
         }
 
         let is_blocked = entry.unfinished().is_some();
