@@ -1,7 +1,7 @@
 //! `hustings trial` against embedded members. `clients/conformance/test_rollout.py` has processes.
 
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use hustings::Elector;
@@ -143,6 +143,29 @@ mod long {
         deploy(&cluster.members[1], jobs());
 
         cluster.trial("--watch 1s", 1, &["job consumer failed"]);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_fix_passes_although_it_inherits_an_overdue_run() {
+        static RUNS: AtomicU32 = AtomicU32::new(0);
+        let hanging = Job::scheduled("report", "8s", async |_, _| {
+            if RUNS.fetch_add(1, Ordering::Relaxed) > 0 {
+                std::future::pending::<()>().await;
+            }
+            Ok(())
+        });
+        let fixed = Job::scheduled("report", "8s", async |_, _| {
+            sleep(Duration::from_secs(6)).await;
+            Ok(())
+        });
+
+        let timeout = Duration::from_secs(20);
+        let cluster = Cluster::start([consumer(0), hanging.timeout(timeout)]).await;
+        until("a run hangs", || RUNS.load(Ordering::Relaxed) > 1).await;
+        deploy(&cluster.members[1], [consumer(0), fixed.timeout(timeout)]);
+
+        cluster.trial("--watch 1s", 0, &["succeeded: report"]);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

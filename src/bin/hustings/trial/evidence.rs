@@ -61,6 +61,13 @@ pub(super) fn is_of_application(condition: &ConditionStatus) -> bool {
     condition.kind.split('_').any(|word| matches!(word, "work" | "job" | "command"))
 }
 
+/// Whether the condition says that runs are overdue behind the retry of a failed one.
+pub(super) fn awaits_retry(status: &Status, condition: &ConditionStatus) -> bool {
+    let has_failed =
+        |name: &String| active(status).any(|job| job.name == *name && job.failures > 0);
+    condition.kind == "job_overdue" && condition.jobs.iter().any(has_failed)
+}
+
 pub(super) fn describe(condition: &ConditionStatus) -> String {
     format!("{} [{}]", condition.message, condition.kind)
 }

@@ -18,6 +18,8 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 /// A new leader needs a moment to end the conditions that it inherits, and a former one to report
 /// why its work has ended.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
+/// The time that a new leader gets to retry a run that had failed before, with its backoff.
+const RETRY_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) struct GroupTrial {
     began: Instant,
@@ -242,9 +244,11 @@ impl GroupTrial {
     /// Fails at a lasting condition of the application. Returns any other reason not to pass yet.
     fn check_conditions(&mut self) -> Result<Option<String>, Stop> {
         let since = self.blocked_since.take().unwrap_or_else(Instant::now);
-        if let Some(own) =
-            evidence::blocking(&self.status).find(|it| evidence::is_of_application(it))
-        {
+        let may_retry = self.working_since.is_none_or(|since| since.elapsed() < RETRY_WAIT);
+        let own = evidence::blocking(&self.status)
+            .filter(|it| evidence::is_of_application(it))
+            .find(|it| !(may_retry && evidence::awaits_retry(&self.status, it)));
+        if let Some(own) = own {
             if since.elapsed() >= SETTLE_TIME {
                 return Err(Stop::Failed(evidence::describe(own)));
             }
