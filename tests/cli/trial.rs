@@ -248,7 +248,7 @@ mod long {
         trial(&cluster.site.addresses[0], "--watch 5s", 1, &["no other member can run the work"]);
 
         deploy(&cluster.members[1], [consumer(0), good("report", "1s"), good("nightly", RARELY)]);
-        cluster.trial("--watch 1s", 0, &["succeeded: report"]);
+        cluster.trial("--watch 1s", 0, &["succeeded: report", "reported no progress: consumer"]);
 
         let lines = ["job report failed: no such table", "n0 is drained; n1 leads", "undrain"];
         trial(&cluster.site.addresses[0], "--watch 5s", 1, &lines);
@@ -256,10 +256,11 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     #[ignore = "slow: .ci/full runs it"]
-    async fn a_consumer_that_goes_silent_fails_and_one_that_never_begins_does_not_pass() {
+    async fn a_consumer_that_goes_silent_or_never_begins_does_not_pass() {
         let cases = [
             (30, "--watch 8s", 1, "[work_silent]"),
             (0, "--watch 1s --deadline 5s", 2, "job consumer reported progress before"),
+            (0, "--watch 1s --deadline 50s", 1, "n1 is drained; n0 leads"),
         ];
         for (reports, flags, exit, line) in cases {
             let cluster = Cluster::start([consumer(usize::MAX)]).await;

@@ -108,6 +108,22 @@ pub(super) fn awaited_progress(
     })
 }
 
+/// Describes work that reported progress on the former leader (`expected`), and never in this trial.
+/// Its member cannot call it silent, because it knows no pace of that work.
+pub(super) fn missing_progress(
+    status: &Status,
+    expected: &BTreeSet<String>,
+    began: Instant,
+) -> Option<String> {
+    let mut all = progress(status).into_iter();
+    let (name, _) =
+        all.find(|(name, ago_ms)| expected.contains(name) && !is_since(*ago_ms, began))?;
+    Some(format!(
+        "{name} reported progress on the former leader, and none here. If it only starts slowly or \
+         is idle, pass a longer --watch"
+    ))
+}
+
 /// Names the continuous work that has just reported progress.
 pub(super) fn progressing(status: &Status) -> BTreeSet<String> {
     let all = progress(status).into_iter();
@@ -134,7 +150,13 @@ pub(super) fn job_result(status: &Status, job: &JobStatus, began: Instant) -> &'
         None => "not declared by this release, so no longer run",
         Some(own) if is_since(own.succeeded_ago_ms, began) => "succeeded",
         _ if job.paused.is_some() => "not seen to finish (paused)",
-        _ if job.next_due.is_none() && is_running(job) => "kept running",
+        Some(own) if job.next_due.is_none() && is_running(job) => {
+            if is_since(own.progress_ago_ms, began) {
+                "kept running"
+            } else {
+                "kept running, but reported no progress"
+            }
+        }
         _ if is_running(job) => "not seen to finish (still running)",
         _ => "not seen to finish (--run JOB tries one now)",
     }

@@ -20,6 +20,8 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The time that a new leader gets to retry a run that had failed before, with its backoff.
 const RETRY_WAIT: Duration = Duration::from_secs(60);
+/// The time after `--watch` within which continuous work must report its first progress.
+const FIRST_PROGRESS_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) struct GroupTrial {
     began: Instant,
@@ -130,6 +132,13 @@ impl GroupTrial {
                 "it must work for {}",
                 format_duration(arguments.watch)
             )));
+        }
+
+        if watch_end.elapsed() >= FIRST_PROGRESS_WAIT
+            && let Some(cause) =
+                evidence::missing_progress(&self.status, &self.reply.progressing, self.began)
+        {
+            return Err(Stop::Failed(cause));
         }
 
         let awaited = condition
