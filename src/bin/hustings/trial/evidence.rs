@@ -151,7 +151,7 @@ pub(super) fn job_result(status: &Status, job: &JobStatus, began: Instant) -> &'
         Some(own) if is_since(own.succeeded_ago_ms, began) => "succeeded",
         _ if job.paused.is_some() => "not seen to finish (paused)",
         Some(own) if job.next_due.is_none() && is_running(job) => {
-            if is_since(own.progress_ago_ms, began) {
+            if super::older::is_older(status) || is_since(own.progress_ago_ms, began) {
                 "kept running"
             } else {
                 "kept running, but reported no progress"
