@@ -163,7 +163,8 @@ impl Job {
 
     /// Keeps retrying a scheduled run for this long after its first failure, but not past its next
     /// due time. Set it above the longest outage that a run should survive: the three default
-    /// attempts take about 30 s. A run never gets fewer attempts than without this.
+    /// attempts take about 30 s. A run still gets those three. With [`Job::attempts`], it ends at
+    /// whichever limit comes first.
     pub fn retry_for(mut self, window: Duration) -> Job {
         self.retry_for = Some(window);
         self

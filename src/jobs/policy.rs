@@ -10,6 +10,8 @@ pub(super) const ATTEMPTS_DEFAULT: u32 = 3;
 /// Under `retry_for`, a run that kills its process must not do so for hours.
 const CRASHES_MAX: u32 = 3;
 const PLANNED_STOPS_MAX: u32 = 10;
+/// The time before the next due time at which a run under `retry_for` gets its last retry.
+const LAST_RETRY_LEAD: Duration = Duration::from_secs(1);
 
 /// The attempts of one run, and its job's limits.
 #[derive(Debug, Clone, Copy)]
@@ -61,7 +63,14 @@ impl Budget {
 
         // The last retry is at the end of `retry_for`, so that any shorter outage is survived.
         let left = (self.first_failure? + self.retry_for?).since(ended);
-        let backoff = backoff.min(left);
+        let mut backoff = backoff.min(left);
+
+        // If the next due time comes first, the last retry is just before that.
+        let until_last_retry = self.next_due.since(ended + LAST_RETRY_LEAD);
+        if self.has_expired(ended + backoff) && !until_last_retry.is_zero() {
+            backoff = until_last_retry;
+        }
+
         let is_in_time = !left.is_zero() || reason == Reason::PlannedStop;
         (is_in_time && !self.has_expired(ended + backoff)).then_some(backoff)
     }

@@ -90,7 +90,7 @@ async fn a_rare_run_that_an_outage_has_left_on_the_broken_host_is_not_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn retry_for_ends_at_the_next_due_time_and_never_gives_fewer_than_three_attempts() {
-    for (retry_for, attempts) in [(HOUR, 5), (SECOND / 1000, 3)] {
+    for (retry_for, attempts) in [(HOUR, 6), (SECOND / 1000, 3)] {
         let work = Workload::default();
         let jobs = [work.job("job", "1m", SECOND).retry_for(retry_for), relay()];
         let cluster = start(slow_builder(), jobs).await;
@@ -101,6 +101,20 @@ async fn retry_for_ends_at_the_next_due_time_and_never_gives_fewer_than_three_at
         let numbers: Vec<_> = work.attempts("job").iter().map(|attempt| attempt.number).collect();
         assert_eq!(numbers, (1..=attempts).chain([1]).collect::<Vec<_>>());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_for_survives_an_outage_that_ends_shortly_before_the_next_due_time() {
+    let work = Workload::default();
+    let jobs = [work.job("job", "1m", SECOND * 3).retry_for(HOUR), relay()];
+    let cluster = start(slow_builder(), jobs).await;
+    work.cut_database_from(cluster.members());
+    sleep(MINUTE + SECOND * 50).await;
+
+    work.cut_database_from([]);
+    sleep(SECOND * 30).await;
+
+    assert_eq!(work.done("job"), [MINUTE, MINUTE * 2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,6 +7,7 @@ export const PLANNED_STOPS_MAX = 10;
 export const BACKOFF_MIN_MS = 100;
 const FIRST_BACKOFF_MAX_MS = 10_000;
 const BACKOFF_MAX_MS = 300_000;
+const LAST_RETRY_LEAD_MS = 1_000;
 
 export type Reason = "succeeded" | "failed" | "timed_out" | "planned_stop" | "crashed" | "cancelled";
 
@@ -51,6 +52,12 @@ export class Run {
     // The last retry is at the end of `retryFor`, so that any shorter outage is survived.
     const last = this.firstFailure + limits.retry_for_ms;
     this.readyAt = Math.max(Math.min(this.readyAt, last), now);
+
+    // If the next due time comes first, the last retry is just before that.
+    if (this.hasExpired(limits, this.readyAt) && now < this.nextDue - LAST_RETRY_LEAD_MS) {
+      this.readyAt = this.nextDue - LAST_RETRY_LEAD_MS;
+    }
+
     const isInTime = now < last || reason === "planned_stop";
     return isInTime && !this.hasExpired(limits, this.readyAt);
   }

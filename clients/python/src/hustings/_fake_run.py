@@ -13,6 +13,7 @@ PLANNED_STOPS_MAX = 10
 BACKOFF_MIN = 0.1
 FIRST_BACKOFF_MAX = 10.0
 BACKOFF_MAX = 300.0
+LAST_RETRY_LEAD = 1.0
 
 Reason = Literal["succeeded", "failed", "timed_out", "planned_stop", "crashed", "cancelled"]
 FAILURES = ("failed", "timed_out")
@@ -57,6 +58,11 @@ class Run:
         # The last retry is at the end of `retry_for`, so that any shorter outage is survived.
         last = rounded(self.first_failure + job._retry_for_ms / 1000)
         self.ready_at = max(min(self.ready_at, last), now)
+
+        # If the next due time comes first, the last retry is just before that.
+        if self.has_expired(job, self.ready_at) and now < self.next_due - LAST_RETRY_LEAD:
+            self.ready_at = self.next_due - LAST_RETRY_LEAD
+
         is_in_time = now < last or reason == "planned_stop"
         return is_in_time and not self.has_expired(job, self.ready_at)
 
