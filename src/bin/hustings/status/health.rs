@@ -272,8 +272,9 @@ fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
         None => format!("{node} knows no leader in term {term}"),
     };
 
-    // Long after the election, the leader's heartbeats do not reach it, so it is no spare.
-    let own = group.statuses.get(leader.0);
+    // Long after the election, the leader's heartbeats do not reach it, so it is no spare. A node
+    // that is not a member gets none, and never was a spare.
+    let own = group.statuses.get(leader.0).filter(|own| own.member(node).is_some());
     if own.is_some_and(|own| outlasts_lease(own, own.leader_ms.unwrap_or(0))) {
         return Some(Problem::outage("other_leader", Some(node), text).with_remedy(LINK_REMEDY));
     }
