@@ -118,7 +118,8 @@ fn a_layer_whose_provider_is_not_global_keeps_its_spans_below_the_job_and_is_war
             .with(LevelFilter::INFO)
             .init();
         serve_consumer();
-        return eprintln!("parent {:?}", exported.named("item")[0].parent_span_id.to_bytes());
+        tracing::info!("parent {:?}", exported.named("item")[0].parent_span_id.to_bytes());
+        return;
     }
 
     let (receiver, log) = run_child();
