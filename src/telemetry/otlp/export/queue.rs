@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn a_frequent_job_evicts_neither_an_election_nor_a_lost_run() {
         let mut queue = Queue::default();
-        let names = ["raft.election.won", "raft.job.lost"].into_iter().chain(["raft.job"; 8]);
+        let names = ["raft.vote", "raft.job.lost"].into_iter().chain(["raft.job"; 8]);
         let lost: Vec<_> = names.flat_map(|name| queue.push(0, large(name))).collect();
         assert_eq!(lost.iter().map(|(_, span)| &*span.name).collect::<Vec<_>>(), ["raft.job"; 2]);
     }
