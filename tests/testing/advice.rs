@@ -69,6 +69,32 @@ async fn late_replies_call_for_a_longer_heartbeat_only_without_a_stall() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn too_far_lasts_while_the_network_is_slow_and_ends_once_a_leader_lasts() {
+    let journals = tempfile::tempdir().expect("a directory");
+    let cluster = start(None, journals.path()).await;
+    let reporting_members = || {
+        let conditions =
+            cluster.members().into_iter().flat_map(|it| cluster.elector(&it).conditions());
+        conditions.filter(|condition| condition.kind.code() == "too_far").count()
+    };
+
+    // A member that follows the new leader before its own next pre-vote measures nothing more.
+    // Whether one does depends on the moment of the recovery.
+    for round in 0..10 {
+        cluster.network().shape_all(|link| link.delay = 100 * MS..101 * MS);
+        sleep(10 * SECOND).await;
+        for _ in 0..50 + round {
+            assert_eq!(reporting_members(), 3, "round {round}");
+            sleep(70 * MS).await;
+        }
+
+        cluster.network().shape_all(|link| link.delay = MS..2 * MS);
+        sleep(4 * SECOND).await;
+        assert_eq!(reporting_members(), 0, "round {round}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_long_partition_is_no_reason_for_a_long_tolerance() {
     let journals = tempfile::tempdir().expect("a directory");
     let cluster = start(None, journals.path()).await;

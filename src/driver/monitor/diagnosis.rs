@@ -212,6 +212,10 @@ impl Diagnosis {
         self.is_stale = true;
     }
 
+    pub(crate) fn leader_stable_at(&self, node: &Node) -> Time {
+        self.symptoms.leader_stable_at(node)
+    }
+
     pub(crate) fn has_slow_disk(&self, node: &Node) -> bool {
         self.symptoms.has_slow_disk(node)
     }
@@ -339,7 +343,8 @@ impl Diagnosis {
         }
         let reports = self.conditions.update(now, node.identity(), findings);
 
-        let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
+        let distance_expires_at = peers.distance_expires_at(self.leader_stable_at(node));
+        let expires_at = self.anomalies.expires_at().min(distance_expires_at);
         self.next_at = self.conditions.next_at().min(expires_at).min(self.silence.next_at(now));
         reports
     }

@@ -42,6 +42,11 @@ impl Distance {
         let permitted = self.permitted;
         (round_trip > permitted).then_some(PeerCause::Far { round_trip, permitted })
     }
+
+    /// A follower sends no pre-votes, so only a stable leader shows it that the delay is over.
+    fn expires_at(&self, leader_stable_at: Time) -> Time {
+        (self.measured_at + DISTANCE_TTL).min(leader_stable_at)
+    }
 }
 
 impl Peer {
@@ -120,9 +125,9 @@ impl Peers {
         self.contact_changed |= distance.far_cause().is_some() != was_far;
     }
 
-    pub(crate) fn expire_distances(&mut self, now: Time) {
+    pub(crate) fn expire_distances(&mut self, now: Time, leader_stable_at: Time) {
         for contact in self.rows.iter_mut().filter_map(|peer| peer.contact.as_mut()) {
-            contact.distance.take_if(|distance| now >= distance.measured_at + DISTANCE_TTL);
+            contact.distance.take_if(|distance| now >= distance.expires_at(leader_stable_at));
         }
     }
 
@@ -132,10 +137,10 @@ impl Peers {
     }
 
     /// When the next excessive distance expires.
-    pub(crate) fn distance_expires_at(&self) -> Time {
+    pub(crate) fn distance_expires_at(&self, leader_stable_at: Time) -> Time {
         let distances = self.rows.iter().filter_map(|peer| peer.contact.as_ref()?.distance);
         let far = distances.filter(|distance| distance.far_cause().is_some());
-        far.map(|distance| distance.measured_at + DISTANCE_TTL).min().unwrap_or(Time::NEVER)
+        far.map(|distance| distance.expires_at(leader_stable_at)).min().unwrap_or(Time::NEVER)
     }
 
     /// Returns the members that are too far away, if the others are not a quorum.

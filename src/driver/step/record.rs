@@ -164,7 +164,7 @@ impl GroupMut<'_> {
         diagnosis.record_work(now, heartbeats.gauges().running_work());
 
         if diagnosis.is_due(now) {
-            peers.expire_distances(now);
+            peers.expire_distances(now, diagnosis.leader_stable_at(node));
             members.set_fallback_status(diagnosis.jobs_status_text());
         }
         diagnosis.update_conditions(now, node, peers, idle_reason)

@@ -18,10 +18,13 @@ use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
 use crate::observer::{ApplicationFault, WorkFailure};
-use crate::types::{NodeId, Time};
+use crate::types::{NodeId, Term, Time};
 
 /// For this long after a stall of this process, late replies are put down to a busy host.
 const STALL_MEMORY: Duration = Duration::from_secs(60);
+
+/// A leader is stable after this time at the earliest, since it may renew a few leases by luck.
+const STABLE_LEADER_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Symptoms {
@@ -38,6 +41,8 @@ pub(super) struct Symptoms {
     /// A call to the storage has not returned within this time, and still runs.
     hang: Option<Duration>,
     leaderless_since: Option<Time>,
+    /// The term of the known leader, and since when this node has known it.
+    leader_since: Option<(Term, Time)>,
     /// Since when this node has led without running work, and why.
     idle: Option<(Time, NoWork)>,
     work_stalled_since: Option<Time>,
@@ -83,7 +88,10 @@ impl Symptoms {
             self.disk_admission_impossible = false;
             self.campaigns = 0;
             self.leaderless_since = None;
+            self.leader_since.take_if(|(term, _)| *term != node.term());
+            self.leader_since.get_or_insert((node.term(), now));
         } else {
+            self.leader_since = None;
             self.leaderless_since.get_or_insert(now);
         }
 
@@ -91,6 +99,12 @@ impl Symptoms {
         if is_listed(node) && node.leader().is_some() {
             self.is_rejected = false;
         }
+    }
+
+    /// Returns when the known leader will have lasted so long that it must have renewed its lease.
+    pub(super) fn leader_stable_at(&self, node: &Node) -> Time {
+        let needed = (node.timing().election_timeout_max * 3).max(STABLE_LEADER_MIN);
+        self.leader_since.map_or(Time::NEVER, |(_, since)| since + needed)
     }
 
     /// Records a hung disk, or the duration of the periodic check in `driver/disk_check.rs`.
