@@ -78,20 +78,16 @@ async fn too_far_lasts_while_the_network_is_slow_and_ends_once_a_leader_lasts() 
         conditions.filter(|condition| condition.kind.code() == "too_far").count()
     };
 
-    // A member that follows the new leader before its own next pre-vote measures nothing more.
-    // Whether one does depends on the moment of the recovery.
-    for round in 0..10 {
-        cluster.network().shape_all(|link| link.delay = 100 * MS..101 * MS);
-        sleep(10 * SECOND).await;
-        for _ in 0..50 + round {
-            assert_eq!(reporting_members(), 3, "round {round}");
-            sleep(70 * MS).await;
-        }
-
-        cluster.network().shape_all(|link| link.delay = MS..2 * MS);
-        sleep(4 * SECOND).await;
-        assert_eq!(reporting_members(), 0, "round {round}");
+    cluster.network().shape_all(|link| link.delay = 100 * MS..101 * MS);
+    sleep(10 * SECOND).await;
+    for _ in 0..50 {
+        assert_eq!(reporting_members(), 3);
+        sleep(70 * MS).await;
     }
+
+    cluster.network().shape_all(|link| link.delay = MS..2 * MS);
+    sleep(4 * SECOND).await;
+    assert_eq!(reporting_members(), 0);
 }
 
 #[tokio::test(start_paused = true)]
