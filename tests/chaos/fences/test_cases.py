@@ -126,6 +126,22 @@ def test_a_successor_ends_frozen_writers_and_those_in_the_queue(db, start, drive
     assert db.query(TOKENS) == [2]
 
 
+def test_a_successor_gets_past_a_stream_of_short_blocks_of_a_former_leader(db, start, driver):
+    old, new = entered(start(driver, 1)), start(driver, 2)
+    calls = [old.write(1.0, shared=True).inside()]
+
+    # The blocks overlap, and none lasts for the grace period of 2 s.
+    entry = new.enter(wait_max=4)
+    while entry.states.empty():
+        calls.append(old.write(1.0, shared=True))
+        time.sleep(0.2)
+
+    assert entry.result() == "done"
+    at_entry = db.query(TOKENS)
+    assert [call.result() for call in calls].count("done") <= len(at_entry)
+    assert db.query(TOKENS) == at_entry
+
+
 def test_the_released_client_and_this_one_end_each_others_frozen_sessions(db, start, driver):
     for token, name in enumerate([RELEASED, driver, RELEASED], 1):
         writer = entered(start(name, token))

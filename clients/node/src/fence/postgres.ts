@@ -44,7 +44,8 @@ BEGIN
   FOREACH wanted IN ARRAY CASE WHEN {is_deferred} THEN ARRAY[~key] ELSE ARRAY[~key, key] END LOOP
     WHILE NOT pg_try_advisory_xact_lock{lock_suffix}(wanted) LOOP
       PERFORM pg_stat_clear_snapshot();
-      SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
+      SELECT count(CASE WHEN xact_start < clock_timestamp() - interval '{grace_ms}ms'
+        OR statement_timestamp() < clock_timestamp() - 2 * interval '{grace_ms}ms' THEN pg_terminate_backend(pid) ELSE false END)
       INTO formers FROM pg_stat_activity
       WHERE datname = current_database() AND xact_start IS NOT NULL AND pid <> pg_backend_pid() AND pid IN (
         SELECT pid FROM pg_locks, LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # wanted AS held) AS decoded
