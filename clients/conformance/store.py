@@ -2,6 +2,7 @@
 
 import contextlib
 import queue
+import socket
 import sqlite3
 import threading
 
@@ -30,7 +31,9 @@ class Store:
         self.drivers, self.holder, self.writes = {}, None, 0
         self._control = lab.control
         self._control.settimeout(None)
-        threading.Thread(target=self._accept, daemon=True).start()
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
+        lab.callback(self._stop_accepting)
 
     def order(self, command, argument=None):
         """Has the holder run a command between its next confirmation and its next write."""
@@ -47,6 +50,12 @@ class Store:
             while True:
                 connection, _ = self._control.accept()
                 threading.Thread(target=self._serve, args=[connection], daemon=True).start()
+
+    def _stop_accepting(self):
+        # Closing the socket does not end `accept`. A signal would restart the call on the next
+        # lab's socket, which gets the same descriptor, and it would take one of that lab's drivers.
+        self._control.shutdown(socket.SHUT_RDWR)
+        self._acceptor.join()
 
     def _serve(self, connection):
         # A driver may be killed at any point, even before it has said `ready`.
