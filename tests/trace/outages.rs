@@ -69,6 +69,13 @@ fn nothing_is_named_that_did_not_happen() {
     }
 }
 
+/// The links of `a` lost packets for 15 s. One of the breaks, seen alone, looks like a one-way cut.
+#[test]
+fn the_breaks_of_a_lossy_link_are_one_fault_even_if_the_cause_is_unknown() {
+    let (_, review) = whole("lossy_leader.journal");
+    assert_eq!(findings(&review), ["unknown a", "flapping_link a"], "{review}");
+}
+
 /// The work wrote rows for half of the time.
 #[test]
 fn attempts_that_time_out_do_not_count_as_availability() {

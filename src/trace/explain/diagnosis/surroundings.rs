@@ -86,42 +86,21 @@ impl Verdict {
         }
     }
 
-    /// If a cause is a cut, and `REPEATED` or more cuts share a member, replaces them with one
-    /// flapping link.
+    /// Reports the repeated breaks of a link as one fault, whether or not that is the cause.
     fn join_cuts(&mut self, members: &Members) {
-        let Some(first) = self.causes.iter_mut().find(|fault| is_cut(fault)) else { return };
-        let mut common = first.members.clone();
-        // An election and a member's report may show the same break, so breaks within one election
-        // timeout count once.
-        let mut breaks = vec![first.at];
-        let timeout = members.timeout(first.at);
-        for other in self.others.iter().filter(|other| is_cut(other)) {
-            // A member that resumes from a stall during a cut reads old heartbeats, and then loses
-            // its leader once more. That is no new break.
-            let has_woken = other
-                .members
-                .iter()
-                .any(|node| !members.stalls(node, other.at.before(timeout), other.at).is_empty());
-            if !has_woken && common.iter().any(|node| other.members.contains(node)) {
-                common.retain(|node| other.members.contains(node));
-                breaks.push(other.at);
-            }
-        }
-        breaks.sort();
-        breaks.dedup_by(|next, last| next.since(*last) <= timeout);
-        let count = breaks.len();
-
-        // `common` now has the members that every break affected.
-        if count >= REPEATED {
-            let sign = Sign::Flapped { nodes: common.clone(), count };
-            *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
-            let shares_member = |it: &Fault| common.iter().any(|node| it.members.contains(node));
-            self.others.retain(|other| !(is_cut(other) && shares_member(other)));
+        if let Some(first) = self.causes.iter_mut().find(|fault| is_cut(fault)) {
+            join_breaks(first, &mut self.others, members);
+            return;
         }
 
-        // A link that flaps accounts for the brief losses of contact around it.
-        if first.cause == Cause::FlappingLink {
-            self.others.retain(|other| !other.candidates().contains(&Cause::FlappingLink));
+        // Other faults can divide one long cut into several episodes. So the breaks around another
+        // cause are joined only if something else points to a flapping link too.
+        let may_flap = self.causes.iter().any(|it| it.candidates().contains(&Cause::FlappingLink));
+        let is_break = |it: &Fault| it.cause == Cause::FlappingLink || (may_flap && is_cut(it));
+        if let Some(at) = self.others.iter().position(is_break) {
+            let mut first = self.others.remove(at);
+            join_breaks(&mut first, &mut self.others, members);
+            self.others.insert(at.min(self.others.len()), first);
         }
     }
 
@@ -154,6 +133,44 @@ impl Verdict {
         if !episode.is_over && history.reports(kind, episode.from, episode.until).next().is_some() {
             self.causes[0].remedy = Remedy::Of(kind, Vec::new());
         }
+    }
+}
+
+/// If `REPEATED` or more cuts share a member with the cut `first`, turns it into a flapping link
+/// and removes the rest from `others`.
+fn join_breaks(first: &mut Fault, others: &mut Vec<Fault>, members: &Members) {
+    let mut common = first.members.clone();
+    // An election and a member's report may show the same break, so breaks within one election
+    // timeout count once.
+    let mut breaks = vec![first.at];
+    let timeout = members.timeout(first.at);
+    for other in others.iter().filter(|other| is_cut(other)) {
+        // A member that resumes from a stall during a cut reads old heartbeats, and then loses
+        // its leader once more. That is no new break.
+        let has_woken = other
+            .members
+            .iter()
+            .any(|node| !members.stalls(node, other.at.before(timeout), other.at).is_empty());
+        if !has_woken && common.iter().any(|node| other.members.contains(node)) {
+            common.retain(|node| other.members.contains(node));
+            breaks.push(other.at);
+        }
+    }
+    breaks.sort();
+    breaks.dedup_by(|next, last| next.since(*last) <= timeout);
+    let count = breaks.len();
+
+    // `common` now has the members that every break affected.
+    if count >= REPEATED {
+        let sign = Sign::Flapped { nodes: common.clone(), count };
+        *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
+        let shares_member = |it: &Fault| common.iter().any(|node| it.members.contains(node));
+        others.retain(|other| !(is_cut(other) && shares_member(other)));
+    }
+
+    // A link that flaps accounts for the brief losses of contact around it.
+    if first.cause == Cause::FlappingLink {
+        others.retain(|other| !other.candidates().contains(&Cause::FlappingLink));
     }
 }
 
