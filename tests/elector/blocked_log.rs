@@ -11,7 +11,7 @@ use hustings::types::TraceContext;
 
 use crate::support::brake::Brake;
 use crate::support::cluster::Cluster;
-use crate::support::electors::{calm, first_to_lead, request};
+use crate::support::electors::{first_to_lead, request, steady};
 use crate::support::log::Buffer;
 use crate::support::waiting::{PATIENCE, until_told};
 use crate::support::{ports, process};
@@ -30,7 +30,8 @@ async fn a_blocked_log_does_not_end_the_lease() {
         return;
     }
     let brake = blockable_log();
-    let traced = |_, builder: ElectorBuilder| builder.telemetry(Spans::new()).insecure();
+    let traced =
+        |_, builder: ElectorBuilder| builder.timing(steady()).telemetry(Spans::new()).insecure();
     let cluster = Cluster::start_in_real_time(&MemoryNetwork::new(1), 3, traced).await;
     let (at, lead) = first_to_lead(&cluster.electors).await;
     brake.set(true);
@@ -41,7 +42,7 @@ async fn a_blocked_log_does_not_end_the_lease() {
         brake.is_blocking()
     })
     .await;
-    let lost = tokio::time::timeout(calm().promise * 5, lead.lost()).await;
+    let lost = tokio::time::timeout(steady().promise * 3, lead.lost()).await;
     assert!(lost.is_err() && lead.is_valid(), "{lost:?}");
     brake.set(false);
     drop(lead);
