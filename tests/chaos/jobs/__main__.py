@@ -143,6 +143,7 @@ def cause_faults(nemesis: Nemesis, faults: list[str]) -> None:
             nemesis.await_successes()
             for fault in faults:
                 nemesis.cause(fault)
+            nemesis.aim_at_missed_windows()
             nemesis.await_successes()
         finally:
             nemesis.finished.set()

@@ -27,6 +27,7 @@ GLOBAL = [
 BREAKING = ["fail", "die"]
 # With a pause of the followers below the tolerance of 2 s, the leader keeps its lease.
 AIM_TIMEOUT = 1
+EXTRA_KILLS_MAX = 3
 
 
 class Nemesis:
@@ -196,6 +197,13 @@ class Nemesis:
 
     def after_outcome(self, job: Job) -> None:
         self.kill_after(job, self.block_outcome(job))
+
+    def aim_at_missed_windows(self) -> None:
+        """Adds kills for each window that was aimed at and not hit. All kills are judged."""
+        aimed = {fault.name for fault in self.faults}
+        for window in WINDOWS * EXTRA_KILLS_MAX:
+            if window in aimed and not self.windows[window]:
+                self.cause(window)
 
     def block_start(self, job: Job) -> Entry:
         """Freezes the followers just before a due time. Returns the leader's proposal."""
