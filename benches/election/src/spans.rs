@@ -54,7 +54,8 @@ impl Collector {
     }
 
     /// Prints each phase's duration, and the share of the failover that the phases cover. A
-    /// failover lasts from the signal until the new leader is exclusive.
+    /// failover lasts from the signal until the new leader is exclusive. With `elected` a trial
+    /// can end before that, and its failover then lasts until the work starts.
     ///
     /// # Errors
     /// None of these elections has arrived.
@@ -107,7 +108,8 @@ struct Failover<'a> {
 impl Failover<'_> {
     fn of<'a>(trial: &Trial, spans: &'a [Span]) -> Option<Failover<'a>> {
         let signal = nanos(trial.began.wall.duration_since(SystemTime::UNIX_EPOCH).ok()?);
-        let length = nanos(trial.until(Report::IsExclusive)?);
+        let end = trial.until(Report::IsExclusive).or_else(|| trial.until(Report::Wrote));
+        let length = nanos(end?);
         let offset = |time: u64| time.saturating_sub(signal).min(length);
         let interval =
             |span: &Span| offset(span.start_time_unix_nano)..offset(span.end_time_unix_nano);
