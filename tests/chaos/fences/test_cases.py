@@ -6,9 +6,10 @@ import time
 
 import pytest
 from database import PROXIED, Proxy, wait_until
-from writer import HERE, RELEASED, RUST, Writer
+from writer import HERE, RELEASE_0_1_2, RELEASES, RUST, Writer
 
 each_mode = pytest.mark.parametrize("shared", [False, True], ids=["exclusive", "shared"])
+each_release = pytest.mark.parametrize("release", RELEASES)
 TOKENS = "SELECT token FROM writes ORDER BY 1"
 WAITERS = "SELECT pid FROM pg_locks WHERE NOT granted"
 INCREMENT = "UPDATE counter SET number = number + 1"
@@ -142,8 +143,9 @@ def test_a_successor_gets_past_a_stream_of_short_blocks_of_a_former_leader(db, s
     assert db.query(TOKENS) == at_entry
 
 
-def test_the_released_client_and_this_one_end_each_others_frozen_sessions(db, start, driver):
-    for token, name in enumerate([RELEASED, driver, RELEASED], 1):
+@each_release
+def test_a_released_client_and_this_one_end_each_others_frozen_sessions(db, start, driver, release):
+    for token, name in enumerate([release, driver, release], 1):
         writer = entered(start(name, token))
         writer.write("hold", **PATIENT).inside()
         writer.freeze()
@@ -151,8 +153,8 @@ def test_the_released_client_and_this_one_end_each_others_frozen_sessions(db, st
     assert db.query("SELECT newest FROM raft_fence") == [3]
 
 
-def test_a_released_successor_gets_past_forty_frozen_shared_writers(db, start, driver):
-    old, new = entered(start(driver, 1)), start(RELEASED, 2)
+def test_a_successor_of_0_1_2_gets_past_forty_frozen_shared_writers(db, start, driver):
+    old, new = entered(start(driver, 1)), start(RELEASE_0_1_2, 2)
     # Only Rust's writers hold a lock that it waits for, until their idle limit.
     limits = {} if driver in RUST else PATIENT
     stall = ["stall"] if driver == "asyncpg" else []
@@ -235,8 +237,8 @@ def test_the_manual_shows_the_rust_functions_that_run_here():
         assert function.replace("\n", "\n    ") in source
 
 
-def test_a_released_successor_gets_past_a_frozen_queue(db, start, driver):
-    old, new = entered(start(driver, 1)), start(RELEASED, 2)
+def test_a_successor_of_0_1_2_gets_past_a_frozen_queue(db, start, driver):
+    old, new = entered(start(driver, 1)), start(RELEASE_0_1_2, 2)
     for _ in range(10):
         old.write("hold")
     wait_until("all but one wait", lambda: len(db.query(WAITERS)) == 9)
@@ -245,8 +247,8 @@ def test_a_released_successor_gets_past_a_frozen_queue(db, start, driver):
     assert entered(new).write().result() == "done"
 
 
-def test_a_released_successor_gets_past_joined_blocks_that_freeze_at_their_end(db, start):
-    old, new = entered(start("asyncpg", 1)), start(RELEASED, 2)
+def test_a_successor_of_0_1_2_gets_past_joined_blocks_that_freeze_at_their_end(db, start):
+    old, new = entered(start("asyncpg", 1)), start(RELEASE_0_1_2, 2)
     calls = [old.write(number / 500, shared=True, before="SELECT 1") for number in range(40)]
     calls[15].result()
     old.freeze()

@@ -33,8 +33,8 @@ from database import PATIENCE
 HERE = Path(__file__).parent
 RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
-# The Python package of the last release, with psycopg.
-RELEASED = "released"
+# The Python packages of these releases, with psycopg. That of 0.1.2 has no shared mode.
+RELEASE_0_1_2, RELEASE_0_1_3 = RELEASES = ["9e17abca", "b3f4994c"]
 
 
 class Call:
@@ -60,7 +60,8 @@ class Writer:
         self._calls: dict[int, Call] = {}
         self._log = tempfile.TemporaryFile("a+")  # noqa: SIM115 - `close` closes it
 
-        root = Path(os.environ["RELEASED_CHECKOUT"]) if driver == RELEASED else HERE.parents[2]
+        is_released = driver in RELEASES
+        root = Path(os.environ["RELEASED_CHECKOUTS"], driver) if is_released else HERE.parents[2]
         self._process: Any = subprocess.Popen(
             [*_program(driver), driver, url, str(token)],
             stdin=subprocess.PIPE,
