@@ -49,6 +49,21 @@ async def test_only_the_newest_leader_of_the_group_writes(store, db):
     assert store.committed("SELECT group_key FROM raft_fence_group") == [GROUP_KEY]
 
 
+@pytest.mark.parametrize("driver", ["sqlite3", "psycopg"])
+def test_the_tables_of_a_release_keep_their_token_and_group(driver, request):
+    store = Store(driver, request)
+    for statement in (ROOT / "tests/storage/formats/fence-tables/tables.sql").read_text().split(";"):
+        if "raft_fence" in statement:
+            store.run(statement)
+
+    for lead, cause in [(leader(4), "a newer leader"), (leader(6, "search"), "another cluster")]:
+        with pytest.raises(fence.FenceRefused, match=cause):
+            store.enter(lead)
+
+    store.enter(leader(6))
+    assert store.committed("SELECT newest FROM raft_fence") == [6]
+
+
 @each_postgres_driver
 async def test_a_successor_ends_the_stalled_transaction_of_a_former_leader(store, db):
     import psycopg

@@ -1,0 +1,7 @@
+BEGIN TRANSACTION;
+CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL);
+INSERT INTO "raft_fence" VALUES('orders',5);
+CREATE TABLE raft_fence_group
+(resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL);
+INSERT INTO "raft_fence_group" VALUES('orders',4287676800676651889);
+COMMIT;
