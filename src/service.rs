@@ -237,7 +237,10 @@ where
     let ended = run_with_retries(&elector, without_panics, &WorkEnd::FinishedUntilNextTerm).await;
     if let Err(LeadError::Work(error)) = ended {
         let _ = gave_up.send(error);
-        tracing::error!("the work gave up: this member only votes until you restart it");
+        tracing::error!(
+            target: "hustings::service",
+            "the work gave up: this member only votes until you restart it"
+        );
     }
 }
 

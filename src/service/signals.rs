@@ -40,7 +40,9 @@ impl Signals {
             _ = self.interrupt.recv() => true,
         };
         let _ = stop.send(if was_interrupted { SIGINT } else { SIGTERM });
-        crate::logging::defer(|| tracing::info!("shutting down once the work has ended"));
+        crate::logging::defer(|| {
+            tracing::info!(target: "hustings::service::signals", "shutting down once the work has ended");
+        });
 
         if !was_interrupted {
             self.interrupt.recv().await;

@@ -1,6 +1,7 @@
 //! Lints for the source tree: layering, purity, sizes and paths. Each has a test that makes it fail.
 
 mod documents;
+mod log_targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

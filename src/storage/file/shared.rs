@@ -101,14 +101,14 @@ impl<F: BlockFile> SharedFile<F> {
         let (NewestLog { at, head, log, other }, states) = self.read(&mut file)?;
         let path = self.path.display();
         if let OtherSlot::Unreadable(fault) = &other {
-            tracing::warn!(file = %path, slot = 1 - at, fault, "one copy in the state file is unreadable: using the other copy");
+            tracing::warn!(target: "hustings::storage::file::shared", file = %path, slot = 1 - at, fault, "one copy in the state file is unreadable: using the other copy");
         }
         match other {
             OtherSlot::Copy => {}
             OtherSlot::Older | OtherSlot::Unreadable(_) => self.uncopied = log,
             // The log was pieced together from both slots, so neither may be overwritten.
             OtherSlot::HoldsPrefix => {
-                tracing::warn!(file = %path, slot = at, "one copy in the state file is damaged: recovered from the other copy");
+                tracing::warn!(target: "hustings::storage::file::shared", file = %path, slot = at, "one copy in the state file is damaged: recovered from the other copy");
                 self.require_new_file();
             }
         }

@@ -476,7 +476,7 @@ impl<F: BlockFile> OwnFile<F> {
         let Newest { at, slot, copied, fault } = slot::newest(&path, owner, slots)?;
         if let Some(fault) = fault {
             let bad = 1 - at;
-            tracing::warn!(file = %path.display(), slot = bad, fault, "one copy in the state file is unreadable: using the other copy");
+            tracing::warn!(target: "hustings::storage::file::store", file = %path.display(), slot = bad, fault, "one copy in the state file is unreadable: using the other copy");
         }
         let uncopied = (!copied).then(|| slot::encode(owner, slot.sequence, &slot.state));
         let Slot { sequence, state, .. } = slot;
