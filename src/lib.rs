@@ -118,55 +118,48 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-// Layer 1: data types.
-mod codes;
-mod conditions;
-pub mod config;
-pub mod event;
-pub mod message;
-#[doc(hidden)]
-pub mod promise;
-pub mod quorum;
-pub mod record;
-#[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "such a build has no spans"))]
-mod reports;
-pub mod types;
-// Layer 2: core.
-pub mod node;
-// Layer 3: I/O. The layers below do no I/O and read no clock.
-pub mod clock;
-#[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]
-mod job_table;
-#[doc(hidden)]
-pub mod logging;
-pub mod observer;
-pub mod status;
-pub mod storage;
-pub mod transport;
-pub mod wire;
-// Layer 4: driver and telemetry.
-mod deprecated;
-pub mod driver;
+// The folders, in order: each imports only from those before it. `bin`, the CLI, is the last.
+mod raft;
+
+mod host;
+
+mod observe;
+
+mod net;
+
 #[cfg(feature = "telemetry")]
 pub mod telemetry;
-// Layer 5: elector.
-pub mod elector;
-// Layer 6: extensions.
+
+mod member;
+
+mod app;
+
+mod tools;
+
+// The public modules. Their paths do not name the folder.
 #[cfg(feature = "agent")]
-pub mod agent;
+pub use app::agent;
 #[cfg(feature = "jobs")]
-pub mod jobs;
-pub mod settings;
-#[cfg(feature = "sim")]
-pub mod sim;
+pub use app::jobs;
+pub use app::settings;
 #[cfg(feature = "testing")]
-pub mod testing;
-// Layer 7: entry points. The other is the CLI, `bin/hustings`.
-#[cfg(feature = "service")]
-mod service;
-// The offline checker, which imports only tables of names.
+pub use app::testing;
+#[doc(hidden)]
+pub use host::logging;
+pub use host::{clock, storage};
+pub use member::{driver, elector};
+pub use net::{transport, wire};
+pub use observe::{observer, status};
+#[doc(hidden)]
+pub use raft::promise;
+pub use raft::{config, event, message, node, quorum, record, types};
+#[cfg(feature = "sim")]
+pub use tools::sim;
 #[cfg(feature = "trace")]
-pub mod trace;
+pub use tools::trace;
+
+use observe::{conditions, job_table, reports};
+use raft::codes;
 
 /// Private code that benchmarks and fuzz targets call. Not part of the API.
 #[cfg(feature = "_internals")]
@@ -181,14 +174,14 @@ pub mod internals {
 #[cfg(doc)]
 pub mod guide;
 
+#[cfg(feature = "service")]
+pub use app::service::Service;
 pub use config::Timing;
 pub use elector::{
     BoxError, Elector, ElectorBuilder, Fence, FenceError, FencedResource, GiveUp, Health,
     LeadError, Leader, Leadership, LossCause, MembershipError, ProclaimError, Readiness,
     ResignError, StartError, StartWhen, StatusError, TransferError, View,
 };
-#[cfg(feature = "service")]
-pub use service::Service;
 pub use settings::Settings;
 pub use types::{NodeId, Term};
 

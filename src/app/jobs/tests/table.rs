@@ -1,0 +1,210 @@
+//! Tests the job table, the jobs' replicated state: across releases, and at its size limit.
+//!
+//! `Leaders` (`jobs/tests.rs`) simulates successive leaders that share only the `committed` table.
+//! `elect` begins a term with a `Plan`, the jobs that a release declares. `start` starts the due
+//! attempts. `run(count, step)` advances the clock `count` times, lets each run succeed, and
+//! returns the due times. A job is `excluded` if the table has no room for it.
+
+use super::*;
+use crate::job_table::Unreadable;
+use crate::types::TraceContext;
+
+/// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
+fn many(prefix: &str, count: usize) -> Plan {
+    let mut plan = Plan::default();
+    for number in 0..count {
+        plan.add(&format!("{prefix}{number:03}"), Some("1m"), None, Some(1)).unwrap();
+    }
+    plan
+}
+
+#[test]
+fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
+    let (old, new) = (plan(&[("a", "1h")]), plan(&[("b", "1m"), ("a", "1h")]));
+    let mut leaders = Leaders::new(&new);
+    leaders.advance(MINUTE);
+    let interrupted = leaders.start().remove(0);
+    leaders.committed.unknown.insert("later".into(), 1.into());
+    leaders.committed.jobs.get_mut("a").unwrap().unknown.insert("later".into(), 2.into());
+
+    leaders.elect(&old);
+    assert_eq!(leaders.run(30, DAY).len(), 30);
+    leaders.elect(&new);
+
+    let retry = leaders.start().remove(0);
+    assert_eq!((retry.due, retry.attempt), (interrupted.due, 2));
+    assert_eq!(leaders.committed.unknown["later"], 1);
+    assert_eq!(leaders.committed.jobs["a"].unknown["later"], 2);
+}
+
+#[test]
+fn a_changed_schedule_begins_at_its_next_due_time() {
+    let mut leaders = Leaders::new(&plan(&[("a", "0 2 * * *")]));
+    leaders.run(12, HOUR);
+
+    leaders.elect(&plan(&[("a", "0 4 * * *")]));
+
+    assert_eq!(leaders.run(24, HOUR), [at("2026-01-02T04:00:00Z")]);
+}
+
+#[test]
+fn a_full_table_evicts_only_jobs_that_are_undeclared_for_a_week() {
+    let mut leaders = Leaders::new(&many("first-", 128));
+    leaders.elect(&many("second-", 128));
+    assert!(leaders.machine.excluded().is_empty());
+
+    leaders.advance(DAY * 6);
+    leaders.elect(&many("third-", 128));
+    assert!(leaders.machine.excluded().len() > 120);
+
+    leaders.advance(DAY);
+    leaders.elect(&many("third-", 128));
+    assert!(leaders.machine.excluded().is_empty());
+    assert_eq!(
+        leaders.committed.jobs.keys().filter(|name| name.starts_with("second")).count(),
+        128
+    );
+}
+
+#[test]
+fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.term = 1_000_000;
+    for prefix in ["a".repeat(61), "b".repeat(61)] {
+        leaders.elect(&many(&prefix, 128));
+        for _ in 0..4 {
+            leaders.advance(DAY);
+            for Start { job, .. } in leaders.start() {
+                let span = TraceContext { trace_id: 1, span_id: 1, flags: 1 };
+                leaders.machine.set_span(job, span);
+                let error = Some("\u{1}".repeat(256));
+                let end = End { error, ..end(Outcome::Interrupted) };
+                leaders.machine.end(job, end, leaders.now);
+            }
+            leaders.commit();
+        }
+    }
+
+    assert!(leaders.committed.jobs.len() > 200);
+    assert!(leaders.committed.jobs.values().all(|job| job.gave_up.is_some()));
+}
+
+#[test]
+fn decoding_distinguishes_foreign_newer_and_damaged_values() {
+    assert_eq!(Table::decode(b"{}"), Err(Unreadable::Foreign(2)));
+    assert_eq!(Table::decode(br#"{"hustings_jobs":2,"jobs":7}"#), Err(Unreadable::Version(2)));
+    assert!(matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_))));
+}
+
+#[test]
+fn version_1_opens_whole_and_its_interrupted_run_is_retried() {
+    assert_opens_and_retries(include_bytes!(
+        "../../../../tests/storage/formats/jobs-v1/table.json"
+    ));
+}
+
+#[test]
+fn version_1_with_missed_runs_and_an_undeclared_job_opens_whole() {
+    let stored = include_bytes!("../../../../tests/storage/formats/jobs-v1-restarted/table.json");
+    assert_opens_and_retries(stored);
+}
+
+#[test]
+fn version_1_with_orders_opens_whole_and_they_still_apply() {
+    let stored = include_bytes!("../../../../tests/storage/formats/jobs-v1-orders/table.json");
+    let mut table = Table::decode(stored).unwrap();
+    assert_eq!(table.encode(), stored[..]);
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.now.wall = table.jobs["report"].at.unwrap() + MINUTE;
+    leaders.term = 2;
+    leaders.committed = table;
+    leaders.elect(&plan(&[("broken", "4s"), ("sync", "3s"), ("monthly", "30d")]));
+
+    let starts: Vec<_> = leaders.start().iter().map(|it| (it.job, it.attempt)).collect();
+    assert_eq!(starts, [(2, 3)], "the others are paused");
+}
+
+fn assert_opens_and_retries(stored: &[u8]) {
+    let mut table = Table::decode(stored).unwrap();
+    assert_eq!(table.encode(), stored[..]);
+    assert!(table.jobs.values().all(|entry| entry.unknown.is_empty()));
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.now.wall = table.jobs["done"].at.unwrap();
+    leaders.committed = table.clone();
+    leaders.elect(&plan(&[("done", "1s"), ("slow", "1s")]));
+
+    let starts: Vec<_> = leaders.start().iter().map(|it| (it.job, it.due, it.attempt)).collect();
+    assert_eq!(starts, [(1, table.jobs["slow"].due, 2)]);
+}
+
+#[test]
+fn the_stored_attempt_leaves_an_older_leader_a_retry() {
+    let mut plan = Plan::default();
+    plan.add_retrying("a", Some("1d"), None, None, Some(HOUR)).unwrap();
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(DAY);
+
+    for _ in 0..3 {
+        leaders.start();
+        leaders.machine.plan_stop(SECOND);
+        leaders.commit();
+        assert_eq!(leaders.committed.jobs["a"].attempt, 0);
+        leaders.elect(&plan);
+    }
+    for stored in [1, 2, 2, 2] {
+        let start = leaders.start().remove(0);
+        assert_eq!(leaders.committed.jobs["a"].attempt, stored);
+        leaders.end(&start, Outcome::Failed);
+        leaders.advance(MINUTE);
+    }
+}
+
+#[test]
+fn a_planned_stop_does_not_excuse_the_crash_of_an_older_leader_after_it() {
+    let plan = plan(&[("a", "1d")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(DAY);
+    leaders.start();
+    leaders.machine.plan_stop(SECOND);
+    leaders.commit();
+
+    // The older leader starts an attempt, and leaves the details as they are.
+    leaders.term += 1;
+    let entry = leaders.committed.jobs.get_mut("a").unwrap();
+    entry.attempt += 1;
+    entry.term = leaders.term;
+    leaders.elect(&plan);
+
+    let details = leaders.committed.jobs["a"].run_details().unwrap();
+    assert_eq!((details.stops, details.crashes), (1, 1));
+    assert_eq!(leaders.start()[0].attempt, 3);
+}
+
+#[test]
+fn the_longest_list_keeps_a_success_and_a_loss_of_each_job() {
+    let mut leaders = Leaders::new(&many(&"a".repeat(61), 128));
+    leaders.run(1, MINUTE);
+
+    leaders.advance(MINUTE);
+    leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+    leaders.commit();
+
+    for entry in leaders.committed.jobs.values() {
+        assert!(entry.last_success().is_some() && entry.lost.len() == 1, "{entry:?}");
+    }
+}
+
+#[test]
+fn a_long_outage_keeps_all_its_lost_runs() {
+    let mut leaders = Leaders::new(&many("a", 1));
+    for _ in 0..50 {
+        leaders.advance(MINUTE);
+        leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+    }
+    leaders.commit();
+
+    let lost = &leaders.committed.jobs["a000"].lost;
+    assert_eq!(lost.iter().map(|loss| loss.count).sum::<u64>(), 50);
+}

@@ -1,0 +1,10 @@
+//! What a member needs from its machine: a clock, a disk, and a log that cannot block.
+//!
+//! It may import `raft`.
+//!
+//! Read `storage.rs` first.
+
+pub mod clock;
+#[doc(hidden)]
+pub mod logging;
+pub mod storage;

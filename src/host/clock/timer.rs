@@ -1,0 +1,162 @@
+//! An async timer for deadlines on the protocol's clock.
+//!
+//! On Linux it is a `CLOCK_BOOTTIME` timerfd, because tokio's timer has 1 ms ticks and stops during
+//! suspend. Without timerfd it is tokio's sleep, late by up to about 1 ms plus any time in suspend.
+
+use std::time::Duration;
+
+use crate::clock;
+use crate::types::Time;
+
+/// The longest single tokio sleep: far below its limit, and far above every deadline.
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
+
+/// Waits for one deadline at a time.
+#[derive(Debug)]
+pub(crate) enum Timer {
+    #[cfg(target_os = "linux")]
+    Descriptor(descriptor::Descriptor),
+    /// The fallback, precise to a millisecond.
+    Sleep,
+    #[cfg(feature = "testing")]
+    Simulated(std::sync::Arc<dyn super::Simulated>),
+}
+
+impl Timer {
+    /// Must be called in a runtime with its I/O and time drivers enabled.
+    pub(super) fn new() -> Timer {
+        #[cfg(target_os = "linux")]
+        match descriptor::Descriptor::new() {
+            Ok(descriptor) => return Timer::Descriptor(descriptor),
+            Err(error) => log("timerfd is unavailable: timers fall back to 1 ms resolution", error),
+        }
+        Timer::Sleep
+    }
+
+    /// Returns at `at` or soon after. The fallback returns after `SLEEP_MAX` at most. Cancel-safe.
+    pub(crate) async fn until(&mut self, at: Time) {
+        #[cfg(feature = "testing")]
+        if let Timer::Simulated(simulated) = self {
+            return simulated.until(at).await;
+        }
+        #[cfg(target_os = "linux")]
+        if let Timer::Descriptor(descriptor) = self {
+            if at == Time::NEVER {
+                return std::future::pending().await;
+            }
+            match descriptor.until(at).await {
+                Ok(()) => return,
+                Err(error) => {
+                    log("the timerfd failed: timers fall back to 1 ms resolution", error);
+                    *self = Timer::Sleep;
+                }
+            }
+        }
+        let left = at.since(clock::now());
+        if left > Duration::ZERO {
+            tokio::time::sleep(left.min(SLEEP_MAX)).await;
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn log(message: &'static str, error: std::io::Error) {
+    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{message}"));
+}
+
+#[cfg(target_os = "linux")]
+pub(super) use descriptor::arm;
+
+#[cfg(target_os = "linux")]
+mod descriptor {
+    use std::io;
+    use std::os::fd::AsFd;
+
+    use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
+    use tokio::net::unix::pipe;
+
+    use crate::clock;
+    use crate::types::Time;
+
+    /// A timerfd and the deadline that it is armed for. It is wrapped in tokio's pipe type, because
+    /// `AsyncFd` would need `unsafe`.
+    #[derive(Debug)]
+    pub(crate) struct Descriptor {
+        fd: pipe::Receiver,
+        armed: Option<Time>,
+    }
+
+    impl Descriptor {
+        pub(super) fn new() -> io::Result<Descriptor> {
+            let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+            let fd = rustix::time::timerfd_create(TimerfdClockId::Boottime, flags)?;
+            Ok(Descriptor { fd: pipe::Receiver::from_owned_fd_unchecked(fd)?, armed: None })
+        }
+
+        pub(super) async fn until(&mut self, at: Time) -> io::Result<()> {
+            while clock::now() < at {
+                // Rearm even if the deadline has only moved later: letting the old one wake the
+                // thread costs a hundred times more than this call.
+                if self.armed != Some(at) {
+                    arm(self.fd.as_fd(), at)?;
+                    self.armed = Some(at);
+                }
+                self.fd.readable().await?;
+                // Clear tokio's readiness without a read: rearming resets the timerfd.
+                let _ = self.fd.try_io(|| io::Result::<()>::Err(io::ErrorKind::WouldBlock.into()));
+            }
+            Ok(())
+        }
+    }
+
+    /// Arms a timerfd for an absolute time. A time in the past fires at once.
+    pub(in crate::host::clock) fn arm(descriptor: impl AsFd, at: Time) -> io::Result<()> {
+        // A time of zero would disarm the timerfd.
+        let at_least = at.0.max(1);
+        let value = Timespec {
+            tv_sec: i64::try_from(at_least / 1_000_000_000).unwrap_or(i64::MAX),
+            tv_nsec: i64::try_from(at_least % 1_000_000_000).unwrap_or(0),
+        };
+        let spec = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: value };
+        rustix::time::timerfd_settime(descriptor, TimerfdTimerFlags::ABSTIME, &spec)?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_timer_does_not_fire_before_its_deadline() {
+        let mut timer = Timer::new();
+        for ms in [0, 1, 3] {
+            let at = clock::now() + Duration::from_millis(ms);
+            timer.until(at).await;
+            assert!(clock::now() >= at);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_new_deadline_replaces_the_old_one() {
+        let mut timer = Timer::new();
+        let far = clock::now() + Duration::from_secs(3600);
+        tokio::select! {
+            biased;
+            () = timer.until(far) => panic!("an hour has not passed"),
+            () = tokio::task::yield_now() => {}
+        }
+        let near = clock::now() + Duration::from_millis(2);
+        timer.until(near).await;
+        assert!(clock::now() >= near && clock::now() < far);
+    }
+
+    #[tokio::test]
+    async fn a_deadline_of_never_does_not_fire() {
+        let mut timer = Timer::new();
+        tokio::select! {
+            () = timer.until(Time::NEVER) => panic!("never came"),
+            () = tokio::time::sleep(Duration::from_millis(5)) => {}
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! A running member. `driver` is the event loop that connects the state machine to the disk, the
+//! network and the observers. `elector` is the application's handle to that loop.
+//!
+//! It may import `raft`, `host`, `observe`, `net` and `telemetry`.
+//!
+//! Read `driver/step.rs` first, and then `elector/leadership.rs`.
+
+mod deprecated;
+pub mod driver;
+pub mod elector;

@@ -1,0 +1,249 @@
+//! Executes the commands that the public API (`Elector`) and the leader's work send to a group.
+//!
+//! If an answer depends on later steps, `group.wait` parks the caller as a `Waiter`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{GroupMut, HasLeft};
+use crate::driver::StopReason;
+use crate::driver::caller::Caller;
+use crate::driver::command::Command;
+use crate::driver::error::{LossCause, ProclaimError, ResignError};
+use crate::driver::lease::lease_cell::OnHandover;
+use crate::driver::lease::waiter::Waiter;
+use crate::job_table::is_table;
+use crate::node::Input;
+use crate::observer::{CollectiveState, HandoverReason, UserCommand, UserCommandKind};
+use crate::types::{Term, TraceContext};
+
+impl GroupMut<'_> {
+    pub(in crate::member::driver) fn receive_command(
+        &mut self,
+        command: Command,
+    ) -> Result<(), HasLeft> {
+        let now = self.io.clock.now();
+        if self.group.node_deadline() <= now {
+            // Serve a passed deadline first, so that an expired leader accepts no command.
+            self.step(Input::Tick)?;
+        }
+
+        match command {
+            Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
+            Command::Verify { term, on_handover, caller } => self.verify(term, on_handover, caller),
+            Command::Proclaim { value, caller } => self.proclaim(value, caller),
+            #[cfg(feature = "jobs")]
+            Command::CommitJobs { term, replaced, value, caller } => {
+                self.replace_value(Some(term), value, caller, |newest| *newest == replaced)
+            }
+            Command::Resign { reason, term, caller } => self.resign(reason, term, caller),
+            Command::Transfer(transfer) => self.transfer(transfer),
+            Command::ChangeMembers(change) => self.change_members(change),
+            Command::Campaign { context } => self.campaign(context),
+            Command::Shutdown(reason) => self.shut_down(reason),
+            Command::RunEnded(run) => self.end_run(run),
+            Command::WorkEnded { term } => self.end_work(term),
+            Command::Report(kind) => self.report_work(kind),
+            Command::WorkPanicked => {
+                self.group.has_panicked = true;
+                self.note_panic();
+                Ok(())
+            }
+            Command::Application(event) => self.record_application(event),
+            Command::Unclaimed { guard } => self.redeliver_guard(guard),
+            Command::WaiterGone => self.drive_willingness(),
+            Command::Trial => self.allow_trial(),
+            Command::SetFit { fit, why } => {
+                self.group.set_fit(fit, why);
+                self.drive_willingness()
+            }
+            Command::SetDrained(change) => {
+                self.io.writer.write_drained(change);
+                Ok(())
+            }
+            // Every step revokes a lapsed lease and evaluates the conditions, so a tick suffices.
+            Command::Recheck => self.receive(Input::Tick),
+            Command::SetStatus { status, of_work } => {
+                self.set_status(status, of_work);
+                Ok(())
+            }
+            Command::AskToJoin => {
+                self.ask_to_join();
+                Ok(())
+            }
+            Command::Applicants { mut caller } => {
+                let now = self.io.clock.now();
+                caller.answer(self.group.applicants.newest(now, &self.group.node));
+                Ok(())
+            }
+            Command::CollectiveState { mut caller } => {
+                caller.answer(self.collective_state());
+                Ok(())
+            }
+            Command::GroupReport { mut caller } => {
+                caller.answer(self.group_report());
+                Ok(())
+            }
+            Command::AwaitResignation { mut caller } => {
+                if let Some(delivered) = self.io.calls.resignation(self.group.index) {
+                    caller.answer(delivered);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn allow_trial(&mut self) -> Result<(), HasLeft> {
+        self.group.lifecycle.allow_trial(self.io.clock.now());
+        self.drive_willingness()
+    }
+
+    /// Sets the status text. With `of_work`, it lasts only as long as the work of that term.
+    pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
+        match of_work {
+            None => self.group.members.set_status(status),
+            Some(term) if self.group.works_in(term) => self.group.members.set_work_status(status),
+            // That work has ended.
+            Some(_) => {}
+        }
+
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
+    }
+
+    fn collective_state(&self) -> CollectiveState {
+        let mut state =
+            self.group.members.state(self.io.clock.now(), &self.group.node, &self.group.peers);
+        for member in &mut state.members {
+            member.address = self.group.peers.state_of(&member.node).address;
+        }
+        state
+    }
+
+    /// Registers a call that waits for leadership. That ends the unreadiness after a panic.
+    fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
+        self.group.has_panicked = false;
+        self.io.inbox.condition().set_panicked(self.group.index, false);
+
+        self.group.wait(waiter);
+        self.drive_willingness()?;
+        // Work that starts at election ends the wait for a leader that appears to have crashed.
+        if self.group.node.suspects_leader() {
+            self.step(Input::Tick)?;
+        }
+        self.drive_work()
+    }
+
+    /// Sends a round of heartbeats. The caller is answered when a quorum has acknowledged it.
+    fn verify(
+        &mut self,
+        term: Term,
+        on_handover: OnHandover,
+        mut caller: Caller<Result<(), LossCause>>,
+    ) -> Result<(), HasLeft> {
+        let Some(lease) = self.group.lease_in(Some(term)) else {
+            caller.answer(Err(LossCause::Stopped));
+            return Ok(());
+        };
+
+        let since = self.io.clock.now();
+        self.group.wait(Waiter::Verify { on_handover, since, lease, caller });
+        self.receive(Input::Heartbeat)
+    }
+
+    fn proclaim(
+        &mut self,
+        value: Bytes,
+        caller: Caller<Result<(), ProclaimError>>,
+    ) -> Result<(), HasLeft> {
+        // The scheduler of jobs keeps its table in the proclaimed value. The application must not
+        // overwrite that, but may discard it with an empty value.
+        let clears = value.is_empty();
+        self.replace_value(None, value, caller, |newest| clears || !is_table(newest))
+    }
+
+    /// Proclaims `value` if this node leads, in `term` if that is set. `may_replace` is given the
+    /// newest proposed value, and decides whether that may be overwritten.
+    fn replace_value(
+        &mut self,
+        term: Option<Term>,
+        value: Bytes,
+        mut caller: Caller<Result<(), ProclaimError>>,
+        may_replace: impl FnOnce(&Bytes) -> bool,
+    ) -> Result<(), HasLeft> {
+        self.revoke_lapsed()?;
+        let lease = match self.group.lease_in(term) {
+            // After `TimeoutNow` the successor may be elected without the value.
+            Some(lease) if !self.group.node.is_handing_over() => lease,
+            _ => {
+                caller.answer(Err(ProclaimError::NotLeader { leader: self.group.other_leader() }));
+                return Ok(());
+            }
+        };
+        if let Some(cause) = lease.loss() {
+            caller.answer(Err(ProclaimError::Lost(cause)));
+            return Ok(());
+        }
+
+        if !self.group.node.newest_proposal().is_none_or(may_replace) {
+            caller.answer(Err(ProclaimError::InUse));
+            return Ok(());
+        }
+
+        let since = self.io.clock.now();
+        self.group.wait(Waiter::Proclaim { lease, index: None, since, caller });
+        self.receive(Input::Proclaim(value))
+    }
+
+    /// Gives up the leadership. `term` is set if the work asks, so that it cannot end a later term.
+    /// A transfer that still waits for its target's report is decided first, while this node leads.
+    fn resign(
+        &mut self,
+        reason: HandoverReason,
+        term: Option<Term>,
+        caller: Option<Caller<Result<(), ResignError>>>,
+    ) -> Result<(), HasLeft> {
+        self.group.lifecycle.short_terms.record_resignation(term);
+        self.decide_transfer_now()?;
+
+        let Some(lease) = self.group.lease_in(term) else {
+            if let Some(mut caller) = caller {
+                caller.answer(Err(ResignError::NotLeader { leader: self.group.other_leader() }));
+            }
+            return Ok(());
+        };
+        if let Some(caller) = caller {
+            self.group.wait(Waiter::Resign { lease, caller });
+        }
+
+        self.revoke_lapsed()?;
+        self.group.handovers.plan(reason);
+        self.receive(Input::Resign)
+    }
+
+    fn campaign(&mut self, context: TraceContext) -> Result<(), HasLeft> {
+        if !self.group.node.can_campaign() || self.group.maintenance.standby().is_some() {
+            return Ok(());
+        }
+        self.push_command(UserCommandKind::Campaign, context);
+        self.receive(Input::Campaign)
+    }
+
+    /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
+    fn shut_down(&mut self, reason: StopReason) -> Result<(), HasLeft> {
+        self.report_stop(reason);
+        self.decide_transfer_now()?;
+
+        let now = self.io.clock.now();
+        self.group.begin_shutdown(now, self.io.note_stop_request(now));
+        let waits = self.group.shutdown_must_wait(now);
+        self.io.note_leaving(self.group.index);
+        if waits { Ok(()) } else { self.receive(Input::Shutdown) }
+    }
+
+    /// Tells the observers of a user's command, with the trace context of its caller.
+    pub(super) fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
+        let who = self.group.node.identity().clone();
+        self.io.observers.push_command(UserCommand { who, kind, context });
+    }
+}

@@ -1,0 +1,249 @@
+//! Records each input and output of the Raft core in the peer table, policies and monitors. Then
+//! publishes readiness and conditions.
+
+use std::time::Duration;
+
+use super::GroupMut;
+use crate::driver::group::Group;
+use crate::driver::monitor::diagnosis::report;
+use crate::driver::monitor::heartbeats::{ClockReading, gap_min};
+use crate::driver::peers::is_member;
+use crate::event::EventKind;
+use crate::message::{Identity, Reply, RequestBody};
+use crate::node::{Input, Output};
+use crate::observer::condition::{ConditionNews, PeerCause};
+use crate::types::{ClusterHash, NodeId, Time};
+
+impl GroupMut<'_> {
+    /// Call before the step, which consumes the input.
+    pub(super) fn record_input(&mut self, now: Time, input: &Input) {
+        let Group { node, peers, heartbeats, diagnosis, .. } = &mut *self.group;
+        let clock = heartbeats.record_input(now, &self.io.clock, node, input);
+        peers.record_sender(now, node, input);
+        diagnosis.record_input(now, node, input);
+
+        match input {
+            Input::Reply(reply) => self.record_reply(now, reply, clock),
+            // Other requests do not count as contact: anybody can send one under any name.
+            Input::Request { request, .. }
+                if matches!(request.body, RequestBody::AppendEntries { .. })
+                    && request.term == node.term()
+                    && request.from.cluster_hash == node.identity().cluster_hash =>
+            {
+                peers.record_leader_request(now, &request.from.node);
+            }
+            Input::CallFailed { to, error, .. } => {
+                peers.record_outcome(now, to, PeerCause::of(error));
+            }
+            Input::PeerLost { peer, refused: true } => {
+                peers.record_outcome(now, peer, PeerCause::Refused);
+            }
+            _ => {}
+        }
+
+        let Group { node, applicants, maintenance, lifecycle, pace, .. } = &mut *self.group;
+        applicants.record_input(now, node, input);
+        maintenance.record_input(node, input);
+        lifecycle.short_terms.record_input(node, input);
+        if let Some(pace) = pace {
+            pace.record_input(now, input);
+        }
+    }
+
+    /// `clock` compares the sender's wall clock with this node's, if the reply allowed that.
+    fn record_reply(&mut self, now: Time, reply: &Reply, clock: Option<ClockReading>) {
+        let Group { node, peers, heartbeats, .. } = &mut *self.group;
+        let offset = clock.map(|clock| clock.offset);
+        // A gap is a silence of the follower that lasted longer than `gap_min`.
+        let gap = peers.record_append_reply(now, reply, offset, gap_min(node));
+        heartbeats.record_gap(gap);
+
+        // The refusal of a request from before this node joined would look like another cluster's.
+        if !node.is_outdated_refusal(reply) {
+            self.record_reply_outcome(now, reply);
+        }
+
+        let Group { node, peers, diagnosis, maintenance, advertisement, .. } = &mut *self.group;
+        if let Some(clock) = clock
+            && clock.is_significant()
+        {
+            diagnosis.record_clock(now, &reply.from.node, clock.offset);
+        }
+        // Failback needs to know for how long the peer has answered without a break: its streak.
+        if maintenance.has_failback() {
+            peers.record_streak(now, node, reply);
+        }
+        advertisement.record_reply(reply);
+    }
+
+    /// Stores in the peer table what the reply shows of its sender, such as a refusal.
+    fn record_reply_outcome(&mut self, now: Time, reply: &Reply) {
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        let Some(cause) = diagnosis.check_reply(now, node, reply) else { return };
+        if matches!(cause, PeerCause::Answers | PeerCause::Refuses(_)) {
+            peers.record_round_trip(now, reply);
+        }
+        peers.record_outcome(now, &reply.from.node, cause);
+    }
+
+    /// Call after the step, before its messages are sent.
+    pub(super) fn record_output(&mut self, now: Time, out: &Output) {
+        let Group { node, peers, heartbeats, diagnosis, pace, stalls, .. } = &mut *self.group;
+        peers.record_appends(&out.requests);
+        peers.sync_followers(now, node, out, heartbeats.gauges());
+
+        // A peer that left a round of votes unanswered is silent, unless a precise cause is known.
+        for event in &out.events {
+            let EventKind::RoundEnded { unanswered, .. } = &event.kind else { continue };
+            for name in unanswered {
+                if matches!(peers.cause_of(name), PeerCause::Untried | PeerCause::Answers) {
+                    peers.record_outcome(now, name, PeerCause::Silent);
+                }
+            }
+        }
+
+        if !out.events.is_empty() {
+            peers.sync_members(now, node);
+        }
+
+        diagnosis.record_output(now, node, out);
+        // Whether to measure the round trips of these heartbeats.
+        let is_timed = diagnosis.reports.starts_timing(now, node, &out.requests);
+        peers.record_sent(now, &out.requests, is_timed);
+
+        if let Some(pace) = pace {
+            pace.record_output(now, node, &out.events);
+        }
+        if let Some(warn) = stalls.record_output(now, node, &out.events) {
+            self.io.observers.log(warn);
+        }
+
+        let Group { node, commits, diagnosis, .. } = &mut *self.group;
+        commits.record_step(now, node);
+        diagnosis.record_unreplicated(commits.overdue(now, node), commits.is_stalled(now, node));
+    }
+
+    /// Publishes readiness, conditions and reports, and sends the probes that are due.
+    pub(in crate::member::driver) fn drive_diagnosis(&mut self, now: Time) {
+        // First, so that a new group is never ready without a verdict on its work.
+        self.update_lifecycle(now);
+        self.drive_stuck_work(now);
+
+        self.publish_readiness(now);
+        let updates = self.update_conditions(now);
+        self.record_lag(now);
+        self.push_reports(now, updates);
+
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        for name in diagnosis.probes(now, node, peers) {
+            self.probe(&name);
+        }
+    }
+
+    fn publish_readiness(&mut self, now: Time) {
+        let GroupMut { group, io } = self;
+        group.diagnosis.is_stale |= group.peers.take_contact_changed();
+        if group.diagnosis.may_change_readiness() {
+            let reason = group.diagnosis.unready(now, &group.node, &group.peers);
+            // A new group that other members do not run yet is left out of the member's readiness.
+            // It would otherwise block the rolling update that adds it.
+            io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
+            io.inbox.condition().set_unready(group.index, reason);
+        }
+    }
+
+    /// Returns the conditions that began, ended or are to be repeated.
+    fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
+        let GroupMut { group, io } = self;
+        let idle_reason = group.idle_reason();
+        let Group { node, peers, diagnosis, lifecycle, heartbeats, members, .. } = &mut **group;
+
+        diagnosis.record_failing(lifecycle.failing());
+        diagnosis.record_certificates(&io.gauges);
+        diagnosis.record_jobs(now, &io.clock, node, heartbeats.gauges().running_work());
+        diagnosis.record_work(now, heartbeats.gauges().running_work());
+
+        if diagnosis.is_due(now) {
+            peers.expire_distances(now, diagnosis.leader_stable_at(node));
+            members.set_fallback_status(diagnosis.jobs_status_text());
+        }
+        diagnosis.update_conditions(now, node, peers, idle_reason)
+    }
+
+    /// Records how late the loop is for this group's deadline. More than a heartbeat is a stall.
+    fn record_lag(&mut self, now: Time) {
+        let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
+        let lag = now.since(self.io.deadlines.get(*index));
+        diagnosis.reports.record_lag(lag);
+        if lag > node.timing().heartbeat {
+            peers.record_stall(now);
+        }
+    }
+
+    /// Tells the observers of changed peers and conditions, and of this member's state if due.
+    fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
+        let GroupMut { group, io } = self;
+        let Group { node, peers, diagnosis, heartbeats, .. } = &mut **group;
+
+        if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
+            for kind in diagnosis.report_changes(now, peers.review(now, node), &updates) {
+                io.observers.push_report(report(now, node, kind));
+            }
+        }
+
+        if now >= diagnosis.reports.alive_at() {
+            let contacts = peers.take_contacts(now, node);
+            let progress = heartbeats.gauges().running_work().progress(now);
+            let is_custom = io.gauges.has_custom_transport();
+            let sign = diagnosis.reports.sign_of_life(now, node, contacts, progress, is_custom);
+            io.observers.push_report(sign);
+        }
+
+        for update in updates {
+            io.observers.push_condition(update);
+        }
+    }
+
+    pub(in crate::member::driver) fn receive_probe_reply(&mut self, reply: &Reply) {
+        let now = self.io.clock.now();
+        if reply.to == self.group.node.identity().instance() {
+            self.group.diagnosis.record_probe_reply(&self.group.node, reply);
+            // A peer withholds its cluster hash from a node that asked without a record.
+            if reply.from.cluster_hash != ClusterHash::WITHHELD {
+                self.record_answer(now, reply);
+                self.record_reply_outcome(now, reply);
+            }
+        }
+
+        self.drive_diagnosis(now);
+        self.schedule(now);
+    }
+
+    /// Records the round trip of a pre-vote, whose reply may have come too late to count.
+    pub(in crate::member::driver) fn receive_distance(
+        &mut self,
+        to: &NodeId,
+        round_trip: Duration,
+    ) {
+        let permitted = self.group.node.timing().round_trip_limit();
+        self.group.peers.record_distance(self.io.clock.now(), to, round_trip, permitted);
+    }
+
+    /// Records a *stray* reply: `who` answered a request that was meant for `asked`.
+    pub(in crate::member::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
+        let now = self.io.clock.now();
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+
+        // The address of a non-member may have been reassigned.
+        let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
+        if let Some(cause) = PeerCause::of_wrong_identity(node.identity(), asked, who)
+            && (is_wanted || cause == PeerCause::OtherBootstrap)
+        {
+            peers.record_stray(now, asked, cause.clone());
+            diagnosis.record_stray(now, asked, cause);
+        }
+
+        self.drive_diagnosis(now);
+        self.schedule(now);
+    }
+}

@@ -1,0 +1,168 @@
+//! A fast path for heartbeats while nothing else happens in a group.
+//!
+//! A *full step* (`process_output` in `step.rs`) updates everything that depends on the core. The
+//! *short step* here updates only the lease, the peer table and the metrics, and sends messages. It
+//! skips the view, the waiting API calls, the work's state and the diagnosis.
+//!
+//! A group is *at rest* if no API call, transfer or shutdown waits for something that a heartbeat
+//! may bring. Its work may be running. It becomes *steady* when the full step of a heartbeat leaves
+//! it at rest and ready. It then takes short steps until an input of the skipped parts changes:
+//!
+//! | a change of | ends the steady state by |
+//! |---|---|
+//! | the core | an event, a write or another willingness |
+//! | the work or a waiting call | a command, like all mail but heartbeats (`Driver::with_group`) |
+//! | a peer or a certificate | marking the diagnosis as stale, or the peers for review |
+//! | the time | [`Steady::until`] |
+
+use super::{GroupMut, HasLeft};
+use crate::driver::group::{Group, Steady};
+use crate::driver::monitor::view;
+use crate::message::{ReplyBody, RequestBody};
+use crate::node::Input;
+use crate::types::Time;
+
+impl GroupMut<'_> {
+    /// Like [`GroupMut::receive`], for an input that may be a heartbeat or its reply.
+    pub(in crate::member::driver) fn receive_any(&mut self, input: Input) -> Result<(), HasLeft> {
+        if is_of_heartbeat(&input) { self.receive_heartbeat(input) } else { self.receive(input) }
+    }
+
+    /// Like [`GroupMut::drive_deadline`], for a deadline that may be that of the next heartbeat.
+    pub(in crate::member::driver) fn drive_any_deadline(&mut self) -> Result<(), HasLeft> {
+        let now = self.io.clock.now();
+        let only_core_is_due = self.group.steady.is_some_and(|steady| now < steady.until)
+            && self.group.node_deadline() <= now
+            && now < self.group.lease_deadline();
+        // Only a leader has a lease. Its tick sends heartbeats, while a follower's may campaign.
+        if only_core_is_due && self.group.node.lease().is_some() {
+            return self.receive_heartbeat(Input::Tick);
+        }
+
+        self.group.steady = None;
+        self.drive_deadline()
+    }
+
+    /// Steps the core with a heartbeat, its reply, or the input that sends a round of them. Takes
+    /// the short step if the group is still steady, and otherwise a full one.
+    fn receive_heartbeat(&mut self, input: Input) -> Result<(), HasLeft> {
+        let is_tick = matches!(input, Input::Tick);
+        self.revoke_lapsed()?;
+        let now = self.step_core(input);
+
+        match self.group.steady {
+            Some(steady) if self.is_unchanged(now, steady) => self.process_heartbeats(now, steady),
+            _ => {
+                self.process_output(now)?;
+                if self.group.node.lease().is_some() && self.group.is_at_rest() {
+                    // A leader updates its willingness to lead in `drive_deadline`, which a steady
+                    // leader skips. This one may be about to become steady, so update it now.
+                    self.drive_willingness()?;
+                }
+                self.group.steady = self.steady_state(now);
+            }
+        }
+
+        // The policies of `receive` follow, each only if it can have something to do. One that
+        // steps the core takes a full step, which ends the steady state. First the adaptive
+        // heartbeat interval: it is reviewed after replies, and not on ticks.
+        if !is_tick {
+            self.change_pace()?;
+        }
+
+        // Maintenance starts automatic handovers, such as failback. Even a steady leader needs it,
+        // because a plain reply can show that a successor is ready.
+        if self.group.node.lease().is_some() || self.group.steady.is_none() {
+            self.drive_maintenance()?;
+        }
+
+        // No work can start in a steady group: its leader has no waiting call, and a follower has
+        // no lease.
+        if self.group.steady.is_none() {
+            self.drive_work()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the values that short steps rely on, or `None` if the group cannot be steady. Call
+    /// right after a full step.
+    fn steady_state(&self, now: Time) -> Option<Steady> {
+        let group = &*self.group;
+        if !group.is_at_rest() || group.diagnosis.may_change_readiness() {
+            return None;
+        }
+
+        let policy_deadline = group.policy_deadline(now);
+        let until = policy_deadline.min(group.diagnosis.jobs_due_at());
+        Some(Steady { until, policy_deadline, willingness: group.node.willingness() })
+    }
+
+    /// Whether the group is still steady after the core's step, whose output is in `io.out`.
+    fn is_unchanged(&self, now: Time, steady: Steady) -> bool {
+        now < steady.until
+            && self.io.out.events.is_empty()
+            && self.io.out.persist.is_none()
+            && self.group.node.willingness() == steady.willingness
+    }
+
+    /// The short step: [`GroupMut::process_output`] for an output that has only messages.
+    fn process_heartbeats(&mut self, now: Time, steady: Steady) {
+        let mut out = std::mem::take(&mut self.io.out);
+        self.group.publish_lease(&[]);
+        self.io.observers.push_output(now, &mut self.group.observed(), &out);
+        self.record_output(now, &out);
+        self.transmit_requests(now, &mut out);
+        self.transmit_replies(now, &mut out);
+        self.io.out = out;
+
+        if self.needs_diagnosis(now) {
+            self.group.steady = None;
+            self.drive_diagnosis(now);
+            self.schedule(now);
+        } else {
+            self.debug_assert_steady(now, steady);
+            self.schedule_at(now, self.group.heartbeat_deadline().min(steady.policy_deadline));
+        }
+    }
+
+    /// Returns whether the diagnosis must run after all: a certificate or the contact with a peer
+    /// has changed, or the loop is over a heartbeat late. No event or command announces these, so
+    /// they are polled and recorded here.
+    fn needs_diagnosis(&mut self, now: Time) -> bool {
+        let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
+        let lag = now.since(self.io.deadlines.get(*index));
+        diagnosis.reports.record_lag(lag);
+        diagnosis.record_certificates(&self.io.gauges);
+        diagnosis.is_stale |= peers.take_contact_changed();
+
+        diagnosis.is_stale || peers.needs_review() || lag > node.timing().heartbeat
+    }
+
+    /// Checks that the parts of a full step that were skipped would have changed nothing.
+    fn debug_assert_steady(&self, now: Time, steady: Steady) {
+        let group = &*self.group;
+        let Group { node, advertisement, diagnosis, .. } = group;
+        debug_assert!(
+            view::is_current(&group.published().view.borrow(), node, advertisement.of_leader(node)),
+            "the view changed without an event"
+        );
+        debug_assert_eq!(group.committed(), node.committed().map(|record| record.id));
+        debug_assert_eq!(group.published_members, node.hard_state().last());
+        debug_assert_eq!(group.policy_deadline(now), steady.policy_deadline);
+        debug_assert!(group.is_at_rest() && !diagnosis.is_due(now));
+    }
+}
+
+/// Whether the input is a plain heartbeat, its reply, or the order to send a round of them.
+fn is_of_heartbeat(input: &Input) -> bool {
+    match input {
+        Input::Heartbeat => true,
+        // An advertised value changes the view without an event.
+        Input::Request { request, .. } => matches!(
+            request.body,
+            RequestBody::AppendEntries { record: None, advertised: None, .. }
+        ),
+        Input::Reply(reply) => matches!(reply.body, ReplyBody::Append { .. }),
+        _ => false,
+    }
+}

@@ -1,0 +1,316 @@
+//! Handles news of the work: its end, the health of the application that runs it, and the reason
+//! for each handover, which goes to the observers and the peers.
+//!
+//! Each API call has its own run of the work, and all runs of a term share one guard. So work ends
+//! in two stages:
+//!
+//! 1. `end_run`, for each run, stores its outcome in the group's `lifecycle`, which tracks the
+//!    work's state, failures and backoff.
+//! 2. `end_work`, when the last run has dropped the guard, keeps or gives up the leadership,
+//!    depending on the last outcome.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{GroupMut, HasLeft};
+use crate::driver::StopReason;
+use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
+use crate::driver::error::LossCause;
+use crate::driver::lease::guard::Guard;
+use crate::driver::monitor::diagnosis;
+use crate::driver::peers::other_members;
+use crate::driver::policy::backoff::RETRY_MAX;
+use crate::event::{Event, EventKind, Revocation};
+use crate::message::{Request, Willingness};
+use crate::node::Input;
+use crate::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::types::{Millis, NodeId, Term, Time};
+
+impl GroupMut<'_> {
+    /// Stores the outcome of one run, and reports it if it is a failure. Other runs may still hold
+    /// the guard, so `end_work` decides later what the outcome means for the leadership.
+    pub(super) fn end_run(&mut self, mut run: EndedRun) -> Result<(), HasLeft> {
+        // Work may ask for a transfer and return at once. Decide that transfer while this member
+        // still leads.
+        self.decide_transfer_now()?;
+        self.back_off_if_short(&run);
+
+        // The backoff grows with the failures of the whole group, not only of this member.
+        let others_failed = self.count_others_failed();
+        let failure = match &mut run.end {
+            WorkEnd::Failed(failure) => {
+                self.log_failure(run.term, Millis(run.ran), failure.clone());
+                failure.shorten();
+                Some(failure.clone())
+            }
+            _ => None,
+        };
+        let EndedRun { term: work_term, ran, progress, .. } = run;
+        self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
+
+        let Some(failure) = failure else { return Ok(()) };
+        self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), progress });
+        self.drive_willingness()
+    }
+
+    /// The number of other members that report a recent failure of their work.
+    fn count_others_failed(&self) -> u32 {
+        let node = &self.group.node;
+        let failed = other_members(node)
+            .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
+        u32::try_from(failed.count()).unwrap_or(0)
+    }
+
+    /// Records news of an application in another process, such as a crash. The tick publishes its
+    /// effect on readiness and conditions.
+    pub(super) fn record_application(&mut self, event: ApplicationEvent) -> Result<(), HasLeft> {
+        let now = self.io.clock.now();
+        let term = self.group.node.term();
+        if let Some(report) = self.group.lifecycle.record_application(now, term, event) {
+            self.report(report);
+        }
+        self.receive(Input::Tick)
+    }
+
+    /// Updates the work's published state (waiting, running, failed, ...). Then checks whether the
+    /// application is there to run work. If that verdict has changed, passes it to the probe
+    /// `/ready/work`, the member's status text and its conditions.
+    pub(super) fn update_lifecycle(&mut self, now: Time) {
+        self.group.update_lifecycle(now);
+
+        // Leadership is wanted if work runs or a call waits. A member on standby runs no work, so
+        // an absent application is no fault there.
+        let is_wanted = self.group.is_wanted();
+        let is_on_standby = self.group.maintenance.standby().is_some();
+        let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_on_standby)
+        else {
+            return;
+        };
+        self.io.inbox.condition().set_work_unready(self.group.index, verdict.unready);
+
+        // An operator may be able to reach only the leader. Heartbeat replies carry no conditions,
+        // but they do carry the status text, so the fault goes there: `[command_failing] exit
+        // status 1`. This applies only if the work comes from socket clients.
+        if self.group.lifecycle.application.has_clients() {
+            self.set_status(verdict.status_text(), None);
+        }
+        self.group.diagnosis.record_application(verdict.fault);
+    }
+
+    /// Delays the next run if this one gave up the leadership by itself soon after it began, since
+    /// each such run costs an election. Warns once if that keeps happening.
+    fn back_off_if_short(&mut self, run: &EndedRun) {
+        let was_asked_to_stop =
+            self.group.lease_in(Some(run.term)).is_none_or(|lease| lease.stop_cause().is_some());
+        let is_unprompted =
+            matches!(run.end, WorkEnd::Finished | WorkEnd::Stopped) && !was_asked_to_stop;
+
+        let now = self.io.clock.now();
+        let must_warn =
+            self.group.lifecycle.short_terms.record_end(now, run.term, run.ran, is_unprompted);
+        if !must_warn {
+            return;
+        }
+
+        let who = self.group.node.identity().clone();
+        self.io.observers.log(move || {
+            tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node,
+                "the work keeps ending within a second, and each run costs an election: it now waits up to \
+                 {RETRY_MAX:?} before it starts. Loop inside the work, or run it on a schedule"
+            );
+        });
+    }
+
+    fn log_failure(&mut self, term: Term, ran: Millis, failure: WorkFailure) {
+        let group = self.group.id.clone();
+        let node = self.group.node.config().node.clone();
+        self.io.observers.log(move || {
+            let text = failure.to_string().escape_debug().to_string().replace("\\'", "'");
+            tracing::warn!(
+                target: "hustings::election", %group, %node, term = term.0, failure = failure.code(),
+                "the work failed after {ran}: {text}"
+            );
+        });
+    }
+
+    /// Keeps or gives up the leadership once all runs of `term` have ended and dropped the guard.
+    pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
+        // The group forgets its running work. If it had none in that term, nothing has ended.
+        if !self.group.end_work(term) {
+            return Ok(());
+        }
+
+        self.group.members.clear_work_status();
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
+
+        // The outcome of the term's last run decides, as `end_run` has stored it.
+        match self.group.lifecycle.end_in(term) {
+            // These two keep the leadership.
+            Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
+                self.report_finished(term, ran);
+            }
+            Some((WorkEnd::Finished, ran)) => {
+                self.report_finished(term, ran);
+                self.revoke_after_work(term);
+            }
+            // Only the successor is chosen here. `step_work_ended` below starts the handover,
+            // unless the work stalled and has lost its lease already.
+            Some((WorkEnd::Failed(_), _)) => {
+                let successor = self.successor_after_failure();
+                self.group.node.set_successor_after_failure(successor);
+            }
+            Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => self.revoke_after_work(term),
+        }
+
+        self.note_panic();
+        self.step_work_ended()
+    }
+
+    fn report_finished(&mut self, term: Term, ran: Duration) {
+        let progress = self.group.lifecycle.progress_in(term);
+        self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None, progress });
+    }
+
+    /// Revokes the lease of that term, if this member still holds it. The next step resigns.
+    fn revoke_after_work(&self, term: Term) {
+        if let Some(lease) = self.group.lease_in(Some(term)) {
+            lease.revoke(LossCause::WorkEnded);
+        }
+    }
+
+    /// After a panic of the work, marks the member unready until a call waits for leadership again.
+    pub(super) fn note_panic(&mut self) {
+        if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
+            return;
+        }
+
+        self.io.inbox.condition().set_panicked(self.group.index, true);
+        let group = self.group.id.clone();
+        self.io.observers.log(move || {
+            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
+        });
+    }
+
+    /// Handles a guard that came back because its call was cancelled before it accepted the guard.
+    /// Offers it to the other waiting calls. If no call has ever accepted it, no work has run, so
+    /// the member does not resign: it leads until a call comes or a willing member takes over.
+    pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
+        self.drive_work()?;
+
+        // `into_inner` fails if another call holds the guard now, and `take_back` is false if one
+        // has held it before. In both cases the guard's last drop leads to `end_work` as usual.
+        let term = guard.lease.term;
+        let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
+
+        // The core was told that work had started when the guard was made, so undo that.
+        if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
+            return self.step_work_ended();
+        }
+        Ok(())
+    }
+
+    /// Tells the core that the work has ended. Then starts any handover that is due, updates this
+    /// member's willingness to lead, and starts new work if a call waits and may run.
+    fn step_work_ended(&mut self) -> Result<(), HasLeft> {
+        self.step(Input::WorkEnded)?;
+        self.drive_maintenance()?;
+        self.drive_willingness()?;
+        self.drive_work()
+    }
+
+    /// Reports stalled or dropped work, and tells the core if the lease has lapsed.
+    pub(super) fn report_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+        self.report(kind);
+        self.receive(Input::Tick)
+    }
+
+    /// If the events begin a handover, gives its reason to the observers, the log and the peers.
+    pub(super) fn report_handover(&mut self, events: &[Event]) {
+        let has_failed =
+            events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
+        let Some(reason) = self.group.handovers.record(events, has_failed) else { return };
+        self.report(ReportKind::Handover { reason });
+        self.log_handover(reason);
+
+        let Some(term) = events.first().map(|event| event.term) else { return };
+        let has_stalled = match (reason, self.group.lifecycle.end_in(term)) {
+            _ if events.iter().any(is_stall) => true,
+            (HandoverReason::Failure, Some((WorkEnd::Failed(failure), _))) => {
+                *failure == WorkFailure::Stalled
+            }
+            // The leader yields after failures in earlier terms. No work has failed in this one.
+            (HandoverReason::Failure, _) => return,
+            _ => false,
+        };
+
+        // The transport attaches the note to the requests that announce the end of this leadership.
+        let note = HandoverNote { reason, has_stalled };
+        self.io.inbox.set_handover(self.group.id.clone(), term, note);
+    }
+
+    /// Logs the reasons that the core's own lines do not show.
+    fn log_handover(&mut self, reason: HandoverReason) {
+        let why = match reason {
+            HandoverReason::Balance => "this member leads more than its share of the groups",
+            HandoverReason::CommitStalled => "this member cannot commit, and others can take over",
+            HandoverReason::Failback => "a member with a higher priority is back",
+            HandoverReason::Removal => "this member is being removed",
+            HandoverReason::Released => "the client that led is leaving",
+            HandoverReason::Request => "an operator or the application asked for it",
+            _ => return,
+        };
+
+        let who = self.group.node.identity().clone();
+        self.io.observers.log(move || {
+            tracing::info!(
+                target: "hustings::election", group = %who.group, node = %who.node,
+                "handing over: {why}"
+            );
+        });
+    }
+
+    /// Reports the reason that came with a request, if it is about the current leader. Call before
+    /// the step, in which this node forgets that leader.
+    pub(in crate::member::driver) fn report_received_handover(
+        &mut self,
+        request: &Request,
+        peer: Option<&NodeId>,
+        note: HandoverNote,
+    ) {
+        let node = &self.group.node;
+        let sender = &request.from;
+        // `peer` is the sender's authenticated name, if the transport knows one.
+        if let Some((leader, term)) = request.ended_leadership()
+            && (node.leader(), node.term()) == (Some(leader), term)
+            && sender.cluster_hash == node.identity().cluster_hash
+            && peer.is_none_or(|peer| *peer == sender.node)
+        {
+            // A successor passes the reason on with its vote requests.
+            self.io.inbox.set_handover(self.group.id.clone(), term, note);
+
+            let HandoverNote { reason, has_stalled } = note;
+            self.group.maintenance.record_handover(reason);
+            if reason == HandoverReason::Failure {
+                self.group.peers.record_failed_work(self.io.clock.now(), leader);
+            }
+            self.report(ReportKind::HandoverReceived { from: leader.clone(), reason, has_stalled });
+        }
+    }
+
+    /// Reports why the member stops, unless it has begun to for another reason.
+    pub(super) fn report_stop(&mut self, reason: StopReason) {
+        if !self.group.is_leaving {
+            self.report(reason.into_report());
+        }
+    }
+
+    fn report(&mut self, kind: ReportKind) {
+        let now = self.io.clock.now();
+        self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
+    }
+}
+
+fn is_stall(event: &Event) -> bool {
+    matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
+}

@@ -1,0 +1,8 @@
+//! The network between members: the `Transport` trait, its implementations, and the wire format.
+//!
+//! It may import `raft`, `host` and `observe`.
+//!
+//! Read `transport.rs` first, which defines the trait.
+
+pub mod transport;
+pub mod wire;

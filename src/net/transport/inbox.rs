@@ -1,0 +1,477 @@
+//! The queues from a transport to the driver. Members' requests, non-members' requests and
+//! connection events each have their own queue, or lane, so that a flood in one does not block the
+//! others.
+//!
+//! Without authentication, a client can claim a member's name and share that member's quota: at
+//! most [`PER_MEMBER_MAX`] requests may be queued under one name.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use tokio::sync::mpsc;
+
+use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
+use crate::clock::Clock;
+use crate::message::{Reply, Request};
+use crate::node::Input;
+use crate::observer::{DriverGauges, HandoverNote, Traffic};
+use crate::types::{GroupId, NodeId, Term, TraceContext};
+use crate::wire::Envelope;
+
+mod admission;
+mod responder;
+
+pub(crate) use admission::Admission;
+use admission::Lane;
+#[cfg(feature = "grpc")]
+pub(in crate::net::transport) use admission::RateLimit;
+#[cfg(feature = "grpc")]
+pub(in crate::net::transport) use responder::NumberedReply;
+pub(crate) use responder::Responder;
+
+/// The capacity of the members' lane and of the connection events' lane. When they are full,
+/// requests are refused and events wait.
+pub(super) const CAPACITY: usize = 4096;
+/// The maximum queued requests under one member's name, for all groups together.
+const PER_MEMBER_MAX: usize = 1024;
+const NON_MEMBER_CAPACITY: usize = 64;
+
+/// The handle through which a transport delivers requests and connection events to a member. An
+/// application that runs its own server can use it too.
+#[derive(Debug, Clone)]
+pub struct Inbox {
+    members: mpsc::Sender<InboundRequest>,
+    non_members: mpsc::Sender<InboundRequest>,
+    /// Connections that were made or lost, as inputs of the core.
+    connections: mpsc::Sender<Input>,
+    admission: Arc<Admission>,
+    health: Arc<HealthCell>,
+    handler: Arc<HandlerSlot>,
+    outgoing: Arc<Mutex<Outgoing>>,
+    setup: Arc<CustomSetup>,
+    /// An unauthenticated sender has been logged.
+    has_warned: Arc<AtomicBool>,
+}
+
+/// The data that travels with this member's requests, in their [`Envelope`]. It is kept here, so
+/// that it also reaches a built-in transport which an application has wrapped in its own.
+#[derive(Debug, Default)]
+struct Outgoing {
+    /// The addresses of added and moved members, as `name=address` with commas between.
+    addresses: Option<Arc<str>>,
+    /// Each group's newest planned change of leader: the term it ends, and why.
+    handovers: BTreeMap<GroupId, (Term, HandoverNote)>,
+}
+
+/// Holds the handler of probes, status requests and admin commands, once it is set.
+#[derive(Default)]
+struct HandlerSlot(OnceLock<Box<dyn AdminService>>);
+
+impl fmt::Debug for HandlerSlot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("HandlerSlot").field(&self.0.get().is_some()).finish()
+    }
+}
+
+/// A request on its way to the driver. Dropped unanswered, it ends the call without a reply.
+#[derive(Debug)]
+pub(crate) struct InboundRequest {
+    pub(crate) envelope: Envelope,
+    /// The sender, if the transport has authenticated it.
+    pub(crate) peer: Option<NodeId>,
+    pub(crate) reply: Responder,
+}
+
+/// The driver's end of an [`Inbox`].
+#[derive(Debug)]
+pub(crate) struct Arrivals {
+    pub(crate) members: mpsc::Receiver<InboundRequest>,
+    pub(crate) non_members: mpsc::Receiver<InboundRequest>,
+    pub(crate) connections: mpsc::Receiver<Input>,
+}
+
+impl Inbox {
+    pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
+        let (members, from_members) = mpsc::channel(CAPACITY);
+        let (non_members, from_non_members) = mpsc::channel(NON_MEMBER_CAPACITY);
+        let (connections, changes) = mpsc::channel(CAPACITY);
+
+        let admission = Arc::new(Admission::with_clock(clock.clone()));
+        let health = Arc::new(HealthCell::with_clock(clock));
+        let arrivals =
+            Arrivals { members: from_members, non_members: from_non_members, connections: changes };
+        let inbox = Inbox {
+            members,
+            non_members,
+            connections,
+            admission,
+            health,
+            handler: Arc::default(),
+            outgoing: Arc::default(),
+            setup: Arc::default(),
+            has_warned: Arc::default(),
+        };
+        (inbox, arrivals)
+    }
+
+    /// An inbox without a driver. Members and non-members share a lane.
+    pub(super) fn without_driver() -> (Inbox, mpsc::Receiver<InboundRequest>, mpsc::Receiver<Input>)
+    {
+        let (requests, arrived) = mpsc::channel(CAPACITY);
+        let (connections, changes) = mpsc::channel(CAPACITY);
+
+        let inbox = Inbox {
+            members: requests.clone(),
+            non_members: requests,
+            connections,
+            admission: Arc::default(),
+            health: Arc::default(),
+            handler: Arc::default(),
+            outgoing: Arc::default(),
+            setup: Arc::default(),
+            has_warned: Arc::default(),
+        };
+        (inbox, arrived, changes)
+    }
+
+    pub(super) fn with_setup(self, setup: Arc<CustomSetup>) -> Inbox {
+        Inbox { setup, ..self }
+    }
+
+    pub(super) fn setup(&self) -> &CustomSetup {
+        &self.setup
+    }
+
+    /// Whether the member's driver exists. It ends after its transport, or with its runtime.
+    pub(super) fn is_open(&self) -> bool {
+        !self.connections.is_closed()
+    }
+
+    /// Returns the counters to which a transport adds the bytes that it sends and receives.
+    #[must_use]
+    pub fn traffic(&self) -> &Arc<Traffic> {
+        self.admission.traffic()
+    }
+
+    /// Watches the health and the readiness of the member behind this inbox, for a transport that
+    /// answers probes.
+    #[must_use]
+    pub fn health(&self) -> HealthWatch {
+        HealthWatch::new(&self.health)
+    }
+
+    /// Sets the handler of probes, status requests and admin commands. Only the first call counts.
+    pub(crate) fn set_admin_service(&self, admin_service: impl AdminService) {
+        let _ = self.handler.0.set(Box::new(admin_service));
+    }
+
+    #[cfg(feature = "grpc")]
+    pub(in crate::net::transport) fn admin_service(&self) -> Option<&dyn AdminService> {
+        self.handler.0.get().map(|admin_service| &**admin_service)
+    }
+
+    /// The cell to which the driver reports health and readiness.
+    pub(crate) fn condition(&self) -> &Arc<HealthCell> {
+        &self.health
+    }
+
+    pub(crate) fn admission(&self) -> &Admission {
+        &self.admission
+    }
+
+    pub(crate) fn driver_gauges(&self) -> &Arc<DriverGauges> {
+        self.admission.driver_gauges()
+    }
+
+    /// Delivers a request to the member, and waits for its reply. `peer` is the sender, if the
+    /// transport has authenticated it. `None` is logged once, unless the builder has `insecure`.
+    ///
+    /// Requests for another cluster, group or node get an immediate refusal as their reply. One per
+    /// second and sender is passed on instead, so that this member can report the mismatch.
+    /// Requests of non-members queue behind those of members, and beyond a few dozen per second are
+    /// refused as [`Reason::Overloaded`].
+    ///
+    /// [`Reason::Overloaded`]: crate::message::Reason::Overloaded
+    ///
+    /// # Errors
+    /// [`HandleError`] if the request was not accepted, or will never be answered.
+    pub async fn handle(
+        &self,
+        request: Request,
+        context: TraceContext,
+        peer: Option<NodeId>,
+    ) -> Result<Reply, HandleError> {
+        if peer.is_none() && self.setup.needs_authentication {
+            self.warn_of_unauthenticated("accepted");
+        }
+        self.deliver(Envelope::bare(request, context), peer).await
+    }
+
+    /// Like [`Inbox::handle`], for a whole envelope.
+    pub(super) async fn deliver(
+        &self,
+        envelope: Envelope,
+        peer: Option<NodeId>,
+    ) -> Result<Reply, HandleError> {
+        let (reply, answer) = Responder::oneshot();
+        self.enqueue(envelope, peer, reply);
+        answer.await
+    }
+
+    pub(super) fn warn_of_unauthenticated(&self, treatment: &'static str) {
+        if self.has_warned.swap(true, Ordering::Relaxed) {
+            return;
+        }
+
+        crate::logging::defer(move || {
+            tracing::warn!(
+                target: "hustings::transport",
+                "{treatment} a request whose sender the transport has not authenticated, with which \
+                 anyone could vote or depose the leader. Pass the authenticated member's name, or \
+                 write .insecure() where only members reach the transport"
+            );
+        });
+    }
+
+    /// Puts a request of this member in its envelope.
+    pub(super) fn seal(&self, request: Request, context: TraceContext) -> Envelope {
+        let outgoing = self.outgoing();
+        let handover = request.ended_leadership().and_then(|(_, ended)| {
+            let (term, note) = outgoing.handovers.get(&request.from.group)?;
+            (*term == ended).then_some(*note)
+        });
+        Envelope { request, context, addresses: outgoing.addresses.clone(), handover }
+    }
+
+    pub(crate) fn set_addresses(&self, text: String) {
+        self.outgoing().addresses = if text.is_empty() { None } else { Some(text.into()) };
+    }
+
+    /// The addresses that this member's requests carry, if any.
+    #[cfg(feature = "grpc")]
+    pub(super) fn addresses(&self) -> Option<Arc<str>> {
+        self.outgoing().addresses.clone()
+    }
+
+    /// Whether those addresses include one of `node`. They include this member's own only if it was
+    /// added or moved.
+    #[cfg(feature = "grpc")]
+    pub(super) fn has_address_of(&self, node: &NodeId) -> bool {
+        let Some(text) = self.addresses() else { return false };
+        let prefix = format!("{node}=");
+        text.split(',').any(|entry| entry.starts_with(&prefix))
+    }
+
+    /// Sets the handover reason to send with requests that end the leadership of `term`.
+    pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
+        self.outgoing().handovers.insert(group, (term, note));
+    }
+
+    fn outgoing(&self) -> MutexGuard<'_, Outgoing> {
+        self.outgoing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues or refuses a request without waiting. The outcome goes to `reply`.
+    pub(super) fn enqueue(&self, envelope: Envelope, peer: Option<NodeId>, reply: Responder) {
+        let lane = self.admission.lane(&envelope.request, peer.as_ref());
+        let queue = match &lane {
+            Lane::Member(queued) => {
+                if !queued.try_acquire(PER_MEMBER_MAX) {
+                    return reply.send(Err(self.rejected(HandleError::Overloaded)));
+                }
+                &self.members
+            }
+            Lane::Unknown => &self.members,
+            Lane::NonMember => &self.non_members,
+            // In a shutdown the groups stop one by one, which is no misconfiguration.
+            Lane::NoSuchGroup(_) if self.health().current() == Health::Stopping => {
+                return reply.send(Err(HandleError::Stopped));
+            }
+            Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
+            Lane::Refused(refusal) => {
+                self.admission.driver_gauges().count_turned_away();
+                return reply.send(Ok(Reply::clone(refusal)));
+            }
+        };
+
+        let error = match queue.try_reserve() {
+            Ok(permit) => {
+                return permit.send(InboundRequest { envelope, peer, reply });
+            }
+            Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
+            Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
+        };
+
+        // The request was not queued after all, so it must not count against its sender.
+        if let Lane::Member(queued) = &lane {
+            queued.release();
+        }
+        reply.send(Err(error));
+    }
+
+    /// Counts a request that is turned away, and returns `error`.
+    fn rejected(&self, error: HandleError) -> HandleError {
+        self.admission.driver_gauges().count_turned_away();
+        error
+    }
+
+    /// Reports that the transport's outbound connection to `peer` is established.
+    pub async fn peer_connected(&self, peer: NodeId) {
+        let _ = self.connections.send(Input::PeerConnected(peer)).await;
+    }
+
+    /// Reports that the transport's established outbound connection to `peer` has ended.
+    pub async fn peer_closed(&self, peer: NodeId) {
+        let _ = self.connections.send(Input::PeerClosed(peer)).await;
+    }
+
+    /// Reports that the immediate reconnect after [`Inbox::peer_closed`] failed. `refused` is
+    /// whether the connection was refused, as opposed to any other failure.
+    pub async fn peer_lost(&self, peer: NodeId, refused: bool) {
+        let _ = self.connections.send(Input::PeerLost { peer, refused }).await;
+    }
+
+    /// Reports a connection event without waiting. Drops it if the lane is full.
+    pub(crate) fn report(&self, connection: Input) {
+        let _ = self.connections.try_send(connection);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::message::{Identity, RequestBody, RequestId, Verdict};
+    use crate::record::HardState;
+    use crate::types::{ClusterId, DiskId, StartId, Term};
+
+    fn identity(cluster: &str, node: &str) -> Arc<Identity> {
+        let name = |name| NodeId::new(name).expect("a name");
+        let config =
+            Config::new(ClusterId::new(cluster).expect("a name"), name(node), vec![name(node)]);
+        Arc::new(Identity::of(
+            &config,
+            &HardState::new(DiskId(1), config.timing.promise_max),
+            StartId(1),
+        ))
+    }
+
+    fn request(cluster: &str, from: &str, to: &str) -> Request {
+        Request {
+            from: identity(cluster, from),
+            to: NodeId::new(to).expect("a name"),
+            id: RequestId(1),
+            term: Term(1),
+            body: RequestBody::PreVote { last: None },
+            newer_start: None,
+        }
+    }
+
+    fn inbox() -> (Inbox, Arrivals) {
+        let (inbox, arrivals) = Inbox::of_driver(Clock::default());
+        let me = identity("test", "a");
+        inbox.admission().add_group(&me);
+        let members = ["a", "b"].map(|name| NodeId::new(name).expect("a name"));
+        inbox.admission().set_members(&me.group, members.iter());
+        (inbox, arrivals)
+    }
+
+    /// Returns the immediate result of a request; `None` if it was queued.
+    fn try_handle(inbox: &Inbox, request: Request) -> Option<Result<Reply, HandleError>> {
+        let call = std::pin::pin!(inbox.handle(request, TraceContext::NONE, None));
+        let mut call = std::pin::pin!(tokio::task::unconstrained(call));
+        match call.as_mut().poll(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
+            std::task::Poll::Ready(answer) => Some(answer),
+            std::task::Poll::Pending => None,
+        }
+    }
+
+    #[test]
+    fn a_full_lane_does_not_block_the_others() {
+        let (inbox, mut arrivals) = inbox();
+        for _ in 0..1000 {
+            try_handle(&inbox, request("test", "x", "a"));
+        }
+        assert!((1..100).contains(&arrivals.non_members.len()), "{}", arrivals.non_members.len());
+        for _ in 0..2 * PER_MEMBER_MAX {
+            try_handle(&inbox, request("test", "b", "a"));
+        }
+        assert_eq!(arrivals.members.len(), PER_MEMBER_MAX, "one name cannot fill the lane");
+        inbox.report(Input::PeerClosed(NodeId::new("b").expect("a name")));
+        assert!(arrivals.connections.try_recv().is_ok());
+        // A request that was taken makes room for the next under that name.
+        let taken = arrivals.members.try_recv().expect("it waits");
+        inbox.admission().release(&taken.envelope.request.from.node);
+        assert!(try_handle(&inbox, request("test", "b", "a")).is_none());
+        assert_eq!(
+            try_handle(&inbox, request("test", "b", "a")),
+            Some(Err(HandleError::Overloaded))
+        );
+    }
+
+    /// The port stays open for a moment after the last group has left.
+    #[test]
+    fn a_member_that_shuts_down_does_not_answer_wrong_cluster() {
+        let (inbox, arrivals) = inbox();
+        inbox.admission().remove_group(&identity("test", "a").group);
+        drop(arrivals);
+        for _ in 0..3 {
+            assert_eq!(
+                try_handle(&inbox, request("test", "b", "a")),
+                Some(Err(HandleError::Stopped))
+            );
+        }
+        assert_eq!(inbox.driver_gauges().turned_away(), 0);
+    }
+
+    #[test]
+    fn a_group_that_stops_first_in_a_shutdown_is_not_reported_as_unknown() {
+        let (inbox, _arrivals) = inbox();
+        let me = identity("test", "a");
+        let other = Identity { group: GroupId::new("other").expect("a name"), ..(*me).clone() };
+        let asked = request("test", "b", "a");
+        inbox.admission().add_group(&other);
+        inbox.admission().set_members(&other.group, [&asked.from.node].into_iter());
+
+        inbox.admission().remove_group(&me.group);
+        assert!(matches!(try_handle(&inbox, asked.clone()), Some(Ok(_))));
+
+        inbox.condition().worsen(Health::Stopping);
+        assert_eq!(try_handle(&inbox, asked), Some(Err(HandleError::Stopped)));
+    }
+
+    #[test]
+    fn a_request_waits_while_its_group_may_still_be_registered() {
+        let (inbox, arrivals) = inbox();
+        let mut asked = request("test", "b", "a");
+        Arc::make_mut(&mut asked.from).group = GroupId::new("later").expect("a name");
+
+        inbox.admission().set_starting(true);
+
+        assert_eq!(try_handle(&inbox, asked), None);
+        assert_eq!(arrivals.members.len(), 1);
+    }
+
+    /// A few reach the core, which reports them; the rest are refused here, and counted.
+    #[test]
+    fn foreign_requests_are_refused_and_counted() {
+        for foreign in [request("other", "b", "a"), request("test", "b", "c")] {
+            let (inbox, arrivals) = inbox();
+            let answers: Vec<_> =
+                (0..1000).filter_map(|_| try_handle(&inbox, foreign.clone())).collect();
+            assert!(answers.len() > 990, "{}", answers.len());
+            assert!(!arrivals.non_members.is_empty() && arrivals.members.is_empty());
+            for answer in &answers {
+                let reply = answer.as_ref().expect("an answer");
+                assert_eq!(reply.verdict, Verdict::Refused(crate::message::Reason::WrongCluster));
+                assert_eq!(
+                    (reply.to.node.as_str(), reply.from.cluster_hash.0, reply.from.timing),
+                    ("b", 0, 0)
+                );
+            }
+            assert_eq!(inbox.driver_gauges().turned_away(), answers.len() as u64);
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! What a member reports about itself: events for observers, the journal, conditions and its status.
+//!
+//! It may import `raft` and `host`. The tables `conditions` and `reports` do no I/O.
+//!
+//! Read `observer.rs` first.
+
+pub(crate) mod conditions;
+#[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]
+pub(crate) mod job_table;
+pub mod observer;
+#[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "such a build has no spans"))]
+pub(crate) mod reports;
+pub mod status;
