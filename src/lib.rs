@@ -109,8 +109,24 @@
 //! # Ok::<(), hustings::types::NameError>(())
 //! ```
 //!
-//! [`guide::architecture`] describes the layers of the crate and their invariants. The code cites
-//! rules by letter and number (S3, E5, D2), which [`properties`] lists with their sources and tests.
+//! # The source
+//!
+//! `src` has nine folders, and each imports only from those above it. Public paths omit the folder.
+//!
+//! | folder | job |
+//! |---|---|
+//! | `raft/` | the election, as a state machine without I/O |
+//! | `host/` | the clock, the disk and the log |
+//! | `observe/` | observers, the journal, conditions and the status |
+//! | `net/` | the `Transport` trait, its implementations and the wire format |
+//! | `telemetry/` | spans and metrics |
+//! | `member/` | the event loop, [`Elector`] and [`Leadership`] |
+//! | `app/` | `Service`, settings, jobs, agents and `TestCluster` |
+//! | `tools/` | the reader and checker of traces, and the simulator |
+//! | `bin/` | the `hustings` command |
+//!
+//! [`guide::architecture`] says where to begin. The code cites rules by letter and number (S3, E5,
+//! D2), which [`properties`] lists with their sources and tests.
 //!
 //! In comments, "the paper" is *In Search of an Understandable Consensus Algorithm* (Ongaro and
 //! Ousterhout, extended version), and "the dissertation" is *Consensus: Bridging Theory and Practice*
@@ -158,16 +174,13 @@ pub use tools::sim;
 #[cfg(feature = "trace")]
 pub use tools::trace;
 
-use observe::{conditions, job_table, reports};
-use raft::codes;
-
 /// Private code that benchmarks and fuzz targets call. Not part of the API.
 #[cfg(feature = "_internals")]
 #[doc(hidden)]
 pub mod internals {
-    pub use crate::driver::bench::Watch;
+    pub use crate::member::driver::bench::Watch;
+    pub use crate::net::transport::grpc::address::check_address;
     pub use crate::telemetry::otlp::check_settings;
-    pub use crate::transport::grpc::address::check_address;
 }
 
 // The manual, as rustdoc pages.
@@ -176,14 +189,14 @@ pub mod guide;
 
 #[cfg(feature = "service")]
 pub use app::service::Service;
-pub use config::Timing;
-pub use elector::{
+pub use app::settings::Settings;
+pub use member::elector::{
     BoxError, Elector, ElectorBuilder, Fence, FenceError, FencedResource, GiveUp, Health,
     LeadError, Leader, Leadership, LossCause, MembershipError, ProclaimError, Readiness,
     ResignError, StartError, StartWhen, StatusError, TransferError, View,
 };
-pub use settings::Settings;
-pub use types::{NodeId, Term};
+pub use raft::config::Timing;
+pub use raft::types::{NodeId, Term};
 
 #[cfg(doc)]
 #[doc = include_str!("properties.md")]

@@ -1,3 +1,10 @@
+// The folder `telemetry` turns a member's events into spans and metrics, and exports them.
+//
+// It may import `raft`, `host`, `observe` and `net`.
+//
+// Read `spans.rs` first. `spans/calls.rs` emits the voter's span of a vote, and
+// `spans/requests.rs` the candidate's.
+
 //! Emits elections as OpenTelemetry spans, metrics and `tracing` log lines. The `trace` module does
 //! the reverse: it reads recorded telemetry back.
 //!
@@ -82,7 +89,7 @@ mod spans;
 #[cfg(feature = "otel-sdk")]
 mod stamp;
 
-pub use crate::observer::log::TARGET;
+pub use crate::observe::observer::log::TARGET;
 pub(crate) use automatic::Automatic;
 pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]

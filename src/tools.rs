@@ -6,6 +6,8 @@
 //!
 //! Read `trace.rs` first.
 
+#[cfg(all(feature = "otel-sdk", feature = "trace"))]
+mod collected_spans;
 #[cfg(feature = "sim")]
 pub mod sim;
 #[cfg(feature = "trace")]

@@ -26,11 +26,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-pub use crate::elector::job_orders::JobOrderError;
-pub use crate::status::JobOrder;
+pub use crate::member::elector::job_orders::JobOrderError;
+pub use crate::observe::status::JobOrder;
 pub use plan::JobError;
 
-use crate::elector::{BoxError, Elector, Leadership};
+use crate::member::elector::{BoxError, Elector, Leadership};
 use plan::Plan;
 
 /// The scheduler, for `hustings run`. Not part of the API.
@@ -184,7 +184,7 @@ impl Jobs {
             let schedule = job.schedule.as_deref();
             plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
             for warning in plan.warnings_of_last() {
-                crate::logging::warn_at_start(&warning);
+                crate::host::logging::warn_at_start(&warning);
             }
             work.push(job.work);
         }

@@ -13,14 +13,14 @@ use tokio::sync::oneshot;
 use tracing::instrument::WithSubscriber;
 
 use self::signals::Signals;
-use crate::clock::spawn_isolated;
-use crate::elector::work::{catch_panic, panic_message, run_with_retries};
-use crate::elector::{
+use crate::app::jobs::{Job, Jobs};
+use crate::app::settings::Settings;
+use crate::host::clock::spawn_isolated;
+use crate::member::elector::work::{catch_panic, panic_message, run_with_retries};
+use crate::member::elector::{
     BoxError, Elector, ElectorBuilder, LeadError, Leadership, StopReason, WorkEnd,
 };
-use crate::jobs::{Job, Jobs};
-use crate::observer::journal::Milestone;
-use crate::settings::Settings;
+use crate::observe::observer::journal::Milestone;
 use crate::telemetry::{self, Exporter};
 
 /// The longest wait for the journal's line about a start or a stop. The process may exit next, and
@@ -215,7 +215,7 @@ async fn flush(exporter: Option<Exporter>) {
     let flush = move || {
         telemetry::flush_own_providers();
         drop(exporter);
-        crate::logging::flush();
+        crate::host::logging::flush();
     };
     let _ = tokio::task::spawn_blocking(flush).await;
 }

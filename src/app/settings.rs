@@ -26,10 +26,10 @@ pub use self::keys::Key;
 #[doc(hidden)]
 pub use self::run::RunSettings;
 use self::value::Value;
-use crate::elector::StartWhen;
+use crate::member::elector::StartWhen;
 
 /// The longest pause that a leader survives by default: see [`Settings::tolerate_pauses`].
-pub const TOLERATE_PAUSES: Duration = crate::config::TOLERANCE_RECOMMENDED;
+pub const TOLERATE_PAUSES: Duration = crate::raft::config::TOLERANCE_RECOMMENDED;
 
 /// The settings of one member. `None` stands for the default.
 ///

@@ -13,10 +13,12 @@ use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use crate::clock::{self, Simulated};
-use crate::elector::{BoxError, Elector, ElectorBuilder, LeadError, Leadership, StartError};
-use crate::transport::memory::MemoryNetwork;
-use crate::types::{NodeId, Time};
+use crate::host::clock::{self, Simulated};
+use crate::member::elector::{
+    BoxError, Elector, ElectorBuilder, LeadError, Leadership, StartError,
+};
+use crate::net::transport::memory::MemoryNetwork;
+use crate::raft::types::{NodeId, Time};
 use disk::Disk;
 use process::{Host, Process, lock};
 use service::{Service, Work};

@@ -31,7 +31,7 @@ pub(crate) use threads::spawn_isolated;
 pub(crate) use threads::spawn_lookup;
 pub(crate) use timer::Timer;
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 /// A node's source of time, timers, tasks and randomness: the machine's, or a simulation's.
 ///

@@ -6,11 +6,11 @@
 
 use std::path::PathBuf;
 
-use crate::clock::Clock;
-use crate::codes::codes;
-use crate::config::Config;
-use crate::record::HardState;
-use crate::types::{DiskId, GroupId, Incarnation};
+use crate::host::clock::Clock;
+use crate::raft::codes::codes;
+use crate::raft::config::Config;
+use crate::raft::record::HardState;
+use crate::raft::types::{DiskId, GroupId, Incarnation};
 
 pub mod contract;
 pub mod file;
@@ -172,7 +172,7 @@ fn new_disk(clock: &Clock) -> DiskId {
 /// Returns the wall clock in nanoseconds, because a volatile store cannot count its starts. It
 /// rises between starts unless the clock is set back, a limit that `VolatileStorage` documents.
 fn volatile_incarnation(clock: &Clock) -> Incarnation {
-    Incarnation(crate::types::nanos(clock.since_epoch()).max(1))
+    Incarnation(crate::raft::types::nanos(clock.since_epoch()).max(1))
 }
 
 fn lock_holder_advice(by_this_process: bool) -> &'static str {

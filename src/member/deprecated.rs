@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::event::{Alarm, LeadershipEnd, PersistCause, RecordCause};
-use crate::message::{Identity, Instance, LeaderHint};
-use crate::node::Node;
-use crate::observer::{DriverGauges, Gauges};
-use crate::record::Record;
-use crate::types::{ClusterHash, DiskId, NodeId, Time};
+use crate::observe::observer::{DriverGauges, Gauges};
+use crate::raft::config::Timing;
+use crate::raft::event::{Alarm, LeadershipEnd, PersistCause, RecordCause};
+use crate::raft::message::{Identity, Instance, LeaderHint};
+use crate::raft::node::Node;
+use crate::raft::record::Record;
+use crate::raft::types::{ClusterHash, DiskId, NodeId, Time};
 
 impl Timing {
     #[doc(hidden)]

@@ -87,15 +87,15 @@ pub(crate) use policy::target::{self, Obstacle};
 #[doc(hidden)]
 pub use stop_reason::StopReason;
 
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::event::Change;
-use crate::observer::{Condition, Gauges, MemberReport, Observer, Propagator};
-use crate::record::Member;
-use crate::storage::Storage;
-use crate::transport;
-use crate::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
-use crate::types::NodeId;
+use crate::host::clock::Clock;
+use crate::host::storage::Storage;
+use crate::net::transport;
+use crate::net::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
+use crate::observe::observer::{Condition, Gauges, MemberReport, Observer, Propagator};
+use crate::raft::config::Config;
+use crate::raft::event::Change;
+use crate::raft::record::Member;
+use crate::raft::types::NodeId;
 
 /// The configuration and the resources with which a driver starts.
 pub(crate) struct Setup {

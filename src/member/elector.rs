@@ -58,14 +58,14 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 #[doc(hidden)]
-pub use crate::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
-pub use crate::driver::{
+pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+pub use crate::member::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
     RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,
     TransferError, View, ViewWatch,
 };
-pub use crate::message::Willingness;
-pub use crate::transport::{Health, HealthWatch, Unready};
+pub use crate::net::transport::{Health, HealthWatch, Unready};
+pub use crate::raft::message::Willingness;
 pub use autopilot::REMOVE_AFTER;
 pub use builder::{DRAIN_LIMIT, ElectorBuilder, FORMER_LIFE_MAX, HEARTBEATS_PER_TRACE};
 pub use carrier::{Carrier, CarrierError};
@@ -82,22 +82,22 @@ pub use ticker::Ticker;
 #[cfg(feature = "agent")]
 pub(crate) use work::catch_panic;
 
-pub use crate::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
-pub use crate::observer::{
+pub use crate::observe::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
+pub use crate::observe::observer::{
     CollectiveState, DiskState, MemberState, STATUS_LEN_MAX, WorkFailure, WorkState,
 };
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::LinkOutcome;
 
-use crate::clock::Clock;
-use crate::driver::{Command, Handle, Session};
-use crate::event::Role;
-use crate::message::{Reply, Request};
-use crate::observer::explain::Recent;
+use crate::host::clock::Clock;
+use crate::member::driver::{Command, Handle, Session};
+use crate::net::transport::HandleError;
+use crate::observe::observer::explain::Recent;
 #[cfg(feature = "service")]
-use crate::observer::journal;
-use crate::transport::HandleError;
-use crate::types::{GroupId, NodeId, Term, TraceContext};
+use crate::observe::observer::journal;
+use crate::raft::event::Role;
+use crate::raft::message::{Reply, Request};
+use crate::raft::types::{GroupId, NodeId, Term, TraceContext};
 
 /// A handle to a running member of one election group. Clones refer to the same member.
 ///
@@ -132,7 +132,7 @@ struct Shared {
     group: GroupId,
     recent: Recent,
     /// The telemetry status to report, unless a `Spans` observer provides one.
-    telemetry: crate::status::TelemetryStatus,
+    telemetry: crate::observe::status::TelemetryStatus,
     start_when: StartWhen,
     /// The work's stall timeout, and the action on a stall.
     work_timeout: Option<(Duration, OnStall)>,
@@ -181,7 +181,7 @@ impl Drop for Shared {
             let group = self.group.clone();
             let node = self.handle.node.clone();
             let term = view.term.0;
-            crate::logging::log_and_wait(move || {
+            crate::host::logging::log_and_wait(move || {
                 tracing::warn!(
                     target: "hustings::election", %group, %node, term,
                     "the last handle of a leader was dropped: it resigns in the background. If the process exits first, \

@@ -2,15 +2,15 @@
 //!
 //! Input is untrusted. Decoding never panics, never allocates by a length that the sender merely
 //! claims, and names the invalid field. Unknown fields are ignored for forward compatibility, and
-//! an unknown verdict is a refusal. The schema is `src/wire/hustings.proto`.
+//! an unknown verdict is a refusal. The schema is `src/net/wire/hustings.proto`.
 
 use bytes::BufMut;
 use prost::Message as _;
 
-use crate::codes::codes;
-use crate::message::{Identity, Reply, Request, RequestId};
-use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
-use crate::types::{NAME_LEN_MAX, NameError, NodeId, Term, TraceContext};
+use crate::raft::codes::codes;
+use crate::raft::message::{Identity, Reply, Request, RequestId};
+use crate::raft::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
+use crate::raft::types::{NAME_LEN_MAX, NameError, NodeId, Term, TraceContext};
 
 mod convert;
 mod envelope;

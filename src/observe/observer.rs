@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::event::Event;
-use crate::message::{Identity, RequestId};
-use crate::types::{GroupId, Time, TraceContext};
+use crate::raft::event::Event;
+use crate::raft::message::{Identity, RequestId};
+use crate::raft::types::{GroupId, Time, TraceContext};
 
 mod collective;
 mod command;
@@ -30,7 +30,7 @@ pub(crate) mod run_gate;
 mod sample;
 mod work;
 
-pub use crate::message::STATUS_LEN_MAX;
+pub use crate::raft::message::STATUS_LEN_MAX;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub use command::{UserCommand, UserCommandKind};
 pub use condition::{

@@ -30,7 +30,7 @@ pub use jobs::{
     OwnJobStatus,
 };
 
-use crate::types::{ClusterId, GroupId, NodeId};
+use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 /// A member's report on itself and its group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

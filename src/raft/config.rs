@@ -6,8 +6,8 @@ mod tolerance;
 
 use std::time::Duration;
 
-use crate::record::MEMBERS_MAX;
-use crate::types::{ClusterId, GroupId, NodeId};
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 pub use error::ConfigError;
 pub use timing::Timing;

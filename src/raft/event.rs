@@ -18,9 +18,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::message::{CallError, Identity, Instance, RequestId, RequestKind, Verdict, Willingness};
-use crate::record::RecordId;
-use crate::types::{ClusterHash, DiskId, NodeId, Term, Time, TraceContext};
+use crate::raft::message::{
+    CallError, Identity, Instance, RequestId, RequestKind, Verdict, Willingness,
+};
+use crate::raft::record::RecordId;
+use crate::raft::types::{ClusterHash, DiskId, NodeId, Term, Time, TraceContext};
 pub use evidence::{ElectionEvidence, LastContact, LostLeader, Vote, VoterAnswer};
 pub(crate) use table::event_kinds;
 #[cfg(feature = "telemetry")]

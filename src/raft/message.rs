@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, Timing};
-use crate::record::{HardState, Record, RecordId};
-use crate::types::{
+use crate::raft::config::{Config, Timing};
+use crate::raft::record::{HardState, Record, RecordId};
+use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 

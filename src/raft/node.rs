@@ -49,14 +49,14 @@ mod timing;
 mod view;
 mod vote;
 
-use crate::config::Config;
-use crate::event::{
+use crate::raft::config::Config;
+use crate::raft::event::{
     Change, EventKind, LeadershipEnd, LossOfLeader, LostLeader, Revocation, StopCause,
     TransferCause, TransferOutcome, Trigger,
 };
-use crate::message::{RequestId, Willingness};
-use crate::record::HardState;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::message::{RequestId, Willingness};
+use crate::raft::record::HardState;
+use crate::raft::types::{NodeId, Term, Time};
 
 pub(crate) use bootstrap::Consent;
 pub use io::{Input, Output, Persist};

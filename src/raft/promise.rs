@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::message::Instance;
-use crate::types::{Term, Time};
+use crate::raft::config::Timing;
+use crate::raft::message::Instance;
+use crate::raft::types::{Term, Time};
 
 /// A lease grant to the current leader: the node votes for no other candidate before `until`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -221,7 +221,7 @@ pub fn lease_end(timing: &Timing, sent: Time, promised: Duration) -> Time {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{DiskId, Incarnation, NodeId, StartId};
+    use crate::raft::types::{DiskId, Incarnation, NodeId, StartId};
 
     const MS: Duration = Duration::from_millis(1);
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::types::{ClusterHash, DiskId, Incarnation, NodeId, Term};
+use crate::raft::types::{ClusterHash, DiskId, Incarnation, NodeId, Term};
 
 /// The maximum size of the value that a leader replicates (proclaims) to all members, in bytes.
 pub const PROCLAIMED_LEN_MAX: usize = 64 * 1024;

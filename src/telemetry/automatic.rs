@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::spans::{Reservations, Spans, SpansBuilder};
 use super::{Metrics, last_event};
-use crate::event::Event;
-use crate::message::{Identity, RequestId};
-use crate::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
-use crate::types::{GroupId, Time, TraceContext};
+use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
+use crate::raft::event::Event;
+use crate::raft::message::{Identity, RequestId};
+use crate::raft::types::{GroupId, Time, TraceContext};
 
 /// The default observer and propagator. It must run last: it checks what the other observers did
 /// with an event, and so also finds a `Spans` inside a closure or a wrapper.

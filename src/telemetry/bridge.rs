@@ -15,8 +15,8 @@ use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
 use super::context::{span_context, trace_context};
 use super::{OPENTELEMETRY_VERSION, TARGET, keys};
-use crate::message::Identity;
-use crate::types::{ClusterId, GroupId, Term, TraceContext};
+use crate::raft::message::Identity;
+use crate::raft::types::{ClusterId, GroupId, Term, TraceContext};
 
 /// The `tracing-opentelemetry` release that this crate uses. If the application's subscriber has
 /// only a layer of another release, `Leadership::link` adds no link and returns

@@ -2,7 +2,7 @@
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState};
 
-use crate::types::TraceContext;
+use crate::raft::types::TraceContext;
 
 pub(super) fn span_context(context: TraceContext, remote: bool) -> SpanContext {
     SpanContext::new(

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::record::RecordId;
-use crate::types::Time;
+use crate::raft::record::RecordId;
+use crate::raft::types::Time;
 
 /// Tracks the downtime before a node's first leadership.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use crate::types::TraceContext;
+use crate::raft::types::TraceContext;
 
 thread_local!(static CHOSEN: Cell<Option<TraceContext>> = const { Cell::new(None) });
 

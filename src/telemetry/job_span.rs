@@ -9,10 +9,10 @@ use opentelemetry::{Context, KeyValue};
 use super::Spans;
 use super::context::{span_context, trace_context};
 use super::keys::{self, link};
-use crate::job_table::{Outcome, Reason, WallTime};
-use crate::message::Identity;
-use crate::observer::DriverGauges;
-use crate::types::{Term, TraceContext, whole_millis};
+use crate::observe::job_table::{Outcome, Reason, WallTime};
+use crate::observe::observer::DriverGauges;
+use crate::raft::message::Identity;
+use crate::raft::types::{Term, TraceContext, whole_millis};
 
 /// The facts that are known when an attempt begins.
 pub(crate) struct JobAttempt<'a> {

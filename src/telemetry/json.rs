@@ -92,15 +92,3 @@ fn value(value: &Value) -> Json {
         value => json!({ "stringValue": value.as_str() }),
     }
 }
-
-impl crate::trace::Evidence for [SpanData] {
-    fn read(&self, reader: &mut crate::trace::Reader, each: crate::trace::Each<'_>) {
-        reader.read("(collected spans)", to_json(self).as_bytes(), each);
-    }
-}
-
-impl crate::trace::Evidence for Vec<SpanData> {
-    fn read(&self, reader: &mut crate::trace::Reader, each: crate::trace::Each<'_>) {
-        self.as_slice().read(reader, each);
-    }
-}

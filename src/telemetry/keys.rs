@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use opentelemetry::{KeyValue, Value};
 
-use crate::event::{self, Event, TimeoutWait};
-use crate::message::{Identity, RequestKind};
-use crate::types::{ClusterId, GroupId, NodeId, Term};
+use crate::raft::event::{self, Event, TimeoutWait};
+use crate::raft::message::{Identity, RequestKind};
+use crate::raft::types::{ClusterId, GroupId, NodeId, Term};
 
 pub(super) mod span {
     pub(in crate::telemetry) const ELECTION: &str = "raft.election";

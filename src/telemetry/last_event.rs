@@ -9,7 +9,7 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 
-use crate::event::Event;
+use crate::raft::event::Event;
 
 /// The state of a `Spans`, without keeping its spans open.
 pub(super) type WeakSpans = Weak<dyn Any + Send + Sync>;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use opentelemetry::global;
 use opentelemetry::metrics::MeterProvider;
 
-use crate::event::Event;
-use crate::observer::{DriverGauges, Gauges, Notice, Observer, ReportKind};
-use crate::types::GroupId;
+use crate::observe::observer::{DriverGauges, Gauges, Notice, Observer, ReportKind};
+use crate::raft::event::Event;
+use crate::raft::types::GroupId;
 
 mod fold;
 mod instruments;

@@ -13,9 +13,9 @@ use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
 use super::context::{span_context, trace_context};
 use super::{OPENTELEMETRY_VERSION, TARGET, ids, scope};
-use crate::observer::TelemetryProbe;
-use crate::status::TelemetryStatus;
-use crate::types::TraceContext;
+use crate::observe::observer::TelemetryProbe;
+use crate::observe::status::TelemetryStatus;
+use crate::raft::types::TraceContext;
 
 /// Asks the built-in exporter why spans do not arrive. Set by the first `telemetry::init`.
 pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<String>> =

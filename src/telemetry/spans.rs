@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use opentelemetry::trace::{Span, Tracer, TracerProvider};
 
-use crate::clock::Anchor;
-use crate::event::{Event, EventKind};
-use crate::message::RequestId;
-use crate::observer::log::Log;
-use crate::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
+use crate::host::clock::Anchor;
+use crate::observe::observer::log::Log;
+use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
+use crate::raft::event::{Event, EventKind};
+use crate::raft::message::RequestId;
+use crate::raft::types::{GroupId, NodeId, Time, TraceContext};
 use crate::telemetry::Metrics;
 use crate::telemetry::last_event::{self, WeakSpans};
 use crate::telemetry::setup_check::{Origin, SetupCheck};
-use crate::types::{GroupId, NodeId, Time, TraceContext};
 
 mod application;
 mod budget;
@@ -367,7 +367,7 @@ impl SpansBuilder {
     #[cfg(feature = "otlp")]
     pub(super) fn providers(
         mut self,
-        provider: impl Fn(&crate::message::Identity) -> Option<Provider> + Send + Sync + 'static,
+        provider: impl Fn(&crate::raft::message::Identity) -> Option<Provider> + Send + Sync + 'static,
     ) -> Self {
         self.source = Source::ByIdentity(Arc::new(provider));
         self

@@ -78,7 +78,7 @@ pub use self::shrink::{Shrunk, shrink};
 /// The former name of `hustings::StartWhen`.
 #[doc(hidden)]
 #[deprecated(note = "use `hustings::StartWhen`")]
-pub type StartWhen = crate::StartWhen;
+pub type StartWhen = crate::member::elector::StartWhen;
 
 /// The former name of `run_parallel`.
 #[doc(hidden)]

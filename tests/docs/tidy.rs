@@ -1,6 +1,7 @@
 //! Lints for the source tree: layering, purity, sizes and paths. Each has a test that makes it fail.
 
 mod documents;
+mod layers;
 mod log_targets;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,54 +18,15 @@ const SOURCE_DIRS: [&str; 4] = ["src", "tests", "examples", "benches"];
 /// Marks a generated file, in its first lines.
 const GENERATED: &str = "@generated";
 
-/// The layers of `docs/internals/architecture.md`, from 1 upward. A module imports only from lower layers.
-const LAYERS: [&[&str]; 7] = [
-    // 1: data types
-    &[
-        "codes",
-        "conditions",
-        "types",
-        "config",
-        "quorum",
-        "message",
-        "event",
-        "record",
-        "promise",
-        "reports",
-    ],
-    // 2: core
-    &["node"],
-    // 3: I/O. `trace` imports only tables: see `CHECKER`.
-    &[
-        "clock",
-        "logging",
-        "wire",
-        "storage",
-        "job_table",
-        "transport",
-        "observer",
-        "status",
-        "trace",
-    ],
-    // 4: driver and telemetry
-    &["deprecated", "driver", "telemetry"],
-    // 5: elector
-    &["elector"],
-    // 6: extensions
-    &["agent", "jobs", "settings", "sim", "testing"],
-    // 7: entry points. `guide` has no code.
-    &["bin", "guide", "service"],
+/// The sources that do no I/O and read no clock.
+const PURE: [&str; 3] = ["src/raft", "src/observe/conditions", "src/observe/reports"];
+/// The sources that may name OpenTelemetry. The last two only read its spans.
+const WITH_OPENTELEMETRY: [&str; 4] = [
+    "src/telemetry",
+    "src/app/agent",
+    "src/tools/collected_spans.rs",
+    "src/bin/hustings/input/protobuf.rs",
 ];
-/// The layers whose modules may also import each other.
-const MUTUAL_IMPORTS: &[u32] = &[1, 3];
-/// The highest layer that does no I/O and reads no clock.
-const PURE_LAYER_MAX: u32 = 2;
-/// The offline checker. It must not share code, and so bugs, with what it verifies.
-const CHECKER: &str = "trace";
-/// The tables that `trace` may import, except in the checker itself and the parsers of events.
-const TABLES: [&str; 2] = ["conditions", "reports"];
-const WITHOUT_TABLES: [&str; 3] =
-    ["src/trace/check", "src/trace/journal/", "src/trace/span_reader"];
 /// The folders of the driver beside its loop.
 const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
 const EXPLAIN_STAGES: [&str; 3] = ["timeline", "diagnosis", "report"];
@@ -79,11 +41,6 @@ fn the_pure_layers_have_no_explicit_panic() {
     none(sources("src").into_iter().flat_map(panics));
 }
 
-#[test]
-fn imports_go_downward() {
-    none(sources("src").into_iter().flat_map(upward_imports));
-}
-
 /// A file and its submodules count as one unit. The files of a part are separate units.
 #[test]
 fn the_files_of_the_driver_import_each_other_in_no_cycle() {
@@ -95,7 +52,7 @@ fn the_files_of_the_driver_import_each_other_in_no_cycle() {
 
 #[test]
 fn the_stages_of_an_explanation_import_only_earlier_ones_and_in_no_cycle() {
-    let imports = imports_within("trace/explain", &EXPLAIN_STAGES);
+    let imports = imports_within("tools/trace/explain", &EXPLAIN_STAGES);
     assert!(imports["report/review"].contains("timeline/history"), "imports are found");
 
     let stage = |unit: &str| EXPLAIN_STAGES.iter().position(|stage| unit.starts_with(stage));
@@ -119,7 +76,7 @@ fn assert_no_cycle(mut imports: BTreeMap<String, BTreeSet<String>>) {
 
 #[test]
 fn only_the_loop_writes_the_peer_table() {
-    let parts = DRIVER_PARTS.iter().flat_map(|part| sources(&format!("src/driver/{part}")));
+    let parts = DRIVER_PARTS.iter().flat_map(|part| sources(&format!("src/member/driver/{part}")));
     none(parts.filter_map(|source| {
         let (line, _) = source.production().find(|(_, code)| code.contains("mut Peers"))?;
         Some(source.at(line, "borrows the peer table mutably"))
@@ -127,11 +84,6 @@ fn only_the_loop_writes_the_peer_table() {
     for (unit, named) in driver_imports().iter().filter(|(unit, _)| unit.contains('/')) {
         assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
     }
-}
-
-#[test]
-fn the_checker_imports_no_other_module() {
-    none(sources("src").into_iter().flat_map(checker_imports));
 }
 
 #[test]
@@ -207,7 +159,7 @@ fn impurities(source: &Source) -> Vec<String> {
         ("rand::rng", "randomness is an argument"),
         ("thread::sleep", "no waiting"),
     ];
-    if source.layer().is_none_or(|layer| layer > PURE_LAYER_MAX) {
+    if !source.is_in(&PURE) {
         return Vec::new();
     }
     let mut found = Vec::new();
@@ -224,7 +176,7 @@ fn impurities(source: &Source) -> Vec<String> {
 }
 
 fn panics(source: &Source) -> Vec<String> {
-    if source.layer().is_none_or(|layer| layer > PURE_LAYER_MAX) {
+    if !source.is_in(&PURE) {
         return Vec::new();
     }
     let forbidden = [".unwrap()", "panic!", "todo!", "unimplemented!"];
@@ -237,48 +189,8 @@ fn panics(source: &Source) -> Vec<String> {
     source.production().filter_map(in_line).collect()
 }
 
-fn upward_imports(source: &Source) -> Vec<String> {
-    let Some((own, layer)) = source.module().and_then(|own| Some((own, source.layer()?))) else {
-        return match source.module() {
-            Some(own) if own != "lib" => {
-                vec![source.at(1, &format!("module `{own}` is in no layer: add it to `LAYERS`"))]
-            }
-            _ => Vec::new(),
-        };
-    };
-    let mut found = Vec::new();
-    for (line, imported) in source.imports() {
-        let Some(other) = layer_of(&imported) else { continue };
-        if imported != own
-            && !(other < layer || (other == layer && MUTUAL_IMPORTS.contains(&layer)))
-        {
-            found.push(source.at(
-                line,
-                &format!("`{own}` (layer {layer}) imports `{imported}` (layer {other})"),
-            ));
-        }
-    }
-    found
-}
-
-fn checker_imports(source: &Source) -> Vec<String> {
-    if source.module() != Some(CHECKER) {
-        return Vec::new();
-    }
-    let has_tables = !WITHOUT_TABLES.iter().any(|path| source.path.starts_with(path));
-    let is_allowed = |name: &str| name == CHECKER || (has_tables && TABLES.contains(&name));
-    let checked = source.imports().into_iter().filter(|(_, name)| !is_allowed(name));
-    checked
-        .map(|(line, name)| {
-            source.at(line, &format!("the checker imports `{name}`, which it checks"))
-        })
-        .collect()
-}
-
 fn stray_telemetry(source: &Source) -> Vec<String> {
-    // The tool only decodes OTLP's messages.
-    let decodes = source.path == "src/bin/hustings/input/protobuf.rs";
-    if decodes || matches!(source.module(), Some("telemetry" | "agent")) {
+    if source.is_in(&WITH_OPENTELEMETRY) {
         return Vec::new();
     }
     let named = source.production().filter(|(_, code)| code.contains("opentelemetry"));
@@ -352,7 +264,7 @@ fn starts_a_path(text: &str, name: &str) -> bool {
 
 /// The units that each unit of the driver imports, such as `group` and `lease/guard`.
 fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
-    imports_within("driver", &DRIVER_PARTS)
+    imports_within("member/driver", &DRIVER_PARTS)
 }
 
 fn imports_within(folder: &str, parts: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
@@ -417,53 +329,55 @@ impl Source {
         self.raw.iter().take(5).any(|line| line.contains(GENERATED))
     }
 
-    /// The top-level module of the file: `node` for `src/node/leader.rs`.
-    fn module(&self) -> Option<&str> {
-        let inner = self.path.strip_prefix("src/")?;
-        inner.split('/').next().map(|first| first.strip_suffix(".rs").unwrap_or(first))
+    fn is_in(&self, prefixes: &[&str]) -> bool {
+        prefixes.iter().any(|prefix| self.path.starts_with(prefix))
     }
 
-    fn layer(&self) -> Option<u32> {
-        self.module().and_then(layer_of)
+    /// The module of the file: `raft::node::leader` for `src/raft/node/leader.rs`.
+    fn module_path(&self) -> String {
+        self.path.trim_start_matches("src/").trim_end_matches(".rs").replace('/', "::")
     }
 
-    /// The top-level modules that the file names through `crate::` or `super::`, with their lines.
+    /// The paths that the file names through `crate::` or `super::`, from the crate root, with
+    /// their lines. A macro's `$crate::` is left out, because other crates need its public path.
     fn imports(&self) -> Vec<(usize, String)> {
-        let depth = self.path.matches('/').count();
-        let to_root = ["super::".repeat(depth), "crate::".to_owned()];
         let code: String = self.production().map(|(_, code)| format!("{code}\n")).collect();
+        let starts = code.match_indices("crate::").chain(code.match_indices("super::"));
+        let is_within_path = |c: char| c.is_alphanumeric() || "_:$".contains(c);
+
         let mut found = Vec::new();
-        for prefix in &to_root {
-            for (at, _) in code.match_indices(prefix.as_str()) {
-                let before = code[..at].chars().next_back().unwrap_or(' ');
-                if before.is_alphanumeric() || before == '_' || before == ':' {
-                    continue;
-                }
-                let line = code[..at].matches('\n').count() + 1;
-                found
-                    .extend(heads(&code[at + prefix.len()..]).into_iter().map(|name| (line, name)));
-            }
+        for (at, _) in starts.filter(|(at, _)| !code[..*at].ends_with(is_within_path)) {
+            let line = code[..at].matches('\n').count() + 1;
+            found.extend(paths(&code[at..]).iter().map(|path| (line, self.resolve(path))));
         }
         found
     }
+
+    fn resolve(&self, path: &str) -> String {
+        let own = self.module_path();
+        let mut resolved: Vec<&str> = own.split("::").collect();
+        for name in path.split("::") {
+            match name {
+                "crate" => resolved.clear(),
+                "super" => drop(resolved.pop()),
+                name => resolved.push(name),
+            }
+        }
+        resolved.join("::")
+    }
 }
 
-fn layer_of(module: &str) -> Option<u32> {
-    (1..).zip(LAYERS).find(|(_, names)| names.contains(&module)).map(|(layer, _)| layer)
-}
+/// The path at the start of `text`, or each path in its braces: `a::{b::c, d}` has `a::b::c` and
+/// `a::d`.
+fn paths(text: &str) -> Vec<String> {
+    let text = text.trim_start();
+    let rest = text.trim_start_matches(|c: char| c.is_alphanumeric() || "_:*".contains(c));
+    let head = &text[..text.len() - rest.len()];
+    let Some(group) = rest.strip_prefix('{').filter(|_| head.ends_with("::")) else {
+        return Vec::from_iter((!head.is_empty()).then(|| head.to_owned()));
+    };
 
-/// The first names of a path, or of each path in braces: `{a::b, c}` has `a` and `c`.
-fn heads(path: &str) -> Vec<String> {
-    let name = |text: &str| {
-        text.trim_start()
-            .chars()
-            .take_while(|c| c.is_alphanumeric() || *c == '_')
-            .collect::<String>()
-    };
-    let Some(group) = path.strip_prefix('{') else {
-        return vec![name(path)];
-    };
-    let (mut depth, mut names, mut start) = (1, Vec::new(), 0);
+    let (mut depth, mut start, mut found) = (1, 0, Vec::new());
     for (at, c) in group.char_indices() {
         match c {
             '{' => depth += 1,
@@ -471,14 +385,14 @@ fn heads(path: &str) -> Vec<String> {
             _ => {}
         }
         if depth == 0 || (depth == 1 && c == ',') {
-            names.push(name(&group[start..at]));
+            found.extend(paths(&group[start..at]).iter().map(|tail| format!("{head}{tail}")));
             start = at + 1;
         }
         if depth == 0 {
             break;
         }
     }
-    names
+    found
 }
 
 fn has_word(code: &str, word: &str) -> bool {
@@ -656,7 +570,8 @@ fn read_sources() -> Vec<Source> {
 fn test_modules(source: &Source) -> Vec<String> {
     let parent = source.path.strip_suffix("lib.rs").map(|dir| dir.trim_end_matches('/').to_owned());
     let parent = parent.unwrap_or_else(|| source.path.trim_end_matches(".rs").to_owned());
-    let pairs = source.code.windows(2).filter(|pair| pair[0].trim() == "#[cfg(test)]");
+    let is_for_tests = |line: &str| line == "#[cfg(test)]" || line.starts_with("#[cfg(all(test,");
+    let pairs = source.code.windows(2).filter(|pair| is_for_tests(pair[0].trim()));
     let name =
         |pair: &[String]| Some(pair[1].trim().rsplit_once("mod ")?.1.strip_suffix(';')?.to_owned());
     pairs.filter_map(name).map(|name| format!("{parent}/{name}")).collect()
@@ -677,10 +592,10 @@ fn only(found: impl IntoIterator<Item = String>) -> String {
 
 #[test]
 fn impurities_are_found() {
-    let found = |text| impurities(&Source::new("src/node/leader.rs", text));
+    let found = |text| impurities(&Source::new("src/raft/node/leader.rs", text));
     assert_eq!(
         only(found("// fine: tokio\nuse std::time::{Duration, Instant};\n")),
-        "src/node/leader.rs:2: `Instant` in a pure layer: time is an argument"
+        "src/raft/node/leader.rs:2: `Instant` in a pure layer: time is an argument"
     );
     for bad in [
         "std::fs::read(x)",
@@ -698,13 +613,15 @@ fn impurities_are_found() {
         1,
         "a file goes on behind its tests' name"
     );
-    assert!(impurities(&Source::new("src/driver/run.rs", "use tokio::time;")).is_empty());
+    assert!(impurities(&Source::new("src/member/driver/run.rs", "use tokio::time;")).is_empty());
 }
 
 #[test]
 fn panics_are_found() {
-    let found = |text| panics(&Source::new("src/event.rs", text));
-    assert!(only(found("fn f() {\n    x.unwrap();\n}")).starts_with("src/event.rs:2: `.unwrap()`"));
+    let found = |text| panics(&Source::new("src/raft/event.rs", text));
+    assert!(
+        only(found("fn f() {\n    x.unwrap();\n}")).starts_with("src/raft/event.rs:2: `.unwrap()`")
+    );
     only(found("panic!(\"no\")"));
     assert!(
         found("x.unwrap_or(1);\n#[cfg(test)]\nmod tests {\n    fn g() { x.unwrap(); }\n}")
@@ -713,50 +630,19 @@ fn panics_are_found() {
 }
 
 #[test]
-fn upward_imports_are_found() {
-    let found = |path, text| upward_imports(&Source::new(path, text));
-    assert_eq!(
-        only(found("src/node.rs", "\nuse crate::driver::Driver;")),
-        "src/node.rs:2: `node` (layer 2) imports `driver` (layer 4)"
-    );
-    only(found("src/node.rs", "use crate::{\n    config::{Config, Timing},\n    storage,\n};"));
-    only(found("src/node/leader.rs", "fn f(x: super::super::transport::X) {}"));
-    only(found("src/telemetry.rs", "let x = crate::driver::Y;"));
-    only(found("src/novelty.rs", ""));
-    assert!(
-        found(
-            "src/node/leader.rs",
-            "use super::Node; use crate::node::Input; use crate::types::Time;"
-        )
-        .is_empty()
-    );
-    assert!(found("src/transport/grpc.rs", "use crate::wire;").is_empty());
-    assert!(found("src/node.rs", "/// [`driver`](crate::driver)\nfn f() {}").is_empty());
-}
-
-#[test]
-fn imports_of_the_checker_are_found() {
-    let found = |text| checker_imports(&Source::new("src/trace/votes.rs", text));
-    assert_eq!(found("use crate::{event::Event, quorum};").len(), 2);
-    assert!(found("use super::Record; use crate::trace::Fact;").is_empty());
-    assert!(found("use crate::reports;").is_empty());
-    assert_eq!(checker_imports(&Source::new("src/trace/check.rs", "use crate::reports;")).len(), 1);
-}
-
-#[test]
 fn stray_telemetry_is_found() {
-    only(stray_telemetry(&Source::new("src/driver.rs", "use tracing_opentelemetry::X;")));
+    only(stray_telemetry(&Source::new("src/member/driver.rs", "use tracing_opentelemetry::X;")));
     assert!(
         stray_telemetry(&Source::new("src/telemetry/init.rs", "use opentelemetry::X;")).is_empty()
     );
-    assert!(stray_telemetry(&Source::new("src/driver.rs", "// opentelemetry")).is_empty());
+    assert!(stray_telemetry(&Source::new("src/member/driver.rs", "// opentelemetry")).is_empty());
 }
 
 #[test]
 fn long_files_are_found() {
     let text =
         |lines: usize, head: &str| format!("{head}\n{}", "let x = 1;\n/// words\n\n".repeat(lines));
-    let found = |text: String| long_files(&Source::new("src/node.rs", &text));
+    let found = |text: String| long_files(&Source::new("src/raft/node.rs", &text));
     assert!(found(text(FILE_LINES_MAX, "")).is_none());
     assert!(
         found(text(FILE_LINES_MAX + 1, "")).is_some_and(|found| found.contains("501 code lines"))
@@ -772,10 +658,10 @@ fn long_functions_are_found() {
             "trait T {{\n    fn g(x: [u8; 4]);\n{above}\n    pub async fn long(\n        x: u8,\n    ) {{\n{body}    }}\n}}\n"
         )
     };
-    let found = |text: String| long_functions(&Source::new("src/node.rs", &text));
+    let found = |text: String| long_functions(&Source::new("src/raft/node.rs", &text));
     assert!(found(text(FUNCTION_LINES_MAX - 4, "")).is_empty());
     let expected = format!(
-        "src/node.rs:4: `fn long` has {} code lines, {FUNCTION_LINES_MAX} are enough",
+        "src/raft/node.rs:4: `fn long` has {} code lines, {FUNCTION_LINES_MAX} are enough",
         FUNCTION_LINES_MAX + 1
     );
     assert_eq!(only(found(text(FUNCTION_LINES_MAX - 3, ""))), expected);
@@ -784,7 +670,7 @@ fn long_functions_are_found() {
 
 #[test]
 fn a_mod_rs_is_found() {
-    assert!(mod_rs("src/node/mod.rs").is_some() && mod_rs("src/node.rs").is_none());
+    assert!(mod_rs("src/raft/node/mod.rs").is_some() && mod_rs("src/raft/node.rs").is_none());
 }
 
 #[test]
@@ -804,10 +690,13 @@ fn machine_names_are_found() {
 #[test]
 fn test_only_modules_are_left_out() {
     let source = Source::new(
-        "src/storage/file.rs",
+        "src/host/storage/file.rs",
         "mod slot;\n#[cfg(test)]\nmod faults;\n#[cfg(test)]\nmod tests;\n",
     );
-    assert_eq!(test_modules(&source), ["src/storage/file/faults", "src/storage/file/tests"]);
+    assert_eq!(
+        test_modules(&source),
+        ["src/host/storage/file/faults", "src/host/storage/file/tests"]
+    );
     assert_eq!(
         test_modules(&Source::new("src/lib.rs", "#[cfg(test)]\npub(crate) mod faults;")),
         ["src/faults"]

@@ -236,7 +236,7 @@ mod long {
 
 #[test]
 fn the_table_lists_every_public_async_method() {
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/elector");
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/member/elector");
     let entries = root.read_dir().expect("the sources").map(|entry| entry.expect("a file").path());
     let files = entries.filter(|path| path.is_file()).chain([root.with_extension("rs")]);
 

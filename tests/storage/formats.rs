@@ -31,7 +31,7 @@ fn a_shared_state_file_opens() {
     assert_opens("shared-v1", "groups.state", 12);
 }
 
-/// `src/jobs/tests/table.rs` decodes the table.
+/// `src/app/jobs/tests/table.rs` decodes the table.
 #[test]
 fn a_state_file_keeps_its_job_table() {
     let directory = tempfile::tempdir().expect("a directory");

@@ -150,7 +150,7 @@ fn registry_names_are_unique_and_every_attribute_is_used() {
 #[test]
 fn names_in_the_sources_match_the_registry() {
     let mut mentioned = BTreeSet::new();
-    for sources in ["src/telemetry", "src/event/table.rs", "src/reports.rs"] {
+    for sources in ["src/telemetry", "src/raft/event/table.rs", "src/observe/reports.rs"] {
         read_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut mentioned);
     }
 

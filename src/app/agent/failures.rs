@@ -10,7 +10,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::clock;
+use crate::host::clock;
 
 /// The history of each step. Clones share it.
 #[derive(Debug, Clone, Default)]

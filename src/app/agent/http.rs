@@ -17,8 +17,10 @@ use tokio_util::sync::CancellationToken;
 use tower_layer::Layer;
 use tower_service::Service;
 
-use crate::elector::gate::admission::Admission;
-use crate::elector::{BoxError, CarrierError, FENCE_WAIT_MAX, Fence, FenceRefusal, OutdatedFence};
+use crate::member::elector::gate::admission::Admission;
+use crate::member::elector::{
+    BoxError, CarrierError, FENCE_WAIT_MAX, Fence, FenceRefusal, OutdatedFence,
+};
 use completion::Completion;
 use store::Store;
 

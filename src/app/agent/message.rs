@@ -7,10 +7,10 @@ use tracing::Span;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
 use super::measurement::registered;
-use crate::elector::carrier::{self, baggage};
-use crate::elector::{Carrier, Fence, LinkOutcome};
+use crate::member::elector::carrier::{self, baggage};
+use crate::member::elector::{Carrier, Fence, LinkOutcome};
+use crate::raft::types::{ClusterId, GroupId, TraceContext};
 use crate::telemetry;
-use crate::types::{ClusterId, GroupId, TraceContext};
 
 /// Writes a span's `traceparent`, `tracestate` and baggage into a message, so that the receiver's
 /// span can be its child. Other headers stay. A leader can add its fencing token before or after

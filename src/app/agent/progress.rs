@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use opentelemetry::KeyValue;
 
 use super::instruments::{Instruments, instruments};
-use crate::clock;
+use crate::host::clock;
 
 /// The measurement of one task by one leader. Clones share their state. It uses the wall clock,
 /// because a task is announced (created) in one process, stored, and loaded by each leader.

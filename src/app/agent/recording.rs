@@ -7,8 +7,8 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::measurement::Measurement;
 use super::{Cost, Usage};
+use crate::raft::types::TraceContext;
 use crate::telemetry::{self, LinkOutcome};
-use crate::types::TraceContext;
 
 /// The type of a span link, which joins two traces.
 ///

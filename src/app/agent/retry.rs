@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::step::interruption;
 use super::{Step, TARGET, Task};
-use crate::elector::{BoxError, Leadership, catch_panic};
-use crate::observer::WorkFailure;
-use crate::types::Millis;
+use crate::member::elector::{BoxError, Leadership, catch_panic};
+use crate::observe::observer::WorkFailure;
+use crate::raft::types::Millis;
 
 /// The retry policy of a step, for [`Task::attempt_stored`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::message::STATUS_LEN_MAX;
+use crate::raft::message::STATUS_LEN_MAX;
 
 /// An agent's current activity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

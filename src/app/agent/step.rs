@@ -12,7 +12,7 @@ use std::time::Duration;
 use tracing::{Instrument, Span};
 
 use super::{AgentSpan, TARGET, Task, set};
-use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
+use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
 
 /// A step that runs this long is logged.
 const SLOW_STEP: Duration = Duration::from_secs(600);
@@ -156,7 +156,7 @@ impl Task {
         let lease = &lead.session.lease;
         let began = lease.now();
         loop {
-            crate::driver::until(lease.now() + SLOW_STEP, lease.clock()).await;
+            crate::member::driver::until(lease.now() + SLOW_STEP, lease.clock()).await;
             tracing::warn!(
                 target: super::TARGET, parent: None, task = ?self.id(), ?step,
                 "a step has run for {} minutes, and has no time limit. If it hangs, wrap its calls in `tokio::time::timeout`",
@@ -181,7 +181,10 @@ pub(super) fn interruption(
 ) -> Option<&'static str> {
     successors(Some(error), |error| (*error).source()).find_map(|error| {
         let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
-            || matches!(error.downcast_ref(), Some(crate::elector::FenceError::Refused { .. }))
+            || matches!(
+                error.downcast_ref(),
+                Some(crate::member::elector::FenceError::Refused { .. })
+            )
             || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
         let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
         is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))

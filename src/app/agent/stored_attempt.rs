@@ -8,10 +8,10 @@ use tokio::sync::{RwLockReadGuard, RwLockWriteGuard};
 
 use super::failures::Start;
 use super::{Attempt, Retry, Step, StepError, TARGET, Task};
-use crate::driver::takeover::Predecessor;
-use crate::elector::{BoxError, Leadership};
-use crate::event::LossOfLeader;
-use crate::observer::WorkFailure;
+use crate::member::driver::takeover::Predecessor;
+use crate::member::elector::{BoxError, Leadership};
+use crate::observe::observer::WorkFailure;
+use crate::raft::event::LossOfLeader;
 
 /// The longest wait for other steps. Without it, steps that await each other would deadlock.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(600);

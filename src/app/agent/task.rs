@@ -13,8 +13,9 @@ use super::failures::Failures;
 use super::instruments::instruments;
 use super::progress::Progress;
 use super::{Sender, TARGET, set, setup};
-use crate::elector::{Carrier, carrier};
-use crate::{clock, telemetry};
+use crate::host::clock;
+use crate::member::elector::{Carrier, carrier};
+use crate::telemetry;
 
 /// A multi-step task that the next leader continues after a failover, with one trace for all of it.
 ///

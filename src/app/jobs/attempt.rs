@@ -11,10 +11,10 @@ use super::machine::{End, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Claim;
-use crate::driver::{LossCause, OnHandover, OnStall, OwnedSession, Session, WorkEnd};
-use crate::elector::{Leadership, WorkFailure};
-use crate::job_table::{Outcome, Reason, WallTime};
-use crate::types::{Time, TraceContext};
+use crate::member::driver::{LossCause, OnHandover, OnStall, OwnedSession, Session, WorkEnd};
+use crate::member::elector::{Leadership, WorkFailure};
+use crate::observe::job_table::{Outcome, Reason, WallTime};
+use crate::raft::types::{Time, TraceContext};
 
 /// How long a run without a timeout, which may hang too, delays the handover for a stuck attempt.
 const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(300);

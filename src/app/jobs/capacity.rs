@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::history::keep_last;
-use crate::job_table::{Entry, Table, WallTime};
-use crate::record::PROCLAIMED_LEN_MAX;
+use crate::observe::job_table::{Entry, Table, WallTime};
+use crate::raft::record::PROCLAIMED_LEN_MAX;
 
 /// The bytes reserved for an entry without its name and the parts that `encode` can leave out.
 const ENTRY_LEN: usize = 244;

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::schedule::Schedule;
-use crate::job_table::{DueRange, Entry, WallTime};
+use crate::observe::job_table::{DueRange, Entry, WallTime};
 
 /// The tolerated clock skew. A leader waits out a smaller difference, and reports a larger one.
 pub(super) const FAR: Duration = Duration::from_secs(60);

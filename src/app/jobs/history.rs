@@ -1,7 +1,9 @@
 //! Writes a job's record in the table: how its attempts ended, and which due times are lost.
 
 use super::schedule::Schedule;
-use crate::job_table::{AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime};
+use crate::observe::job_table::{
+    AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime,
+};
 
 const LOSSES_MAX: usize = 10;
 /// After this many crashes in a row, a job waits for a crashed member (a *victim*) to return.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::plan::Spec;
 use super::policy::Budget;
-use crate::job_table::{Entry, Outcome, Reason, WallTime};
+use crate::observe::job_table::{Entry, Outcome, Reason, WallTime};
 
 /// Most crashes have another cause, so a long or hung attempt holds up the others only this long.
 const TURN_MAX: Duration = Duration::from_secs(30);

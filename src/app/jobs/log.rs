@@ -2,22 +2,22 @@
 
 use super::machine::{Report, short_error};
 use super::plan::Plan;
-use crate::driver::{Command, Session};
-use crate::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
-use crate::observer::{JobAttempt, ReportKind};
-use crate::status::{JobLossStatus, JobOrderStatus};
-use crate::types::{Millis, TraceContext};
+use crate::member::driver::{Command, Session};
+use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
+use crate::observe::observer::{JobAttempt, ReportKind};
+use crate::observe::status::{JobLossStatus, JobOrderStatus};
+use crate::raft::types::{Millis, TraceContext};
 
 pub(super) fn warn(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
-    crate::logging::defer(move || {
+    crate::host::logging::defer(move || {
         tracing::warn!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
     });
 }
 
 pub(super) fn info(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
-    crate::logging::defer(move || {
+    crate::host::logging::defer(move || {
         tracing::info!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
     });
 }

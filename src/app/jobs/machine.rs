@@ -21,8 +21,8 @@ pub(super) use starts::Admission;
 
 use super::isolation::Risk;
 use super::plan::Spec;
-use crate::job_table::{Entry, Loss, Outcome, Reason, Table, WallTime};
-use crate::types::{NodeId, Time, TraceContext};
+use crate::observe::job_table::{Entry, Loss, Outcome, Reason, Table, WallTime};
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// Due times follow the wall clock. Backoffs follow the monotonic clock, which does not step.
 #[derive(Debug, Clone, Copy)]

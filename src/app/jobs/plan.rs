@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::schedule::{Schedule, TEXT_LEN_MAX};
-use crate::job_table::WallTime;
+use crate::observe::job_table::WallTime;
 
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::plan::Spec;
-use crate::elector::{RETRY_MAX, RETRY_MIN};
-use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, Reason, WallTime};
+use crate::member::elector::{RETRY_MAX, RETRY_MIN};
+use crate::observe::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, Reason, WallTime};
 
 pub(super) const ATTEMPTS_DEFAULT: u32 = 3;
 /// Under `retry_for`, a run that kills its process must not do so for hours.

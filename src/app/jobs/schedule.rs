@@ -12,7 +12,7 @@ use croner::Cron;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 
-use crate::job_table::WallTime;
+use crate::observe::job_table::WallTime;
 
 pub(super) const TEXT_LEN_MAX: usize = 256;
 const PERIOD_MIN: Duration = Duration::from_secs(1);

@@ -19,10 +19,10 @@ use super::machine::{End, Machine, Now, Start, short_error};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
-use crate::driver::{self, ProclaimError};
-use crate::elector::{Leadership, WorkFailure};
-use crate::job_table::{Outcome, Reason};
-use crate::types::Time;
+use crate::member::driver::{self, ProclaimError};
+use crate::member::elector::{Leadership, WorkFailure};
+use crate::observe::job_table::{Outcome, Reason};
+use crate::raft::types::Time;
 
 /// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);

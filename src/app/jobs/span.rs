@@ -5,8 +5,8 @@
 pub(super) use traced::AttemptSpan;
 
 use super::machine::{End, Report, Start};
-use crate::elector::Leadership;
-use crate::types::TraceContext;
+use crate::member::elector::Leadership;
+use crate::raft::types::TraceContext;
 
 #[cfg(feature = "telemetry")]
 mod traced {
@@ -15,8 +15,8 @@ mod traced {
     use std::time::SystemTime;
 
     use super::{End, Leadership, Report, Start, TraceContext};
-    use crate::driver::{ObserverQueue, Session};
-    use crate::job_table::{Outcome, Reason};
+    use crate::member::driver::{ObserverQueue, Session};
+    use crate::observe::job_table::{Outcome, Reason};
     use crate::telemetry::{JobAttempt, JobSpan};
 
     /// Clones share the span. Dropping the last one ends it as interrupted.
@@ -82,7 +82,7 @@ mod traced {
             let work = crate::telemetry::StampedWork {
                 job: Some(&self.job),
                 is_continuous: self.is_continuous,
-                ..crate::elector::current_work::stamp_of(&self.scheduler)
+                ..crate::member::elector::current_work::stamp_of(&self.scheduler)
             }
             .run(work);
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::driver::{Caller, Command, ProclaimError, Session};
-use crate::job_table::{Table, VERSION};
-use crate::record::PROCLAIMED_LEN_MAX;
-use crate::types::DiskId;
+use crate::member::driver::{Caller, Command, ProclaimError, Session};
+use crate::observe::job_table::{Table, VERSION};
+use crate::raft::record::PROCLAIMED_LEN_MAX;
+use crate::raft::types::DiskId;
 
 /// The right to run a term's jobs, which the scheduler and its attempts share.
 pub(super) type Claim = Arc<OwnedMutexGuard<()>>;

@@ -13,12 +13,12 @@ use tracing::instrument::WithSubscriber;
 use super::attempt::{Attempt, Ending};
 use super::scheduler::schedule;
 use super::{Jobs, Run, Work};
-use crate::clock::spawn_isolated;
-use crate::driver::{self, WorkEnd};
-use crate::elector::leadership::mark_spans_dropped;
-use crate::elector::work::{Outcome, catch_panic, drive, gives_up, panic_message};
-use crate::elector::{BoxError, Leadership, LossCause, WorkFailure};
-use crate::job_table::WallTime;
+use crate::host::clock::spawn_isolated;
+use crate::member::driver::{self, WorkEnd};
+use crate::member::elector::leadership::mark_spans_dropped;
+use crate::member::elector::work::{Outcome, catch_panic, drive, gives_up, panic_message};
+use crate::member::elector::{BoxError, Leadership, LossCause, WorkFailure};
+use crate::observe::job_table::WallTime;
 
 /// The longest time between two reports that the scheduler is alive.
 const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -92,7 +92,7 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
     let run = Run { due: attempt.due.unwrap_or(WallTime(0)).into(), attempt: attempt.number };
     let job = attempt.span.instrument(async { (work.call)(lead.clone(), run).await });
 
-    // `drive` (`elector/work.rs`) polls the job, and drops it when the lease expires.
+    // `drive` (`member/elector/work.rs`) polls the job, and drops it when the lease expires.
     let outcome = tokio::select! {
         biased;
         () = cancelled(&lead) => Ok(Outcome::Dropped(LossCause::WorkEnded)),

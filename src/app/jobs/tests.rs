@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use super::machine::{Admission, End, Machine, Now, Start};
 use super::plan::Plan;
-use crate::job_table::{Outcome, Reason, Table, VERSION, WallTime};
-use crate::types::Time;
+use crate::observe::job_table::{Outcome, Reason, Table, VERSION, WallTime};
+use crate::raft::types::Time;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -73,7 +73,7 @@ impl Leaders {
 
     fn commit(&mut self) {
         if let Some(value) = self.machine.take_write() {
-            assert!(value.len() <= crate::record::PROCLAIMED_LEN_MAX);
+            assert!(value.len() <= crate::raft::record::PROCLAIMED_LEN_MAX);
             self.committed = Table::decode(&value).unwrap();
         }
     }

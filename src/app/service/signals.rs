@@ -40,7 +40,7 @@ impl Signals {
             _ = self.interrupt.recv() => true,
         };
         let _ = stop.send(if was_interrupted { SIGINT } else { SIGTERM });
-        crate::logging::defer(|| {
+        crate::host::logging::defer(|| {
             tracing::info!(target: "hustings::service::signals", "shutting down once the work has ended");
         });
 

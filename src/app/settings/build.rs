@@ -4,10 +4,10 @@ use super::check::{Member, STATEFULSET_PORT, TransportKind};
 use super::run::RUN_KEYS;
 use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
-use crate::elector::{Elector, ElectorBuilder, OnStall};
-use crate::logging::warn_at_start;
-use crate::transport::memory::MemoryNetwork;
-use crate::types::NodeId;
+use crate::host::logging::warn_at_start;
+use crate::member::elector::{Elector, ElectorBuilder, OnStall};
+use crate::net::transport::memory::MemoryNetwork;
+use crate::raft::types::NodeId;
 
 impl Settings {
     /// Checks the settings, and returns a builder that is ready to start. Add observers or
@@ -84,7 +84,7 @@ impl Settings {
     /// starting, before it had a builder.
     #[cfg(feature = "service")]
     #[doc(hidden)]
-    pub async fn record_failed_start(&self, error: &crate::elector::BoxError) {
+    pub async fn record_failed_start(&self, error: &crate::member::elector::BoxError) {
         let id = match self.statefulset.service {
             Some(_) => self.pod(),
             None => self.name("id", self.id.as_deref()),
@@ -124,10 +124,10 @@ impl Settings {
         #[cfg(feature = "grpc")]
         match self.security(member, transport)? {
             #[cfg(feature = "tls-no-provider")]
-            crate::transport::grpc::Security::Tls(tls) => return Ok(builder.tls(tls)),
-            crate::transport::grpc::Security::Loopback
-            | crate::transport::grpc::Security::Insecure
-            | crate::transport::grpc::Security::InsecureLocalAdmin => {}
+            crate::net::transport::grpc::Security::Tls(tls) => return Ok(builder.tls(tls)),
+            crate::net::transport::grpc::Security::Loopback
+            | crate::net::transport::grpc::Security::Insecure
+            | crate::net::transport::grpc::Security::InsecureLocalAdmin => {}
         }
         let _ = (member, transport);
         #[cfg(feature = "grpc")]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::value::{format_duration, quoted};
 use super::{Key, Settings, SettingsError, StatefulSetSettings};
-use crate::config::FENCE_FLOOR_MAX;
-use crate::message::ADVERTISED_LEN_MAX;
-use crate::record::MEMBERS_MAX;
-use crate::types::NodeId;
+use crate::raft::config::FENCE_FLOOR_MAX;
+use crate::raft::message::ADVERTISED_LEN_MAX;
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::NodeId;
 
 /// The default name of the cluster and of the member in single mode.
 const SINGLE: &str = "single";

@@ -104,7 +104,7 @@ impl Settings {
                  look up its name in docs/configuration.md",
                 name.escape_debug()
             );
-            crate::logging::warn_at_start(&warning);
+            crate::host::logging::warn_at_start(&warning);
         }
     }
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::check::{Member, example};
 use super::{Settings, SettingsError};
-use crate::storage::file::recovery;
-use crate::storage::file::slot::Slot;
+use crate::host::storage::file::recovery;
+use crate::host::storage::file::slot::Slot;
 
 impl Settings {
     /// Checks that the data directory can be written or created, and belongs to this member.

@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 
 use super::check::{Member, STATEFULSET_PORT, TransportKind, example};
 use super::{Settings, SettingsError};
-use crate::transport::TransportError;
-use crate::transport::grpc::Security;
+use crate::net::transport::TransportError;
+use crate::net::transport::grpc::Security;
 
 impl Settings {
     /// Checks that this member's port is free, by binding it for a moment. Call this before you
@@ -86,18 +86,18 @@ impl Settings {
     fn certificates(
         &self,
         member: &Member,
-    ) -> Result<Option<crate::transport::grpc::Tls>, SettingsError> {
+    ) -> Result<Option<crate::net::transport::grpc::Tls>, SettingsError> {
         let Some(directory) = &self.tls else { return Ok(None) };
-        let tls = crate::transport::grpc::Tls::from_directory(directory);
+        let tls = crate::net::transport::grpc::Tls::from_directory(directory);
         let mut tls = tls.map_err(|error| self.tls_error(member, &error))?;
         if let Some(domain) = &self.tls_domain {
             tls = tls.domain(domain);
         }
-        if let Ok(cluster) = crate::types::ClusterId::new(&member.cluster) {
+        if let Ok(cluster) = crate::raft::types::ClusterId::new(&member.cluster) {
             tls = tls.cluster(cluster);
         }
         let tls = tls.operators(&self.operators);
-        if let Ok(node) = crate::types::NodeId::new(&member.id) {
+        if let Ok(node) = crate::raft::types::NodeId::new(&member.id) {
             tls.check(&node).map_err(|error| self.tls_error(member, &error))?;
         }
         Ok(Some(tls))

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::value::format_duration;
 use super::{Key, Settings, SettingsError, Source, TOLERATE_PAUSES, TimingSettings};
-use crate::config::{ConfigError, Timing};
-use crate::logging::warn_at_start;
+use crate::host::logging::warn_at_start;
+use crate::raft::config::{ConfigError, Timing};
 
 /// The keys that determine the lease length. Setting one turns off the default tolerance.
 const LEASE_KEYS: [&str; 5] = [

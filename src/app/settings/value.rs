@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value as Json, json};
 
-use crate::elector::StartWhen;
+use crate::member::elector::StartWhen;
 
 /// The longest accepted duration. A longer one is most likely a wrong unit: `5M` is five months.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);

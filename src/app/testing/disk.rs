@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use super::process::lock;
-use crate::record::HardState;
-use crate::storage::memory::VolatileStorage;
-use crate::storage::{Storage, StorageError};
-use crate::types::GroupId;
+use crate::host::storage::memory::VolatileStorage;
+use crate::host::storage::{Storage, StorageError};
+use crate::raft::record::HardState;
+use crate::raft::types::GroupId;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Disk {

@@ -1,7 +1,7 @@
 //! A `TestCluster` member's process: tasks that are paused and killed together, on tokio's clock.
 //!
 //! The library gets its time, randomness, tasks and threads from a `Clock`. `Process` supplies them
-//! through the trait `Simulated` (`src/clock.rs`), and so controls everything that a member runs.
+//! through the trait `Simulated` (`src/host/clock.rs`), and so controls everything that a member runs.
 
 use std::future::{Future, pending, poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,8 +18,8 @@ use tokio::sync::SetOnce;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::clock::{self, Anchor, BoxedTask, Clock, Simulated};
-use crate::types::Time;
+use crate::host::clock::{self, Anchor, BoxedTask, Clock, Simulated};
+use crate::raft::types::Time;
 
 /// 2026-01-01T00:00:00Z. A fixed date makes the due times of a test repeat.
 const FIRST_DATE: Duration = Duration::from_secs(1_767_225_600);

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::process::{Host, Process, lock};
-use crate::elector::{BoxError, Elector, LeadError, Leadership};
+use crate::member::elector::{BoxError, Elector, LeadError, Leadership};
 
 pub(super) type Job = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 pub(super) type WorkFn = Arc<dyn Fn(Leadership) -> Job + Send + Sync>;

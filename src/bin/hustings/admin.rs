@@ -1,6 +1,6 @@
 //! The admin commands `transfer`, `resign`, `campaign`, `add-member` and `remove-member`.
 //!
-//! Each becomes an `Order`, which a member executes in `elector/admin_commands.rs`. Any member's
+//! Each becomes an `Order`, which a member executes in `member/elector/admin_commands.rs`. Any member's
 //! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
 //! `--all-groups`, and `admin/handover.rs` the wait for the leader's work.
 

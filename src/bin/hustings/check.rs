@@ -1,6 +1,6 @@
 //! `hustings check` verifies the safety rules, and `hustings who` counts the votes of a term.
 //!
-//! `Input` (`input.rs`) reads the journals and traces, and the library's `trace/check.rs` judges
+//! `Input` (`input.rs`) reads the journals and traces, and the library's `tools/trace/check.rs` judges
 //! them.
 
 use std::io::{self, Write};

@@ -3,6 +3,9 @@
 //!
 //! Exit status: 0 for success, 1 for a failed check, 2 for wrong arguments, an unreadable file or
 //! missing evidence. `hustings run` is itself a member, and has exit codes of its own.
+//!
+//! It is a crate of its own, so it imports the library by its public paths. Read `Command` in this
+//! file first: each command has a module, and `run.rs` is the largest.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

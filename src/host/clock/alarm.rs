@@ -6,8 +6,8 @@
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::clock;
-use crate::types::Time;
+use crate::host::clock;
+use crate::raft::types::Time;
 
 /// The longest single sleep: far below any system call's limit, and far above every deadline.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
@@ -28,7 +28,7 @@ impl Alarm {
             use rustix::time::{TimerfdClockId, TimerfdFlags};
             match rustix::time::timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC) {
                 Ok(descriptor) => return Alarm::Descriptor(descriptor),
-                Err(error) => crate::logging::defer(move || {
+                Err(error) => crate::host::logging::defer(move || {
                     tracing::info!(target: "hustings::driver", %error, "timerfd is unavailable: the watchdog falls back to 1 ms resolution");
                 }),
             }
@@ -43,7 +43,7 @@ impl Alarm {
             Alarm::Descriptor(descriptor) => {
                 let at = at.min(clock::now() + SLEEP_MAX);
                 if let Err(error) = super::timer::arm(descriptor, at) {
-                    crate::logging::defer(move || {
+                    crate::host::logging::defer(move || {
                         tracing::warn!(target: "hustings::driver", %error, "failed to rearm the timerfd");
                     });
                 }

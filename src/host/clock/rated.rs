@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{BoxedTask, Clock, Simulated, Timer};
-use crate::types::Time;
+use crate::raft::types::Time;
 
 const MILLION: u128 = 1_000_000;
 
@@ -94,8 +94,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_clock_takes_longer() {
-        let (clock, begin) = (Clock::rated(250_000), crate::clock::now());
+        let (clock, begin) = (Clock::rated(250_000), crate::host::clock::now());
         clock.sleep(Duration::from_millis(5)).await;
-        assert!(crate::clock::now().since(begin) >= Duration::from_millis(20));
+        assert!(crate::host::clock::now().since(begin) >= Duration::from_millis(20));
     }
 }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::clock;
-use crate::types::Time;
+use crate::host::clock;
+use crate::raft::types::Time;
 
 /// The longest single tokio sleep: far below its limit, and far above every deadline.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
@@ -61,7 +61,9 @@ impl Timer {
 
 #[cfg(target_os = "linux")]
 fn log(message: &'static str, error: std::io::Error) {
-    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{message}"));
+    crate::host::logging::defer(
+        move || tracing::warn!(target: "hustings::driver", %error, "{message}"),
+    );
 }
 
 #[cfg(target_os = "linux")]
@@ -75,8 +77,8 @@ mod descriptor {
     use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
     use tokio::net::unix::pipe;
 
-    use crate::clock;
-    use crate::types::Time;
+    use crate::host::clock;
+    use crate::raft::types::Time;
 
     /// A timerfd and the deadline that it is armed for. It is wrapped in tokio's pipe type, because
     /// `AsyncFd` would need `unsafe`.

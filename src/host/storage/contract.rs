@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Storage, StorageError, recover};
-use crate::config::Config;
-use crate::record::{HardState, MEMBERS_MAX, Member, PROCLAIMED_LEN_MAX, Record, RecordId};
-use crate::types::{
+use crate::raft::config::Config;
+use crate::raft::record::{HardState, MEMBERS_MAX, Member, PROCLAIMED_LEN_MAX, Record, RecordId};
+use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NAME_LEN_MAX, NodeId, Term,
 };
 

@@ -65,8 +65,8 @@ use std::path::PathBuf;
 use self::directory::{Directory, OsDirectory, is_temporary};
 use self::store::Store;
 use super::{Storage, StorageError};
-use crate::record::HardState;
-use crate::types::{ClusterId, GroupId, NodeId};
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 pub(crate) use self::directory::resolves_to;
 pub(crate) use self::directory::{LockedFile, lock_if_used};

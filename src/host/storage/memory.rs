@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{Storage, StorageError};
-use crate::record::HardState;
-use crate::types::GroupId;
+use crate::raft::record::HardState;
+use crate::raft::types::GroupId;
 
 /// Keeps hard states in memory: **at a restart it forgets whom the node voted for**.
 ///
@@ -55,7 +55,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::types::{DiskId, Term};
+    use crate::raft::types::{DiskId, Term};
 
     #[test]
     fn a_clone_shares_nothing() {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::monitor::heartbeats::{HeartbeatSampler, gap_min};
 use super::monitor::members::MemberMonitor;
 use super::peers::Peers;
-use crate::clock::Clock;
-use crate::node::{Input, Node, Output};
-use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
-use crate::types::{GroupId, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::observe::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
+use crate::raft::node::{Input, Node, Output};
+use crate::raft::types::{GroupId, Time, TraceContext};
 
 /// A benchmark fixture: the peer table, monitors and observers that a driver updates in each step.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ impl Watch {
             }
         }
 
-        let change = if out.requests.iter().any(crate::message::Request::is_heartbeat) {
+        let change = if out.requests.iter().any(crate::raft::message::Request::is_heartbeat) {
             self.members.take_change(now, node, &self.peers)
         } else {
             self.members.take_status_change(now, node, &self.peers)

@@ -1,6 +1,6 @@
 //! A small map by node id. A `BTreeMap` would allocate eleven entries for the usual two.
 
-use crate::types::NodeId;
+use crate::raft::types::NodeId;
 
 #[derive(Debug, Clone)]
 pub(super) struct ByNode<T>(Vec<(NodeId, T)>);

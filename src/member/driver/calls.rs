@@ -14,15 +14,15 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::by_node::ByNode;
 use super::mailbox::{Mail, MailSender};
 use super::monitor::observers::{PendingContexts, context_max};
-use crate::clock::Clock;
-use crate::config::Timing;
-use crate::event::Ballot;
-use crate::message::{CallError, Identity, Reason, Reply, Request, RequestBody, Verdict};
-use crate::node::Input;
-use crate::observer::condition::NO_SUCH_GROUP;
-use crate::observer::{Gauges, PeerCause};
-use crate::transport::{AnyTransport, HeartbeatSender, LOOKUP_TIME_MAX, PendingHeartbeat};
-use crate::types::{NodeId, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::net::transport::{AnyTransport, HeartbeatSender, LOOKUP_TIME_MAX, PendingHeartbeat};
+use crate::observe::observer::condition::NO_SUCH_GROUP;
+use crate::observe::observer::{Gauges, PeerCause};
+use crate::raft::config::Timing;
+use crate::raft::event::Ballot;
+use crate::raft::message::{CallError, Identity, Reason, Reply, Request, RequestBody, Verdict};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
 const OUTSTANDING_MAX: usize = 32;

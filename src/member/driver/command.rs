@@ -15,9 +15,11 @@ use super::lease::guard::{Delivery, Guard};
 use super::lease::lease_cell::OnHandover;
 use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
-use crate::event::Change;
-use crate::observer::{CollectiveState, HandoverReason, Progress, STATUS_LEN_MAX, WorkFailure};
-use crate::types::{NodeId, Term, Time, TraceContext};
+use crate::observe::observer::{
+    CollectiveState, HandoverReason, Progress, STATUS_LEN_MAX, WorkFailure,
+};
+use crate::raft::event::Change;
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
 /// When a newly elected leader may start its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -165,7 +167,7 @@ pub(crate) enum Command {
         term: Term,
     },
     /// Report stalled or dropped work to the observers.
-    Report(crate::observer::ReportKind),
+    Report(crate::observe::observer::ReportKind),
     WorkPanicked,
     Application(ApplicationEvent),
     /// A guard has lapsed while the core still leads, or work has stalled or recovered.

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 #[derive(Debug)]
 pub(super) struct Deadlines {

@@ -1,14 +1,14 @@
 //! The errors of the elector's API: one enum for each operation.
 
-use crate::codes::codes;
-use crate::config::ConfigError;
-use crate::event::{LeadershipEnd, Revocation};
-use crate::node::{MembershipRefused, TransferRefused};
-use crate::observer::PeerState;
-use crate::observer::journal::JournalError;
-use crate::storage::StorageError;
-use crate::transport::TransportError;
-use crate::types::{GroupId, NameError, NodeId, error_text};
+use crate::host::storage::StorageError;
+use crate::net::transport::TransportError;
+use crate::observe::observer::PeerState;
+use crate::observe::observer::journal::JournalError;
+use crate::raft::codes::codes;
+use crate::raft::config::ConfigError;
+use crate::raft::event::{LeadershipEnd, Revocation};
+use crate::raft::node::{MembershipRefused, TransferRefused};
+use crate::raft::types::{GroupId, NameError, NodeId, error_text};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
 macro_rules! debug_as_display {

@@ -34,13 +34,13 @@ use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
 use super::policy::restart::Survey;
 use super::policy::willingness::WillingnessTracker;
-use crate::clock::Clock;
-use crate::config::Timing;
-use crate::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
-use crate::message::Willingness;
-use crate::node::{Input, Node, Output};
-use crate::record::{Member, RecordId};
-use crate::types::{GroupId, NodeId, Term, Time};
+use crate::host::clock::Clock;
+use crate::raft::config::Timing;
+use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
+use crate::raft::message::Willingness;
+use crate::raft::node::{Input, Node, Output};
+use crate::raft::record::{Member, RecordId};
+use crate::raft::types::{GroupId, NodeId, Term, Time};
 
 /// At most this many groups check for stalls: in an outage each wakes the loop twice a timeout.
 const WATCHED_GROUPS_MAX: usize = 16;
@@ -459,7 +459,7 @@ impl Group {
 
     /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
     pub(super) fn begin_shutdown(&mut self, now: Time, signalled_at: Time) {
-        // A follower stays while the leader's work needs its lease grants (`node/linger.rs`).
+        // A follower stays while the leader's work needs its lease grants (`raft/node/linger.rs`).
         self.node.linger_at_shutdown(signalled_at, now + self.drain_limit);
 
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);

@@ -12,12 +12,12 @@ use super::monitor::observers::Observers;
 use super::policy::addresses::{AddressStore, Addresses, Update};
 use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
-use crate::clock::Clock;
-use crate::event::CallId;
-use crate::node::Output;
-use crate::observer::DriverGauges;
-use crate::transport::{Health, Inbox, Responder};
-use crate::types::{NodeId, Time};
+use crate::host::clock::Clock;
+use crate::net::transport::{Health, Inbox, Responder};
+use crate::observe::observer::DriverGauges;
+use crate::raft::event::CallId;
+use crate::raft::node::Output;
+use crate::raft::types::{NodeId, Time};
 
 /// Groups that are told to stop within this time of each other belong to one shutdown.
 const STOP_REQUEST_GAP_MAX: Duration = Duration::from_secs(1);
@@ -105,7 +105,7 @@ impl Io {
     }
 
     /// Records a request to stop a group, and returns when the shutdown began. From that time, a
-    /// follower waits briefly in case its leader is stopping too (node/linger.rs). An application
+    /// follower waits briefly in case its leader is stopping too (raft/node/linger.rs). An application
     /// may stop its groups one by one, and they must share that wait.
     pub(super) fn note_stop_request(&mut self, now: Time) -> Time {
         let began = match &self.stop_requests {

@@ -19,11 +19,11 @@ use tokio::sync::mpsc;
 use super::command::{Command, DrainChange};
 use super::disk_check::DiskCheck;
 use super::lease::guard::{Guard, Issuer};
-use crate::clock::Timer;
-use crate::message::{Identity, Reply, Request};
-use crate::node::Input;
-use crate::transport::{Arrivals, InboundRequest};
-use crate::types::{NodeId, Term, Time};
+use crate::host::clock::Timer;
+use crate::net::transport::{Arrivals, InboundRequest};
+use crate::raft::message::{Identity, Reply, Request};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, Term, Time};
 
 /// A message to the loop. A `usize` is the index of a group.
 #[derive(Debug)]
@@ -197,12 +197,12 @@ fn within<T>(quota: &mut usize, take: impl FnOnce() -> Option<T>) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
-    use crate::event::WriteId;
-    use crate::message::{RequestBody, RequestId};
-    use crate::record::HardState;
-    use crate::transport::Responder;
-    use crate::types::{ClusterId, DiskId, StartId, Term, TraceContext};
+    use crate::net::transport::Responder;
+    use crate::raft::config::Config;
+    use crate::raft::event::WriteId;
+    use crate::raft::message::{RequestBody, RequestId};
+    use crate::raft::record::HardState;
+    use crate::raft::types::{ClusterId, DiskId, StartId, Term, TraceContext};
 
     fn request() -> InboundRequest {
         let node = NodeId::new("a").expect("a name");
@@ -220,7 +220,7 @@ mod tests {
         };
         let (reply, _) = Responder::oneshot();
         InboundRequest {
-            envelope: crate::wire::Envelope::bare(request, TraceContext::NONE),
+            envelope: crate::net::wire::Envelope::bare(request, TraceContext::NONE),
             peer: None,
             reply,
         }

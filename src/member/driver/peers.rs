@@ -25,10 +25,10 @@ use std::sync::Arc;
 pub(super) use reach::ROUND_TRIPS_MAX;
 pub(crate) use state::PeerHistory;
 
-use crate::message::RequestId;
-use crate::node::Node;
-use crate::observer::PeerGauges;
-use crate::types::{NodeId, Term, Time};
+use crate::observe::observer::PeerGauges;
+use crate::raft::message::RequestId;
+use crate::raft::node::Node;
+use crate::raft::types::{NodeId, Term, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {

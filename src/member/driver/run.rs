@@ -23,12 +23,12 @@ use super::peers::is_member;
 use super::policy::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
 use super::{Setup, Started, StopGuard};
-use crate::clock::{Clock, Timer};
-use crate::message::Identity;
-use crate::node::{Input, Node};
-use crate::transport::{AnyTransport, HandleError, InboundRequest, Inbox};
-use crate::types::{GroupId, NodeId, Time};
-use crate::wire::Envelope;
+use crate::host::clock::{Clock, Timer};
+use crate::net::transport::{AnyTransport, HandleError, InboundRequest, Inbox};
+use crate::net::wire::Envelope;
+use crate::raft::message::Identity;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{GroupId, NodeId, Time};
 
 /// The yields that a message needs to reach its socket: for its own task and its connection's.
 const SEND_YIELDS: usize = 2;

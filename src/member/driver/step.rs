@@ -20,11 +20,11 @@ use super::monitor::observers::begins_trace;
 use super::peers::members;
 use super::policy::advertisement::Advertisement;
 use super::writer::Job;
-use crate::event::{Event, EventKind, Role, StopCause};
-use crate::message::{ReplyBody, RequestBody};
-use crate::node::{Input, Output, Persist};
-use crate::observer::HandoverReason;
-use crate::types::Time;
+use crate::observe::observer::HandoverReason;
+use crate::raft::event::{Event, EventKind, Role, StopCause};
+use crate::raft::message::{ReplyBody, RequestBody};
+use crate::raft::node::{Input, Output, Persist};
+use crate::raft::types::Time;
 
 /// One group, borrowed together with the I/O that all groups share.
 pub(super) struct GroupMut<'a> {

@@ -1,8 +1,8 @@
 //! The reasons for which a member stops.
 
-use crate::message::STATUS_LEN_MAX;
-use crate::observer::{ReportKind, WorkFailure};
-use crate::types::error_text;
+use crate::observe::observer::{ReportKind, WorkFailure};
+use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::types::error_text;
 
 /// The reason for which a member stops. For `hustings run`, and not part of the API.
 #[derive(Debug, Clone)]

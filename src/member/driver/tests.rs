@@ -8,18 +8,18 @@ use super::calls::{Calls, ReplyRoute};
 use super::mailbox::Mailbox;
 use super::writer::{Job, Writer};
 use super::{Command, Handle, Mail, Setup, StartWhen};
-use crate::clock::Clock;
-use crate::config::{Config, Timing};
-use crate::event::WriteId;
-use crate::message::{CallError, Identity, Reply, Request, RequestBody, RequestId};
-use crate::node::Input;
-use crate::observer::Gauges;
-use crate::record::HardState;
-use crate::storage::memory::VolatileStorage;
-use crate::storage::{Storage, StorageError};
-use crate::transport::memory::MemoryNetwork;
-use crate::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::types::{ClusterId, DiskId, GroupId, NodeId, StartId, Term, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::host::storage::memory::VolatileStorage;
+use crate::host::storage::{Storage, StorageError};
+use crate::net::transport::memory::MemoryNetwork;
+use crate::net::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
+use crate::observe::observer::Gauges;
+use crate::raft::config::{Config, Timing};
+use crate::raft::event::WriteId;
+use crate::raft::message::{CallError, Identity, Reply, Request, RequestBody, RequestId};
+use crate::raft::node::Input;
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, DiskId, GroupId, NodeId, StartId, Term, Time, TraceContext};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -50,7 +50,7 @@ async fn start(
         failback: None,
         drain_limit: Duration::from_secs(1),
         sample_every: 100,
-        clock: crate::clock::Clock::default(),
+        clock: crate::host::clock::Clock::default(),
         on_current_runtime: true,
     };
     super::start(setup).await.expect("it starts")
@@ -81,7 +81,7 @@ async fn a_driver_serves_many_groups() {
                     guard = lead(b) => guard,
                     guard = lead(c) => guard,
                 };
-                if guard.lease.holds(crate::clock::now()) {
+                if guard.lease.holds(crate::host::clock::now()) {
                     return;
                 }
             }
@@ -93,7 +93,7 @@ async fn a_driver_serves_many_groups() {
         assert!(!handle.ended.is_cancelled(), "it ends with its last group, not with number {at}");
         handle.send(Command::Shutdown(super::StopReason::Shutdown));
         let mut view = handle.view.clone();
-        let stopped = view.wait_for(|view| view.role == crate::event::Role::Stopped);
+        let stopped = view.wait_for(|view| view.role == crate::raft::event::Role::Stopped);
         tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("it says so");
     }
     tokio::time::timeout(TIMEOUT, nodes[0][0].ended.cancelled())
@@ -225,12 +225,12 @@ impl Storage for LostStorage {
 struct NoWaits;
 
 #[cfg(feature = "sim")]
-impl crate::clock::Simulated for NoWaits {
-    fn now(&self) -> crate::types::Time {
-        crate::clock::now()
+impl crate::host::clock::Simulated for NoWaits {
+    fn now(&self) -> crate::raft::types::Time {
+        crate::host::clock::now()
     }
 
-    fn until(&self, _: crate::types::Time) -> crate::clock::BoxedTask {
+    fn until(&self, _: crate::raft::types::Time) -> crate::host::clock::BoxedTask {
         std::thread::yield_now();
         Box::pin(std::future::ready(()))
     }
@@ -239,13 +239,13 @@ impl crate::clock::Simulated for NoWaits {
         1
     }
 
-    fn spawn(&self, _: crate::clock::BoxedTask) {}
+    fn spawn(&self, _: crate::host::clock::BoxedTask) {}
 
-    fn thread(&self, name: &'static str, body: crate::clock::BoxedTask) {
+    fn thread(&self, name: &'static str, body: crate::host::clock::BoxedTask) {
         Clock::default().thread(name, body).expect("a thread");
     }
 
-    fn after_blocking_call(&self) -> crate::clock::BoxedTask {
+    fn after_blocking_call(&self) -> crate::host::clock::BoxedTask {
         Box::pin(std::future::ready(()))
     }
 }
@@ -310,7 +310,7 @@ async fn an_expired_heartbeat_is_not_resent() {
         let timing = Timing { promise, ..Timing::default() };
 
         let route = Arc::new(ReplyRoute { mail, group: 0, gauges });
-        calls.send(&route, request, None, crate::clock::now(), &timing);
+        calls.send(&route, request, None, crate::host::clock::now(), &timing);
 
         // Dropping the heartbeat simulates a closed connection.
         transport.0.lock().expect("unpoisoned").clear();

@@ -22,13 +22,13 @@ use super::command::DrainChange;
 use super::disk_check::DiskCheck;
 use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::event::WriteId;
-use crate::node::Input;
-use crate::record::HardState;
-use crate::storage::{SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all};
-use crate::types::{GroupId, Time};
+use crate::host::clock::Clock;
+use crate::host::storage::{SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all};
+use crate::raft::config::Config;
+use crate::raft::event::WriteId;
+use crate::raft::node::Input;
+use crate::raft::record::HardState;
+use crate::raft::types::{GroupId, Time};
 
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
 const UNSETTLED_MAX: usize = 16;
@@ -189,7 +189,7 @@ impl Writer {
         drop(self.jobs);
         let ended = self.clock.timeout(FINISH_MAX, self.ended).await.is_some();
         if !ended {
-            crate::logging::defer(|| {
+            crate::host::logging::defer(|| {
                 tracing::error!(
                     target: "hustings::storage",
                     "a write still hangs after {FINISH_MAX:?}: shutting down without waiting for it or closing the storage"
@@ -407,9 +407,9 @@ fn catch_error<T>(operation: impl FnOnce() -> Result<T, StorageError>) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::driver::mailbox::{Mailbox, Quota};
-    use crate::transport::Inbox;
-    use crate::types::DiskId;
+    use crate::member::driver::mailbox::{Mailbox, Quota};
+    use crate::net::transport::Inbox;
+    use crate::raft::types::DiskId;
 
     #[test]
     fn a_dropped_job_is_reported_as_failed() {

@@ -11,12 +11,12 @@ use tokio::sync::Mutex;
 
 use super::status::millis;
 use super::{Elector, Leadership, Shared, admin_commands};
-use crate::observer::journal;
-use crate::status::Order;
+use crate::net::transport::{AdminService, Boxed};
+use crate::observe::observer::journal;
+use crate::observe::status::Order;
+use crate::raft::types::{GroupId, NodeId, Term, Time};
 #[cfg(feature = "service")]
 use crate::telemetry::MetricsPage;
-use crate::transport::{AdminService, Boxed};
-use crate::types::{GroupId, NodeId, Term, Time};
 
 /// The lifetime of a cached status. It bounds the load that polling puts on the driver.
 const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
-use crate::driver::{Obstacle, Standby, target};
-use crate::event::Role;
-use crate::node::MembershipRefused;
-use crate::observer::{HandoverReason, WorkState};
-use crate::status::Order;
-use crate::types::{GroupId, NodeId};
+use crate::member::driver::{Obstacle, Standby, target};
+use crate::observe::observer::{HandoverReason, WorkState};
+use crate::observe::status::Order;
+use crate::raft::event::Role;
+use crate::raft::node::MembershipRefused;
+use crate::raft::types::{GroupId, NodeId};
 
 /// How long a membership change waits for a new leader to be exclusive, on top of one lease grant.
 const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
@@ -128,7 +128,7 @@ async fn trial(elector: &Elector, member: &NodeId) -> String {
     let began = clock.now();
     if member == me {
         gate.lock().pinned_until = began + TRIAL_PIN;
-        elector.shared.handle.send(crate::driver::Command::Trial);
+        elector.shared.handle.send(crate::member::driver::Command::Trial);
         return format!("{me} keeps its work");
     }
 
@@ -353,8 +353,8 @@ fn group_names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Leadership;
-    use crate::testing::TestCluster;
+    use crate::app::testing::TestCluster;
+    use crate::member::elector::Leadership;
 
     /// Hands over and removes the former leader, while the third member's replies take `delay`.
     async fn remove_leader(delay: Duration) -> Result<String, String> {

@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use crate::clock::Clock;
-use crate::driver::{Applicant, Command, Handle, MembershipError};
-use crate::event::{Change, Role};
-use crate::node::MembershipRefused;
-use crate::observer::CollectiveState;
-use crate::quorum::quorum;
-use crate::transport::AddressRule;
-use crate::types::{NodeId, Time};
+use crate::host::clock::Clock;
+use crate::member::driver::{Applicant, Command, Handle, MembershipError};
+use crate::net::transport::AddressRule;
+use crate::observe::observer::CollectiveState;
+use crate::raft::event::{Change, Role};
+use crate::raft::node::MembershipRefused;
+use crate::raft::quorum::quorum;
+use crate::raft::types::{NodeId, Time};
 
 /// The default silence after which the leader removes a member that joined automatically: see
 /// [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after). It is longer than it
@@ -135,7 +135,7 @@ impl ManagedGroup {
         for (node, reason) in refused.iter().filter(|one| !self.refused.contains(one)) {
             let node = node.clone();
             let reason = *reason;
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::warn!(target: "hustings::election", %node, reason, "{node} asked to join and was refused: {reason}");
             });
         }
@@ -147,14 +147,14 @@ impl ManagedGroup {
         let added = self.group.change_members(Change::Add, node.clone(), Some(address)).await;
         match added {
             Ok(()) => {
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::info!(target: "hustings::election", %node, "{node} asked to join and is now a voter");
                 });
             }
             Err(error) if is_transient(&error) => {}
             Err(error) => {
                 self.retry_at.push((node.clone(), now + RETRY_DELAY));
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::warn!(target: "hustings::election", %node, %error, "{node} asked to join and could not be added: {error}");
                 });
             }
@@ -167,7 +167,7 @@ impl ManagedGroup {
 
         match self.group.change_members(Change::Remove, node.clone(), None).await {
             Ok(()) => {
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::election", %node, ?silence,
                         "{node} was unreachable for {silence:.0?} and has been removed; if it returns, it is added again"
@@ -177,7 +177,7 @@ impl ManagedGroup {
             Err(error) if is_transient(&error) => {}
             Err(error) => {
                 self.retry_at.push((node.clone(), now + RETRY_DELAY));
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::warn!(target: "hustings::election", %node, %error, "{node} is unreachable and could not be removed: {error}");
                 });
             }

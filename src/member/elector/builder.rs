@@ -24,16 +24,16 @@ use super::Elector;
 use super::StartError;
 use super::autopilot::REMOVE_AFTER;
 use super::statefulset::StatefulSet;
-use crate::clock::Clock;
-use crate::config::Timing;
-use crate::driver::{OnStall, StartWhen};
-use crate::observer::{Observer, Propagator, explain, journal};
-use crate::storage::Storage;
+use crate::host::clock::Clock;
+use crate::host::storage::Storage;
+use crate::member::driver::{OnStall, StartWhen};
 #[cfg(feature = "tls-no-provider")]
-use crate::transport::grpc::Tls;
+use crate::net::transport::grpc::Tls;
 #[cfg(feature = "grpc")]
-use crate::transport::grpc::net::Net;
-use crate::transport::{AddressRule, AnyTransport};
+use crate::net::transport::grpc::net::Net;
+use crate::net::transport::{AddressRule, AnyTransport};
+use crate::observe::observer::{Observer, Propagator, explain, journal};
+use crate::raft::config::Timing;
 pub use storage::FORMER_LIFE_MAX;
 
 /// The default [`ElectorBuilder::drain_limit`]: how long work may take to stop.

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::{
     Elector, LeadError, Leadership, STATUS_LEN_MAX, StartWhen, StatusError, caller_context,
 };
-use crate::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession};
+use crate::member::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession};
 
 impl Elector {
     /// Use this instead of `Service` if the work is not a future, and you stop it yourself.

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 use std::hash::BuildHasher;
 
 use super::{Fence, Leadership};
-use crate::codes::codes;
-use crate::types::{ClusterId, GroupId, Term, TraceContext};
+use crate::raft::codes::codes;
+use crate::raft::types::{ClusterId, GroupId, Term, TraceContext};
 
 /// The W3C limit on the total length of all `baggage` headers, in bytes.
 const BAGGAGE_LEN_MAX: usize = 8192;

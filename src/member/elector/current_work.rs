@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use crate::driver::{Handle, Session, TransferDone, TransferError};
+use crate::member::driver::{Handle, Session, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
@@ -101,7 +101,7 @@ pub(super) async fn await_reply<T>(
         biased;
         answer = outcome => Some(answer),
         () = work.lease.stop_token().cancelled() => {
-            work.ask_to_stop(crate::driver::LossCause::Resigning);
+            work.ask_to_stop(crate::member::driver::LossCause::Resigning);
             None
         }
     };

@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{CollectiveState, Elector, MemberState, Willingness, current_work};
-use crate::codes::codes;
-use crate::driver::{Command, DrainChange, Handle, Obstacle, target};
-use crate::types::{GroupId, NodeId, Time};
+use crate::member::driver::{Command, DrainChange, Handle, Obstacle, target};
+use crate::raft::codes::codes;
+use crate::raft::types::{GroupId, NodeId, Time};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The shortest timeout for each wait of a drain. Twice the lease grant applies if that is longer.

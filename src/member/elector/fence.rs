@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub use self::error::FenceError;
 pub use self::resource::FencedResource;
-use crate::types::Term;
+use crate::raft::types::Term;
 
 /// The default limit on a new leader's wait for an unfinished write of an older leader.
 pub const FENCE_WAIT_MAX: Duration = Duration::from_secs(2);

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Elector, Shared};
-use crate::config::{Config, ConfigError, Timing};
-use crate::driver::{Obstacle, spread};
-use crate::types::NodeId;
+use crate::member::driver::{Obstacle, spread};
+use crate::raft::config::{Config, ConfigError, Timing};
+use crate::raft::types::NodeId;
 use plan::Loads;
 use survey::Survey;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{Elector, ResignError, TransferDone, TransferError, caller_context, current_work};
-use crate::driver::{self, Caller, Command, Transfer};
-use crate::event::Role;
-use crate::observer::HandoverReason;
-use crate::types::{NodeId, Term};
+use crate::member::driver::{self, Caller, Command, Transfer};
+use crate::observe::observer::HandoverReason;
+use crate::raft::event::Role;
+use crate::raft::types::{NodeId, Term};
 
 /// The longest time that [`Elector::while_leader`] and [`Elector::resign`] wait, once leadership
 /// has ended, for the other members to be notified.

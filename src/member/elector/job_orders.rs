@@ -8,13 +8,13 @@ use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{Elector, RETRY_MAX, Shared, caller_context};
-use crate::codes::codes;
-use crate::driver::leader_hint;
-use crate::event::Role;
-use crate::job_table::{OrderRecord, Table};
-use crate::observer::order_box::OrderRequest;
-use crate::status::{JobOrder, JobOrderStatus};
-use crate::types::NodeId;
+use crate::member::driver::leader_hint;
+use crate::observe::job_table::{OrderRecord, Table};
+use crate::observe::observer::order_box::OrderRequest;
+use crate::observe::status::{JobOrder, JobOrderStatus};
+use crate::raft::codes::codes;
+use crate::raft::event::Role;
+use crate::raft::types::NodeId;
 
 const ID_LEN_MAX: usize = 64;
 const OPERATOR_LEN_MAX: usize = 96;

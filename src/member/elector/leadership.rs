@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fence, StatusError, TransferDone, TransferError, current_work};
-use crate::driver::{
+use crate::member::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
     WorkEvent,
 };
-use crate::observer::{HandoverReason, ReportKind, WorkFailure};
-use crate::types::{NodeId, Time, TraceContext, whole_millis};
+use crate::observe::observer::{HandoverReason, ReportKind, WorkFailure};
+use crate::raft::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks the application's work to end. Clones share it.
 #[derive(Debug, Clone)]
@@ -320,7 +320,7 @@ impl Leadership {
     }
 
     #[cfg(feature = "agent")]
-    pub(crate) fn takeover(&self) -> &crate::driver::takeover::Takeover {
+    pub(crate) fn takeover(&self) -> &crate::member::driver::takeover::Takeover {
         &self.session.lease.takeover
     }
 
@@ -368,9 +368,9 @@ impl Leadership {
     /// Records a stored attempt that has no outcome, so that `hustings why` can name its task.
     #[cfg(feature = "agent")]
     pub(crate) fn report_lost_step(&self, task: &str, step: &str, attempt: u32, gave_up: bool) {
-        let max = crate::observer::STATUS_LEN_MAX;
-        let task = crate::types::truncated(task, max).to_owned();
-        let step = crate::types::truncated(step, max).to_owned();
+        let max = crate::observe::observer::STATUS_LEN_MAX;
+        let task = crate::raft::types::truncated(task, max).to_owned();
+        let step = crate::raft::types::truncated(step, max).to_owned();
         self.session.send(Command::Report(ReportKind::StepLost { task, step, attempt, gave_up }));
     }
 

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use super::{Elector, MembershipError, ProclaimError};
-use crate::driver::{Caller, Command};
-use crate::event::Change;
-use crate::record::{Member, PROCLAIMED_LEN_MAX};
-use crate::types::NodeId;
+use crate::member::driver::{Caller, Command};
+use crate::raft::event::Change;
+use crate::raft::record::{Member, PROCLAIMED_LEN_MAX};
+use crate::raft::types::NodeId;
 
 impl Elector {
     /// Adds a voter, reached at `address` (`host:port`; a transport that knows the addresses

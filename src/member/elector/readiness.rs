@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::{Elector, Shared};
-use crate::driver::{ApplicationEvent, Command};
-use crate::transport::{Health, HealthWatch, Unready};
-use crate::types::{GroupId, NodeId};
+use crate::member::driver::{ApplicationEvent, Command};
+use crate::net::transport::{Health, HealthWatch, Unready};
+use crate::raft::types::{GroupId, NodeId};
 
 /// The answer to a readiness probe: a status and a body.
 ///

@@ -3,8 +3,8 @@
 //! The first `bootstrap_pods` pods create the cluster. A *joining* pod has a higher ordinal, and is
 //! added to the cluster once that exists.
 
-use crate::record::MEMBERS_MAX;
-use crate::transport::AddressRule;
+use crate::net::transport::AddressRule;
+use crate::raft::record::MEMBERS_MAX;
 
 /// A `StatefulSet` behind its headless service.
 #[derive(Debug, Clone)]
@@ -103,7 +103,7 @@ pub(super) fn pod_of(host: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::NodeId;
+    use crate::raft::types::NodeId;
 
     fn set(bootstrap_pods: u32, pod: &str) -> StatefulSet {
         let mut set = StatefulSet::new("town", bootstrap_pods, 7300);

@@ -5,15 +5,15 @@ use std::time::Duration;
 use super::{
     CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
 };
-use crate::driver::Command;
-use crate::job_table::WallTime;
-use crate::observer::explain::ElectionSummary;
-use crate::observer::{Condition, DiskState, FailedRun, JobSummary, RunningWork};
-use crate::status::{
+use crate::member::driver::Command;
+use crate::observe::job_table::WallTime;
+use crate::observe::observer::explain::ElectionSummary;
+use crate::observe::observer::{Condition, DiskState, FailedRun, JobSummary, RunningWork};
+use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobOrderStatus, JobStatus,
     MemberStatus, OwnJobStatus, Status, WorkStatus,
 };
-use crate::types::{NodeId, Term, Time};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// The longest wait for the driver to return the state of the members.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ impl Elector {
             jobs: job_statuses(&jobs, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
             drain_limit_ms: Some(millis(self.shared.drain_limit)),
-            log_lines_dropped: crate::logging::lines_dropped(),
+            log_lines_dropped: crate::host::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),
             certificate_remaining_ms: gauges.certificate_remaining(now).map(millis),

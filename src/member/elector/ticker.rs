@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Leadership;
-use crate::driver::LossCause;
-use crate::types::Time;
+use crate::member::driver::LossCause;
+use crate::raft::types::Time;
 
 /// The shortest period. A loop with a period of zero would never let virtual time advance.
 const PERIOD_MIN: Duration = Duration::from_millis(1);

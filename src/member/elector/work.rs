@@ -13,10 +13,10 @@ use super::current_work::{PolledWork, stamped};
 use super::handover::await_resignation;
 use super::leadership::record_kill;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership, StopReason};
-use crate::driver::{LossCause, OwnedSession, Session, WorkEnd};
-use crate::observer::WorkFailure;
-use crate::quorum::quorum;
-use crate::types::{Millis, Term, error_text};
+use crate::member::driver::{LossCause, OwnedSession, Session, WorkEnd};
+use crate::observe::observer::WorkFailure;
+use crate::raft::quorum::quorum;
+use crate::raft::types::{Millis, Term, error_text};
 
 /// The way in which one run of the work ended.
 pub(crate) enum Outcome {
@@ -226,7 +226,7 @@ fn finish_run(
         session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
     } else {
         let error = error_text::with_causes(&*error);
-        crate::logging::log_and_wait(move || {
+        crate::host::logging::log_and_wait(move || {
             tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
         });
     }
@@ -284,7 +284,7 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
 
     let group = elector.shared.group.clone();
     let node = elector.shared.handle.node.clone();
-    crate::logging::log_and_wait(move || {
+    crate::host::logging::log_and_wait(move || {
         tracing::warn!(target: "hustings::election", %group, %node, term = term.0, %cause, "the work was dropped: {why}");
     });
 }
@@ -318,7 +318,7 @@ fn warn_of_leaving(elector: &Elector) {
 
     let group = elector.shared.group.clone();
     let node = elector.shared.handle.node.clone();
-    crate::logging::log_and_wait(move || {
+    crate::host::logging::log_and_wait(move || {
         tracing::warn!(
             target: "hustings::election", %group, %node,
             "the work returned Ok, so this member leaves and stops voting. At most {left} of {voters} voters remain, and a \

@@ -4,7 +4,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use crate::types::NodeId;
+use crate::raft::types::NodeId;
 
 type AddressFn = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
 

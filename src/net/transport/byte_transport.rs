@@ -9,9 +9,9 @@ use std::{fmt, io};
 use bytes::Bytes;
 
 use super::{Boxed, HandleError, Inbox, Transport, TransportError};
-use crate::message::{CallError, Reply, Request};
-use crate::types::{NodeId, Time, TraceContext, error_text};
-use crate::wire::{self, Envelope, WireError};
+use crate::net::wire::{self, Envelope, WireError};
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::{NodeId, Time, TraceContext, error_text};
 
 /// The longest error text, which is bounded because it goes into logs, journals and the status.
 const ERROR_LEN_MAX: usize = 256;
@@ -153,7 +153,7 @@ impl ByteTransport {
         if now >= *warn_at {
             *warn_at = now + WARN_EVERY;
             let text = text.clone();
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::warn!(target: "hustings::transport", "cannot send to {peer}: {text}");
             });
         }

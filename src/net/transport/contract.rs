@@ -19,12 +19,12 @@ pub use heartbeat::{a_heartbeat_is_answered_or_given_back, heartbeat};
 pub use receiver::{Arrival, PendingRequest, Receiver, inbox};
 
 use super::Transport;
-use crate::message::{
+use crate::raft::message::{
     CallError, Identity, PROTOCOL_VERSION, Reply, ReplyBody, Request, RequestBody, RequestId,
     Verdict,
 };
-use crate::node::Input;
-use crate::types::{
+use crate::raft::node::Input;
+use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 pub(crate) use runtime_watch::RuntimeWatch;
 
 use super::{AddressRule, AnyTransport, Boxed, Inbox, PendingHeartbeat, TransportError};
-use crate::message::{CallError, Reply, Request};
-use crate::types::{NodeId, TraceContext};
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::{NodeId, TraceContext};
 
 pub(crate) struct CustomTransport {
     pub(crate) transport: Arc<dyn AnyTransport>,

@@ -35,9 +35,9 @@ use self::backoff::Pacing;
 use self::net::{Listener, Net};
 use self::peers::{PeerContext, Peers};
 use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::config::Config;
-use crate::message::{CallError, Reply, Request};
-use crate::types::{NodeId, TraceContext};
+use crate::raft::config::Config;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::{NodeId, TraceContext};
 
 mod activity;
 pub(crate) mod address;

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::Unready;
-use crate::clock::Clock;
-use crate::codes::codes;
-use crate::types::{Time, nanos};
+use crate::host::clock::Clock;
+use crate::raft::codes::codes;
+use crate::raft::types::{Time, nanos};
 
 /// The health of a member, for liveness probes.
 ///

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::message::{CallError, Reply, Request};
-use crate::types::Time;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::Time;
 
 /// A heartbeat passed to [`Transport::send_heartbeat`]. Report its outcome with [`Self::end`].
 ///

@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::mpsc;
 
 use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
-use crate::clock::Clock;
-use crate::message::{Reply, Request};
-use crate::node::Input;
-use crate::observer::{DriverGauges, HandoverNote, Traffic};
-use crate::types::{GroupId, NodeId, Term, TraceContext};
-use crate::wire::Envelope;
+use crate::host::clock::Clock;
+use crate::net::wire::Envelope;
+use crate::observe::observer::{DriverGauges, HandoverNote, Traffic};
+use crate::raft::message::{Reply, Request};
+use crate::raft::node::Input;
+use crate::raft::types::{GroupId, NodeId, Term, TraceContext};
 
 mod admission;
 mod responder;
@@ -225,7 +225,7 @@ impl Inbox {
             return;
         }
 
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::transport",
                 "{treatment} a request whose sender the transport has not authenticated, with which \
@@ -342,10 +342,10 @@ impl Inbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
-    use crate::message::{Identity, RequestBody, RequestId, Verdict};
-    use crate::record::HardState;
-    use crate::types::{ClusterId, DiskId, StartId, Term};
+    use crate::raft::config::Config;
+    use crate::raft::message::{Identity, RequestBody, RequestId, Verdict};
+    use crate::raft::record::HardState;
+    use crate::raft::types::{ClusterId, DiskId, StartId, Term};
 
     fn identity(cluster: &str, node: &str) -> Arc<Identity> {
         let name = |name| NodeId::new(name).expect("a name");
@@ -465,7 +465,10 @@ mod tests {
             assert!(!arrivals.non_members.is_empty() && arrivals.members.is_empty());
             for answer in &answers {
                 let reply = answer.as_ref().expect("an answer");
-                assert_eq!(reply.verdict, Verdict::Refused(crate::message::Reason::WrongCluster));
+                assert_eq!(
+                    reply.verdict,
+                    Verdict::Refused(crate::raft::message::Reason::WrongCluster)
+                );
                 assert_eq!(
                     (reply.to.node.as_str(), reply.from.cluster_hash.0, reply.from.timing),
                     ("b", 0, 0)

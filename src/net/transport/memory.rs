@@ -13,12 +13,12 @@ use rand::{RngExt, SeedableRng};
 use tokio_util::sync::CancellationToken;
 
 use super::{Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::clock::Clock;
-use crate::message::{CallError, Reply, Request};
-use crate::node::Input;
-use crate::observer::Traffic;
-use crate::types::{NodeId, TraceContext};
-use crate::wire::{self, Envelope, WireError};
+use crate::host::clock::Clock;
+use crate::net::wire::{self, Envelope, WireError};
+use crate::observe::observer::Traffic;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, TraceContext};
 
 /// The faults of the one-way link from one node to another.
 #[derive(Debug, Clone, PartialEq)]

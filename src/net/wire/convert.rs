@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::proto::{self, reply, request};
 use super::{UnknownRequest, WireError};
-use crate::config::Timing;
-use crate::message::{
+use crate::raft::config::Timing;
+use crate::raft::message::{
     Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request, RequestBody,
     RequestId, RequestKind, Verdict, Willingness,
 };
-use crate::record::{Member, Record, RecordId};
-use crate::types::{
+use crate::raft::record::{Member, Record, RecordId};
+use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NameError, NodeId, StartId, Term,
     TraceContext, nanos,
 };

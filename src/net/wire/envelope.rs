@@ -6,9 +6,9 @@ use std::sync::Arc;
 use prost::Message as _;
 
 use super::{WireError, convert, limits, proto};
-use crate::message::Request;
-use crate::observer::HandoverNote;
-use crate::types::TraceContext;
+use crate::observe::observer::HandoverNote;
+use crate::raft::message::Request;
+use crate::raft::types::TraceContext;
 
 /// The maximum length of the address list that a request carries, in bytes.
 pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;

@@ -6,9 +6,9 @@
 //! The tables mirror the protobuf messages in `wire/proto.rs`, by field number.
 
 use super::{ADDRESSES_LEN_MAX, WireError};
-use crate::message::{ADVERTISED_LEN_MAX, STATUS_LEN_MAX};
-use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
-use crate::types::NAME_LEN_MAX;
+use crate::raft::message::{ADVERTISED_LEN_MAX, STATUS_LEN_MAX};
+use crate::raft::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
+use crate::raft::types::NAME_LEN_MAX;
 
 /// A message's name and its length-delimited fields.
 pub(super) type Message = (&'static str, &'static [Field]);

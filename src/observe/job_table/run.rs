@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Entry, Outcome, WallTime, is_default};
-use crate::types::NodeId;
+use crate::raft::types::NodeId;
 
 /// Why an attempt ended, or why a due time did not succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::Role;
-use crate::message::{Identity, Willingness};
-use crate::record::RecordId;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::event::Role;
+use crate::raft::message::{Identity, Willingness};
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Term, Time};
 
 /// The state of the whole group, as one node last saw it. It is a local view, not a consensus.
 ///

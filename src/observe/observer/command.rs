@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::message::Identity;
-use crate::types::TraceContext;
+use crate::raft::message::Identity;
+use crate::raft::types::TraceContext;
 
 /// A notice that the application asked this node to campaign or to transfer leadership. Observers
 /// receive it before any events that the command causes.

@@ -7,11 +7,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::conditions::{ConditionKind, Severity};
-use crate::config::Timing;
-use crate::message::{CallError, Identity, Reason};
-use crate::observer::ClockOffset;
-use crate::types::{ClusterId, Millis, NodeId, Time};
+pub use crate::observe::conditions::{ConditionKind, Severity};
+use crate::observe::observer::ClockOffset;
+use crate::raft::config::Timing;
+use crate::raft::message::{CallError, Identity, Reason};
+use crate::raft::types::{ClusterId, Millis, NodeId, Time};
 
 /// An active condition: a lasting problem, such as a lost quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,14 +3,14 @@
 use super::{
     DriverGauges, Gauges, HeartbeatSample, Propagator, SampleKind, UserCommand, UserCommandKind,
 };
-use crate::message::RequestId;
-use crate::types::{GroupId, TraceContext};
+use crate::raft::message::RequestId;
+use crate::raft::types::{GroupId, TraceContext};
 
 /// The former name of `observer::explain`.
 #[doc(hidden)]
 #[deprecated(note = "use `observer::explain`")]
 pub mod recent {
-    pub use crate::observer::explain::{
+    pub use crate::observe::observer::explain::{
         Answered, Asked, CAPACITY, Campaign, Decided, ElectionSummary, Establishing,
         GivenAnswer as Given, Perspective as Part, Phase, PhaseName, Question, Recent, Round,
     };

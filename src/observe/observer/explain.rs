@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::event::{
+use crate::observe::observer::Observer;
+use crate::raft::event::{
     Ballot, Counted, Event, LeadershipEnd, Outcome, RoundOutcome, TimeoutWait, Trigger,
 };
-use crate::message::{CallError, RequestId, RequestKind, Verdict};
-use crate::observer::Observer;
-use crate::record::RecordId;
-use crate::types::{GroupId, NodeId, Term, Time};
+use crate::raft::message::{CallError, RequestId, RequestKind, Verdict};
+use crate::raft::record::RecordId;
+use crate::raft::types::{GroupId, NodeId, Term, Time};
 
 mod fold;
 mod tree;

@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use super::condition::{CertificateReport, Condition};
 use super::peers::{PeerGauges, Peers};
 use super::work::RunningWork;
-use crate::event::Role;
-use crate::message::{CallError, Identity};
-use crate::status::TelemetryStatus;
-use crate::types::{Term, Time, nanos};
+use crate::observe::status::TelemetryStatus;
+use crate::raft::event::Role;
+use crate::raft::message::{CallError, Identity};
+use crate::raft::types::{Term, Time, nanos};
 
 /// The roles, indexed by the value of `Gauges::role`.
 const ROLES: [Role; 5] =
@@ -562,7 +562,9 @@ mod tests {
 
     #[test]
     fn every_call_error_has_a_counter() {
-        use crate::message::CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
+        use crate::raft::message::CallError::{
+            Closed, Malformed, Refused, Timeout, Tls, Unreachable,
+        };
         let text = String::new;
         for error in [Timeout, Refused, Closed, Unreachable(text()), Tls(text()), Malformed(text())]
         {

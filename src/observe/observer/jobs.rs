@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::ConditionKind;
-use crate::job_table::{Entry, Outcome, Table, WallTime};
-use crate::types::{ClusterHash, Term, Time};
+use crate::observe::job_table::{Entry, Outcome, Table, WallTime};
+use crate::raft::types::{ClusterHash, Term, Time};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JobSummary {

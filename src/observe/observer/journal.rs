@@ -83,10 +83,10 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use self::sink::{RotatingFile, Sink, WriterSink};
-use crate::event::Event;
-use crate::observer::{MemberReport, Notice, Observer, ReportKind, RoutineEvents};
+use crate::observe::observer::{MemberReport, Notice, Observer, ReportKind, RoutineEvents};
+use crate::raft::event::Event;
 
-pub use crate::observer::repeats::Repeated;
+pub use crate::observe::observer::repeats::Repeated;
 
 mod archive;
 mod files;

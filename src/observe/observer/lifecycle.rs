@@ -4,9 +4,9 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::codes::codes;
-use crate::message::STATUS_LEN_MAX;
-use crate::types::error_text;
+use crate::raft::codes::codes;
+use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::types::error_text;
 
 /// The longest error text in a log line. An error may quote a response of any size.
 const LOGGED_LEN_MAX: usize = 64 * 1024;

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use super::repeats::{Output, RepeatFilter, Repeated, peer};
-use crate::event::{Alarm, Event, EventKind, Revocation, event_kinds};
-use crate::message::{Reason, RequestKind, Verdict};
-use crate::observer::{ConditionNews, ConditionStage, Notice, Observer};
-use crate::types::{Millis, NodeId, TraceContext};
+use crate::observe::observer::{ConditionNews, ConditionStage, Notice, Observer};
+use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
+use crate::raft::message::{Reason, RequestKind, Verdict};
+use crate::raft::types::{Millis, NodeId, TraceContext};
 
 /// The `tracing` target of every log line of an election.
 ///

@@ -7,8 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::job_table::{Action, OrderRecord, WallTime};
-use crate::types::TraceContext;
+use crate::observe::job_table::{Action, OrderRecord, WallTime};
+use crate::raft::types::TraceContext;
 
 #[derive(Debug, Clone)]
 pub(crate) struct OrderRequest {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::types::{Time, nanos};
+use crate::raft::types::{Time, nanos};
 
 /// Reports are regular once there are this many, spread over [`REGULAR_SPAN`].
 const REGULAR_COUNT: u64 = 5;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::observer::ClockOffset;
-use crate::types::{NodeId, Time, nanos};
+use crate::observe::observer::ClockOffset;
+use crate::raft::types::{NodeId, Time, nanos};
 
 /// The metrics of a node's peers: one [`PeerGauges`] for each, listed by [`Peers::known`].
 #[derive(Debug, Default)]

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::reports;
-use crate::types::{Time, whole_millis};
+use crate::observe::reports;
+use crate::raft::types::{Time, whole_millis};
 
 /// The progress of a run, in whole milliseconds before a report. Not part of the API.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Event, EventKind, Outcome};
-use crate::message::{Identity, RequestKind};
-use crate::types::{ClusterId, GroupId, NodeId, Time};
+use crate::raft::event::{Event, EventKind, Outcome};
+use crate::raft::message::{Identity, RequestKind};
+use crate::raft::types::{ClusterId, GroupId, NodeId, Time};
 
 /// The time for which an event suppresses its repeats, and the interval between counts.
 const PERIOD: Duration = Duration::from_secs(60);

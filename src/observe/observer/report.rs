@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime};
 
 use super::condition::{Condition, ConditionKind, PeerCause, PeerState};
 use super::{HandoverReason, Progress, WorkFailure};
-use crate::event::Role;
-use crate::job_table::WallTime;
-use crate::message::Identity;
-use crate::reports::{self, ALIVE_INTERVAL, Report};
-use crate::status::{JobLossStatus, JobOrderStatus};
-use crate::types::{NodeId, Term, Time, TraceContext, whole_millis};
+use crate::observe::job_table::WallTime;
+use crate::observe::reports::{self, ALIVE_INTERVAL, Report};
+use crate::observe::status::{JobLossStatus, JobOrderStatus};
+use crate::raft::event::Role;
+use crate::raft::message::Identity;
+use crate::raft::types::{NodeId, Term, Time, TraceContext, whole_millis};
 
 /// A member's report of its liveness, peers, problems or work, with its Raft state at that moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -265,7 +265,7 @@ pub(crate) enum Target {
 }
 
 impl MemberReport {
-    /// Converts the content to the form that `src/reports.rs` declares.
+    /// Converts the content to the form that `src/observe/reports.rs` declares.
     // tidy: a table, one arm each
     pub(crate) fn recorded(&self, target: Target) -> Report {
         match self.kind.clone() {

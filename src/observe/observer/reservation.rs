@@ -1,9 +1,9 @@
 //! Trace and span ids reserved as an election starts, so that its vote requests need not wait for the
 //! observers' thread. The OpenTelemetry API accepts no ids, so this needs our id generator.
 
-use crate::event::Event;
-use crate::message::RequestId;
-use crate::types::TraceContext;
+use crate::raft::event::Event;
+use crate::raft::message::RequestId;
+use crate::raft::types::TraceContext;
 
 /// The part of a propagator that the driver's loop calls. It never waits for the observers.
 #[doc(hidden)]

@@ -6,7 +6,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 /// A refused handover counts as still wanted for this long after the last `may_move`.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(5);

@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::message::{CallError, Identity, RequestId, Verdict};
-use crate::types::{NodeId, Term, Time, TraceContext};
+use crate::raft::message::{CallError, Identity, RequestId, Verdict};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
 /// One step, such as a request or a reply, of a heartbeat round. Observers receive these steps only
 /// for a sample of the rounds; the other rounds cost nothing to observe.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use super::pace::Pace;
 use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
-use crate::types::{Term, Time, truncated};
+use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Several instances of it
 /// run only if several calls of `while_leader` or `campaign` overlap.

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::job_table::{Action, WallTime};
+use crate::observe::job_table::{Action, WallTime};
 
 /// An operator's order about one [job](crate::guide::schedules), for
 /// [`Elector::order_job`](crate::Elector::order_job) or [`Order::Job`](super::Order::Job).

@@ -1,7 +1,7 @@
 //! Reads a condition's rating, and supplies it for members of release 0.1.2 and earlier.
 
 use super::{ConditionStatus, Status};
-use crate::conditions::{ConditionKind, Severity};
+use crate::observe::conditions::{ConditionKind, Severity};
 
 impl Status {
     /// Returns the severity of one of this member's conditions, and whether it blocks a rollout.

@@ -1,9 +1,9 @@
 //! The errors of an invalid configuration.
 
 use super::{FENCE_FLOOR_MAX, LATENESS_MAX, TOLERANCE_MIN};
-use crate::codes::codes;
-use crate::record::MEMBERS_MAX;
-use crate::types::{Millis, NodeId};
+use crate::raft::codes::codes;
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::{Millis, NodeId};
 
 /// A configuration that cannot work. Nothing was started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

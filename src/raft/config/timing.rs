@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, LATENESS_MAX};
-use crate::types::{Millis, nanos};
+use crate::raft::types::{Millis, nanos};
 
 /// The protocol's intervals and timeouts. Give all members the same values.
 ///

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::timing::{MILLION, Timing, margin_of, scaled};
 use super::{ConfigError, TOLERANCE_MAX, TOLERANCE_MIN};
-use crate::types::{Millis, whole_millis};
+use crate::raft::types::{Millis, whole_millis};
 
 /// The tolerance that suits most services.
 pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::LossOfLeader;
-use crate::message::{CallError, Reason};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::message::{CallError, Reason};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// A leader that this node no longer recognizes, with its term, the last contact and the cause.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

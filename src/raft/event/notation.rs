@@ -25,9 +25,9 @@ use super::{
     Outcome, PersistCause, RecordCause, Revocation, Role, RoundOutcome, StopCause, TimeoutWait,
     TransferCause, TransferOutcome, Trigger,
 };
-use crate::message::{Reason, Verdict};
-use crate::record::RecordId;
-use crate::types::{Millis, Time};
+use crate::raft::message::{Reason, Verdict};
+use crate::raft::record::RecordId;
+use crate::raft::types::{Millis, Time};
 
 /// The width of the time column: `153.204ms` and an hour's worth of milliseconds line up.
 const AT_WIDTH: usize = 12;

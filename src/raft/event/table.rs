@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::{Ballot, Counted, Event, EventKind, RoundOutcome};
-use crate::message::{Identity, RequestKind, Verdict};
-use crate::record::RecordId;
-use crate::types::{ClusterId, GroupId, NodeId, Term};
+use crate::raft::message::{Identity, RequestKind, Verdict};
+use crate::raft::record::RecordId;
+use crate::raft::types::{ClusterId, GroupId, NodeId, Term};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EventInfo {

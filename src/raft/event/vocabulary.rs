@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::CallId;
-use crate::codes::codes;
-use crate::message::RequestKind;
+use crate::raft::codes::codes;
+use crate::raft::message::RequestKind;
 
 codes! {
     /// A node's Raft role (paper §5.1).

@@ -12,8 +12,8 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{LeaderHint, ReplyBody, Willingness};
-use crate::record::{Record, RecordId};
-use crate::types::{NodeId, TraceContext};
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{NodeId, TraceContext};
 
 /// [`ReplyBody`] with the additional field `exact_willingness`.
 #[derive(Serialize, Deserialize)]

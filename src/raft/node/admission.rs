@@ -4,11 +4,11 @@
 use super::Node;
 use super::claims::SenderError;
 use super::common::Common;
-use crate::event::{Alarm, CallId, EventKind};
-use crate::message::{
+use crate::raft::event::{Alarm, CallId, EventKind};
+use crate::raft::message::{
     Identity, PROTOCOL_VERSION_MIN, Reason, Reply, ReplyBody, Request, RequestBody,
 };
-use crate::types::{ClusterHash, NodeId, Term, TraceContext};
+use crate::raft::types::{ClusterHash, NodeId, Term, TraceContext};
 
 /// The largest term increase accepted from one message. A correct node never reaches it.
 const TERM_JUMP_MAX: u64 = 1 << 32;

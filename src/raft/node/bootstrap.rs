@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
-use crate::event::{Alarm, EventKind, PersistCause};
-use crate::message::{Identity, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict};
-use crate::record::{Member, Record, RecordId};
-use crate::types::{ClusterHash, DiskId, NodeId, Term, Time};
+use crate::raft::event::{Alarm, EventKind, PersistCause};
+use crate::raft::message::{Identity, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict};
+use crate::raft::record::{Member, Record, RecordId};
+use crate::raft::types::{ClusterHash, DiskId, NodeId, Term, Time};
 
 /// The number of probe rounds whose replies are accepted: two round timeouts.
 const ROUNDS_KEPT: usize = 8;

@@ -5,12 +5,12 @@ use std::time::Duration;
 use super::common::Common;
 use super::reply::remainder_of;
 use super::succession::Wait;
-use crate::event::{Ballot, Counted, EventKind, Outcome, RoundOutcome, Trigger};
-use crate::message::{
+use crate::raft::event::{Ballot, Counted, EventKind, Outcome, RoundOutcome, Trigger};
+use crate::raft::message::{
     CallError, Instance, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict,
 };
-use crate::quorum::{Tally, within};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::quorum::{Tally, within};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// A node's attempt to be elected.
 #[derive(Debug, Clone)]

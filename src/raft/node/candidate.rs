@@ -14,10 +14,10 @@ use std::time::Duration;
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
 use super::next::{Next, Victory};
-use crate::event::{Ballot, Outcome, PersistCause, RoundOutcome};
-use crate::message::{CallError, Reason, Reply, RequestBody, RequestId, Verdict};
-use crate::quorum::{Tally, within};
-use crate::types::{NodeId, Time};
+use crate::raft::event::{Ballot, Outcome, PersistCause, RoundOutcome};
+use crate::raft::message::{CallError, Reason, Reply, RequestBody, RequestId, Verdict};
+use crate::raft::quorum::{Tally, within};
+use crate::raft::types::{NodeId, Time};
 
 /// The number of probes in each extension of the deadline, so that one lost probe costs no term.
 const PROBES_PER_EXTENSION: u32 = 3;

@@ -15,11 +15,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::common::Common;
-use crate::event::Alarm;
-use crate::message::{Reply, ReplyBody, Request, RequestBody};
-use crate::quorum::quorum;
-use crate::record::{Record, RecordId};
-use crate::types::{NodeId, Time};
+use crate::raft::event::Alarm;
+use crate::raft::message::{Reply, ReplyBody, Request, RequestBody};
+use crate::raft::quorum::quorum;
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{NodeId, Time};
 
 /// A sender's claim to hold a record that no known member has confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]

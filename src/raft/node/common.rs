@@ -11,15 +11,15 @@ use super::io::Output;
 use super::linger::Linger;
 use super::slow_vote::VoteWrite;
 use super::storage::Storage;
-use crate::config::{Config, Timing};
-use crate::event::{Alarm, Event, EventKind, LostLeader, PersistCause, Role};
-use crate::message::{
+use crate::raft::config::{Config, Timing};
+use crate::raft::event::{Alarm, Event, EventKind, LostLeader, PersistCause, Role};
+use crate::raft::message::{
     Identity, Instance, LeaderHint, Request, RequestBody, RequestId, Willingness,
 };
-use crate::promise::Promises;
-use crate::quorum::quorum;
-use crate::record::{HardState, Member, Record};
-use crate::types::{NodeId, StartId, Term, Time, nanos};
+use crate::raft::promise::Promises;
+use crate::raft::quorum::quorum;
+use crate::raft::record::{HardState, Member, Record};
+use crate::raft::types::{NodeId, StartId, Term, Time, nanos};
 
 /// The number of raised alarms that are remembered to suppress repeats.
 const ALARMS_MAX: usize = 16;

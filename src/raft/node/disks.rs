@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::common::Common;
-use crate::event::{Alarm, EventKind, PersistCause};
-use crate::message::Identity;
+use crate::raft::event::{Alarm, EventKind, PersistCause};
+use crate::raft::message::Identity;
 
 impl Common {
     /// Whether this disk may not vote yet (D2), or no longer: a later process has used it (D1).

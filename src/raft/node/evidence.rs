@@ -11,8 +11,8 @@
 use super::Node;
 use super::common::{Common, CrashEvidence};
 use super::role::Role;
-use crate::event::EventKind;
-use crate::types::NodeId;
+use crate::raft::event::EventKind;
+use crate::raft::types::NodeId;
 
 impl Node {
     /// Sets whether this node campaigns as soon as it has evidence, which is the default. Otherwise

@@ -11,11 +11,13 @@ use super::common::Common;
 use super::next::Next;
 use super::request::PendingRequest;
 use super::succession::Wait;
-use crate::config::Timing;
-use crate::event::{Alarm, CallId, EventKind, LossOfLeader, LostLeader, TimeoutWait, Trigger};
-use crate::message::{Instance, Reason, Verdict};
-use crate::record::{Record, RecordId};
-use crate::types::{Term, Time, TraceContext};
+use crate::raft::config::Timing;
+use crate::raft::event::{
+    Alarm, CallId, EventKind, LossOfLeader, LostLeader, TimeoutWait, Trigger,
+};
+use crate::raft::message::{Instance, Reason, Verdict};
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{Term, Time, TraceContext};
 
 #[derive(Debug)]
 pub(super) struct Follower {

@@ -2,9 +2,9 @@
 //! known yet. This phase may outlast the leadership that it ends.
 
 use super::common::{Common, Handover};
-use crate::event::{EventKind, TransferOutcome};
-use crate::message::RequestBody;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::event::{EventKind, TransferOutcome};
+use crate::raft::message::RequestBody;
+use crate::raft::types::{NodeId, Term, Time};
 
 impl Common {
     /// Sends `TimeoutNow`, so that the successor campaigns at once. This is irreversible (E4).

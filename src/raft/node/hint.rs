@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Node;
 use super::common::Common;
 use super::role::Role;
-use crate::message::{LeaderHint, Reply, ReplyBody};
+use crate::raft::message::{LeaderHint, Reply, ReplyBody};
 
 impl Node {
     /// The hint to send to peers. Its age counts from the last *direct* contact with the leader, so

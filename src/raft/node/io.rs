@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::event::{CallId, Event, Revocation, WriteId};
-use crate::message::{CallError, Reply, Request, RequestId, Willingness};
-use crate::record::HardState;
-use crate::types::{NodeId, TraceContext};
+use crate::raft::event::{CallId, Event, Revocation, WriteId};
+use crate::raft::message::{CallError, Reply, Request, RequestId, Willingness};
+use crate::raft::record::HardState;
+use crate::raft::types::{NodeId, TraceContext};
 
 /// An input to a node: a command, or an external event. No input makes a node panic.
 #[derive(Debug, Clone)]

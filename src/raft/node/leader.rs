@@ -19,15 +19,15 @@ use bytes::Bytes;
 
 use super::common::Common;
 use super::next::{Next, Victory};
-use crate::event::{
+use crate::raft::event::{
     Counted, ElectionEvidence, EventKind, LastContact, LeadershipEnd, Outcome, RecordCause, Trigger,
 };
-use crate::message::{
+use crate::raft::message::{
     CallError, Reason, Reply, ReplyBody, RequestId, RequestKind, Verdict, Willingness,
 };
-use crate::promise::Lease;
-use crate::record::RecordId;
-use crate::types::{NodeId, Time};
+use crate::raft::promise::Lease;
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Time};
 
 use followers::{Followers, SenderStatus};
 use state::{Idleness, PendingChange, Phase, Rounds};

@@ -20,8 +20,8 @@ use std::time::Duration;
 use super::Node;
 use super::common::Common;
 use super::role::Role;
-use crate::message::{Reason, Reply, RequestBody, RequestId, Verdict};
-use crate::types::{Term, Time};
+use crate::raft::message::{Reason, Reply, RequestBody, RequestId, Verdict};
+use crate::raft::types::{Term, Time};
 
 /// How much later the leader may get its stop signal: 500 ms, and time to act on it.
 const SIGNAL_SPREAD: Duration = Duration::from_millis(600);

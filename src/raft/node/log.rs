@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::common::Common;
 use super::request::PendingRequest;
-use crate::event::{Alarm, EventKind, PersistCause};
-use crate::message::Identity;
-use crate::record::{Record, RecordId};
-use crate::types::{ClusterHash, Term};
+use crate::raft::event::{Alarm, EventKind, PersistCause};
+use crate::raft::message::Identity;
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{ClusterHash, Term};
 
 impl Common {
     /// Accepts a record from the current leader, which is never older than one that a quorum holds

@@ -2,7 +2,7 @@
 
 use super::campaign::Campaign;
 use super::succession::Wait;
-use crate::types::{Term, Time};
+use crate::raft::types::{Term, Time};
 
 /// A role transition. Only [`super::Node::enter`] applies it.
 #[derive(Debug)]

@@ -2,10 +2,10 @@
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
-use crate::event::{Ballot, ElectionEvidence, Outcome, Vote, VoterAnswer};
-use crate::message::{CallError, Reason};
-use crate::quorum::Tally;
-use crate::types::NodeId;
+use crate::raft::event::{Ballot, ElectionEvidence, Outcome, Vote, VoterAnswer};
+use crate::raft::message::{CallError, Reason};
+use crate::raft::quorum::Tally;
+use crate::raft::types::NodeId;
 
 impl Campaign {
     /// Collects the details for the event `ElectionEnded`: each voter's answer, the leader that

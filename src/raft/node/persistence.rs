@@ -14,8 +14,8 @@ use super::common::Common;
 use super::io::Persist;
 use super::request::PendingRequest;
 use super::storage::{Durable, Failure, HeldAnswer, InFlight, ResetCause};
-use crate::event::{EventKind, PersistCause, WriteId};
-use crate::message::Reason;
+use crate::raft::event::{EventKind, PersistCause, WriteId};
+use crate::raft::message::Reason;
 
 /// The delay before the first attempt to reset the storage. Each failed attempt doubles it.
 const RESET_BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -7,11 +7,11 @@ use super::common::Common;
 use super::next::Next;
 use super::succession::Wait;
 use super::vote::Candidacy;
-use crate::event::{Alarm, Ballot, Counted, Outcome, RoundOutcome, Trigger};
-use crate::message::{CallError, Identity, Reason, Reply, ReplyBody, RequestId, Verdict};
-use crate::quorum::Tally;
-use crate::record::{Record, RecordId};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::event::{Alarm, Ballot, Counted, Outcome, RoundOutcome, Trigger};
+use crate::raft::message::{CallError, Identity, Reason, Reply, ReplyBody, RequestId, Verdict};
+use crate::raft::quorum::Tally;
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{NodeId, Term, Time};
 
 #[derive(Debug)]
 pub(super) struct PreCandidate {

@@ -10,14 +10,14 @@ use super::next::Next;
 use super::request::PendingRequest;
 use super::role::Role;
 use super::starts::NewerStartAction;
-use crate::event::{
+use crate::raft::event::{
     Alarm, CallId, Counted, EventKind, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger,
     WriteId,
 };
-use crate::message::{
+use crate::raft::message::{
     CallError, Instance, Reason, Reply, Request, RequestBody, RequestId, RequestKind, Verdict,
 };
-use crate::types::{NodeId, Term, TraceContext};
+use crate::raft::types::{NodeId, Term, TraceContext};
 
 impl Node {
     /// Checks the sender (`admission.rs`), and handles the request. `call` identifies it for the

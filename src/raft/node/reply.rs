@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::common::Common;
 use super::request::PendingRequest;
-use crate::event::{Counted, EventKind, Role};
-use crate::message::{Identity, Reason, Reply, ReplyBody, RequestKind, Verdict};
-use crate::types::{ClusterHash, Term, TraceContext};
+use crate::raft::event::{Counted, EventKind, Role};
+use crate::raft::message::{Identity, Reason, Reply, ReplyBody, RequestKind, Verdict};
+use crate::raft::types::{ClusterHash, Term, TraceContext};
 
 impl Common {
     /// Grants a request. `promised` is the length of the lease grant, used only for AppendEntries.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::event::CallId;
-use crate::message::{Identity, Instance, Request, RequestId, RequestKind};
-use crate::types::{Term, Time};
+use crate::raft::event::CallId;
+use crate::raft::message::{Identity, Instance, Request, RequestId, RequestKind};
+use crate::raft::types::{Term, Time};
 
 /// A request that has not been answered yet. It may be held until a disk write has finished.
 #[derive(Debug, Clone)]

@@ -9,8 +9,8 @@ use super::follower::Follower;
 use super::leader::Leader;
 use super::next::Next;
 use super::pre_candidate::PreCandidate;
-use crate::event::{self, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger};
-use crate::types::Time;
+use crate::raft::event::{self, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger};
+use crate::raft::types::Time;
 
 #[derive(Debug)]
 pub(super) enum Role {

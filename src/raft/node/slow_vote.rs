@@ -10,8 +10,8 @@
 use super::common::Common;
 use super::request::PendingRequest;
 use super::succession::Wait;
-use crate::event::{Trigger, WriteId};
-use crate::types::Time;
+use crate::raft::event::{Trigger, WriteId};
+use crate::raft::types::Time;
 
 /// The write of this node's newest vote, or of a record behind which a vote would queue. It is
 /// forgotten once a leader is known.

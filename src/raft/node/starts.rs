@@ -15,9 +15,9 @@
 //! on the outdated node.
 
 use super::common::{Common, EarlierStart, Peer};
-use crate::event::{Alarm, Role};
-use crate::message::{Identity, NewerStart, Reply};
-use crate::types::{DiskId, Incarnation, NodeId, Time};
+use crate::raft::event::{Alarm, Role};
+use crate::raft::message::{Identity, NewerStart, Reply};
+use crate::raft::types::{DiskId, Incarnation, NodeId, Time};
 
 /// A node's reaction to a newer start of its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use super::request::PendingRequest;
-use crate::event::{CallId, PersistCause, WriteId};
-use crate::record::{HardState, RecordId};
-use crate::types::{DiskId, NodeId, Term, Time};
+use crate::raft::event::{CallId, PersistCause, WriteId};
+use crate::raft::record::{HardState, RecordId};
+use crate::raft::types::{DiskId, NodeId, Term, Time};
 
 /// The part of [`HardState`] known to be on disk; `last` is the id of its single log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,15 +6,15 @@
 //!
 //! A new cluster has no ranks yet. If its members run several groups, each has a place in every
 //! group's order of first campaigns. That order rotates from group to group, to spread the leaders
-//! (`driver/policy/spread.rs`).
+//! (`member/driver/policy/spread.rs`).
 
 use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
-use crate::event::{Role, Trigger};
-use crate::message::{Identity, Reason, Willingness};
-use crate::types::{Term, Time};
+use crate::raft::event::{Role, Trigger};
+use crate::raft::message::{Identity, Reason, Willingness};
+use crate::raft::types::{Term, Time};
 
 /// The time and trigger of a leaderless follower's next campaign.
 #[derive(Debug, Clone, Copy)]
@@ -138,7 +138,7 @@ impl Common {
     }
 
     /// Moves this node behind all regular places, once, if the user has given `other` a higher
-    /// priority. To spread the groups, `start_groups` (`elector/builder/start.rs`) adds up to
+    /// priority. To spread the groups, `start_groups` (`member/elector/builder/start.rs`) adds up to
     /// `count - 1` to each priority, so only a difference of `count` or more shows that.
     pub(super) fn defer_first_campaign_to(&mut self, other: &Identity) {
         let count = self.config.members.len();

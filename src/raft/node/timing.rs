@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::common::Common;
-use crate::config::Timing;
-use crate::event::PersistCause;
+use crate::raft::config::Timing;
+use crate::raft::event::PersistCause;
 
 /// The longest wait for disks that are known to be slow, unless the timing is slower still.
 const SLOW_DISK_WAIT: Duration = Duration::from_secs(60);

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use super::leader::Leader;
 use super::role::Role;
 use super::{MembershipRefused, Node, TransferRefused};
-use crate::config::{Config, Timing};
-use crate::event::{self, Change, StopCause};
-use crate::message::{Identity, LeaderHint, Willingness};
-use crate::promise::{Lease, Promises};
-use crate::record::{HardState, Record, RecordId};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::config::{Config, Timing};
+use crate::raft::event::{self, Change, StopCause};
+use crate::raft::message::{Identity, LeaderHint, Willingness};
+use crate::raft::promise::{Lease, Promises};
+use crate::raft::record::{HardState, Record, RecordId};
+use crate::raft::types::{NodeId, Term, Time};
 
 impl Node {
     /// Returns the node's configuration.

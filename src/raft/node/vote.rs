@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::Node;
 use super::common::Common;
 use super::request::PendingRequest;
-use crate::event::PersistCause;
-use crate::message::{Instance, Reason, ReplyBody, Verdict};
-use crate::record::RecordId;
-use crate::types::{Term, Time};
+use crate::raft::event::PersistCause;
+use crate::raft::message::{Instance, Reason, ReplyBody, Verdict};
+use crate::raft::record::RecordId;
+use crate::raft::types::{Term, Time};
 
 /// A candidate's request for a vote or a pre-vote.
 pub(super) struct Candidacy<'a> {

@@ -7,12 +7,14 @@ use opentelemetry::KeyValue;
 use super::instruments::Instruments;
 use super::observed::group_attributes;
 use super::stopwatch::Stopwatch;
-use crate::event::{Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger};
-use crate::message::{Identity, Reason, Verdict};
-use crate::observer::{HandoverReason, HeartbeatSample, SampleKind};
+use crate::observe::observer::{HandoverReason, HeartbeatSample, SampleKind};
+use crate::raft::event::{
+    Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger,
+};
+use crate::raft::message::{Identity, Reason, Verdict};
+use crate::raft::types::{NodeId, Term, Time};
 use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys;
-use crate::types::{NodeId, Term, Time};
 
 /// The state that one group's measurements need between events.
 #[derive(Debug, Default)]

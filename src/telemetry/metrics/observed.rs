@@ -12,13 +12,13 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
 use super::stopwatch::Stopwatch;
-use crate::clock;
-use crate::event::Role;
-use crate::message::Identity;
-use crate::observer::{ConditionKind, DriverGauges, Gauges, WorkState};
+use crate::host::clock;
+use crate::observe::observer::{ConditionKind, DriverGauges, Gauges, WorkState};
+use crate::raft::event::Role;
+use crate::raft::message::Identity;
+use crate::raft::types::Time;
 use crate::telemetry::keys;
 use crate::telemetry::registry::entry;
-use crate::types::Time;
 
 /// Counts of one group's dropped telemetry, for `raft.telemetry.dropped`.
 #[derive(Debug, Default)]
@@ -450,7 +450,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             dropped.put_with(backlog.events_left_out(), &[dropped_item("event")]);
             dropped.put_with(backlog.samples_left_out(), &[dropped_item("sample")]);
             dropped.put_with(backlog.contexts_missed(), &[dropped_item("context")]);
-            dropped.put_with(crate::logging::lines_dropped(), &[dropped_item("log_line")]);
+            dropped.put_with(crate::host::logging::lines_dropped(), &[dropped_item("log_line")]);
         }),
     );
 

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 /// The total time spent in a state, such as without a leader. Readings never decrease.
 #[derive(Debug, Default)]

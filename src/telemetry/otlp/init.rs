@@ -15,7 +15,7 @@ use super::live::Live;
 use super::providers::Providers;
 use super::settings::{Propagation, Resolved, Secret, Service};
 use super::subscriber;
-use crate::logging;
+use crate::host::logging;
 use crate::telemetry::spans::SpansBuilder;
 use crate::telemetry::{Metrics, TARGET, provider, setup_check};
 

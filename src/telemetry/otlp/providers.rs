@@ -20,7 +20,7 @@ use opentelemetry_sdk::trace::SdkTracerProvider;
 use super::InitError;
 use super::export::{Destination, ExportRuntime, OWN_SCOPE, Outbox, SpanSender};
 use super::settings::{Attributes, Resolved};
-use crate::message::Identity;
+use crate::raft::message::Identity;
 use crate::telemetry::Metrics;
 use crate::telemetry::spans::{Provider, Spans, SpansBuilder};
 

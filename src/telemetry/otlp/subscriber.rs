@@ -9,7 +9,7 @@ use tracing_subscriber::layer::{self, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
-use crate::logging::StderrLine;
+use crate::host::logging::StderrLine;
 use crate::telemetry::setup_check;
 use crate::telemetry::stamp::WORK_TARGET;
 

@@ -14,7 +14,7 @@ use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
 
 use super::backlog::Backlog;
 use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
-use crate::clock::block_on;
+use crate::host::clock::block_on;
 use crate::telemetry::TARGET;
 use crate::telemetry::setup_check::EXPORT_THREAD;
 
@@ -318,7 +318,7 @@ impl State {
         if self.warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());
             let line = format!("spans do not arrive ({} lost so far), because {reason}", self.lost);
-            crate::logging::defer(move || tracing::warn!(target: TARGET, "{line}"));
+            crate::host::logging::defer(move || tracing::warn!(target: TARGET, "{line}"));
         }
     }
 }
@@ -328,7 +328,7 @@ fn setting(name: &str, min: u32) -> Option<u32> {
     let number = text.trim().parse().ok().filter(|number| *number >= min);
     if number.is_none() {
         let warning = format!("{name}={text} is ignored: use a whole number from {min}");
-        crate::logging::warn_at_start(&warning);
+        crate::host::logging::warn_at_start(&warning);
     }
     number
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry_sdk::trace::SpanData;
 
-use crate::reports::Alive;
+use crate::observe::reports::Alive;
 use crate::telemetry::keys::span;
 
 pub(in crate::telemetry) const URGENT_DELAY: Duration = Duration::from_millis(100);

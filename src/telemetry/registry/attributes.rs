@@ -1,7 +1,7 @@
 //! The table of attributes.
 
 use super::{Attribute, Type, reports};
-use crate::observer::{HandoverReason, WorkState};
+use crate::observe::observer::{HandoverReason, WorkState};
 
 const fn text(name: &'static str, meaning: &'static str) -> Attribute {
     Attribute { name, kind: Type::Text, unit: "", values: &[], meaning }

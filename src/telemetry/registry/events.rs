@@ -1,7 +1,7 @@
 //! The tables of span events and log lines, derived from the table of core events.
 
 use super::{LogLine, SpanEvent};
-use crate::event::EVENT_INFO;
+use crate::raft::event::EVENT_INFO;
 
 /// The attribute keys that every span event has.
 pub const EVENT_ATTRIBUTES: &[&str] = &["raft.event.sequence"];
@@ -49,7 +49,7 @@ const MORE: &[SpanEvent] = &[
 pub fn events() -> impl Iterator<Item = SpanEvent> {
     let in_spans = EVENT_INFO.iter().filter(|info| info.in_spans);
     let in_spans = in_spans.map(|info| {
-        let &crate::event::EventInfo { name, when, attributes, .. } = info;
+        let &crate::raft::event::EventInfo { name, when, attributes, .. } = info;
         SpanEvent { name, when, attributes }
     });
     MORE.iter().copied().chain(in_spans)

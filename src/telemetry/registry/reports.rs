@@ -1,7 +1,7 @@
 //! Derives the registry's entries for reports from their declarations, at compile time.
 
 use super::{Attribute, Kind, Span, Type};
-use crate::reports::{self, Declaration, Field, Report};
+use crate::observe::reports::{self, Declaration, Field, Report};
 
 /// A `Vec` substitute for `const fn`. The build fails if it exceeds its capacity.
 #[derive(Clone, Copy)]

@@ -8,9 +8,9 @@ use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, StringValue, Value};
 
 use super::trace::Trace;
-use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
+use crate::observe::observer::{CollectiveState, UserCommand, UserCommandKind};
+use crate::raft::types::{Time, TraceContext};
 use crate::telemetry::keys::{self, link, span};
-use crate::types::{Time, TraceContext};
 
 /// The application's newest command. `at` is the time of the first event after it, which all events
 /// that the command causes share.

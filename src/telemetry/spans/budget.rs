@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::{NodeId, Term, Time};
+use crate::raft::types::{NodeId, Term, Time};
 
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
 

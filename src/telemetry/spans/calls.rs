@@ -1,4 +1,5 @@
-//! Records inbound requests as SERVER spans, renamed by their verdict.
+//! Records inbound requests as SERVER spans, renamed by their verdict: a vote becomes
+//! `raft.vote.grant` or `raft.vote.deny`.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +8,11 @@ use opentelemetry::trace::SpanKind;
 use super::requests::verdict_of;
 use super::trace::{Trace, unanswered};
 use super::tree::Key;
-use crate::event::{CallId, Event, EventKind};
-use crate::message::{Instance, Reason, RequestId, RequestKind, Verdict};
-use crate::record::RecordId;
+use crate::raft::event::{CallId, Event, EventKind};
+use crate::raft::message::{Instance, Reason, RequestId, RequestKind, Verdict};
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 use crate::telemetry::keys;
-use crate::types::{NodeId, Term, Time, TraceContext};
 
 #[derive(Debug, Default)]
 pub(super) struct Calls {
@@ -149,7 +150,7 @@ impl Calls {
     }
 
     /// Ends the spans of superseded calls. When the core holds a reply for a disk write, it drops
-    /// the sender's older request of that kind without an event (`node/persistence.rs`). The newest
+    /// the sender's older request of that kind without an event (`raft/node/persistence.rs`). The newest
     /// call is known to be held if it is still open after its instant.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let Some((at, key)) = trace.open.call.take_if(|(at, _)| *at != now) else { return };

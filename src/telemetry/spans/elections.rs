@@ -9,12 +9,12 @@ use opentelemetry::trace::SpanKind;
 use super::budget::Budget;
 use super::requests::verdict_of;
 use super::trace::{Leadership, Trace};
-use crate::event::{Ballot, Event, EventKind, Outcome, TimeoutWait};
-use crate::message::{RequestKind, Verdict};
-use crate::observer::Reservation;
+use crate::observe::observer::Reservation;
+use crate::raft::event::{Ballot, Event, EventKind, Outcome, TimeoutWait};
+use crate::raft::message::{RequestKind, Verdict};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 use crate::telemetry::ids;
 use crate::telemetry::keys::{self, span};
-use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// The election that this node campaigns in. Its spans are `election`, `round` and `establish` of
 /// `Operations`. While `Budgets::elections` lasts, an election is traced from its start. Otherwise

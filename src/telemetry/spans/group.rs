@@ -23,14 +23,14 @@ use super::requests::{Outgoing, Requests, verdict_of};
 use super::trace::Trace;
 use super::tree::{Key, Tree};
 use super::writes::Writes;
-use crate::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
-use crate::message::{RequestId, RequestKind};
-use crate::observer::{
+use crate::observe::observer::{
     CollectiveState, HeartbeatSample, MemberReport, ReportKind, UserCommand, UserCommandKind,
 };
+use crate::raft::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
+use crate::raft::message::{RequestId, RequestKind};
+use crate::raft::types::{Time, TraceContext};
 use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys::{self, link};
-use crate::types::{Time, TraceContext};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -97,7 +97,7 @@ impl Group {
         self.trace.tree.has_contexts()
     }
 
-    pub(super) fn set_reservation(&mut self, ids: Option<crate::observer::Reservation>) {
+    pub(super) fn set_reservation(&mut self, ids: Option<crate::observe::observer::Reservation>) {
         self.trace.reserved = ids;
     }
 

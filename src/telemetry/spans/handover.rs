@@ -10,9 +10,9 @@ use opentelemetry::trace::SpanKind;
 use super::BACK_DATED_MAX;
 use super::trace::{Leadership, Trace};
 use super::tree::Key;
-use crate::event::{Event, EventKind, TransferCause, TransferOutcome};
+use crate::raft::event::{Event, EventKind, TransferCause, TransferOutcome};
+use crate::raft::types::{NodeId, Time, TraceContext};
 use crate::telemetry::keys::{self, link, span};
-use crate::types::{NodeId, Time, TraceContext};
 
 /// The wait for replies to `Resign`. No event reports that such a call failed.
 const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);

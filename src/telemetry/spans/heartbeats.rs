@@ -11,10 +11,10 @@ use opentelemetry::trace::SpanKind;
 use super::requests::{Requests, verdict_of};
 use super::trace::Trace;
 use super::tree::{Key, Plan};
-use crate::message::RequestKind;
-use crate::observer::{HeartbeatSample, SampleKind};
+use crate::observe::observer::{HeartbeatSample, SampleKind};
+use crate::raft::message::RequestKind;
+use crate::raft::types::Time;
 use crate::telemetry::keys::{self, span};
-use crate::types::Time;
 
 const APPEND: RequestKind = RequestKind::AppendEntries;
 

@@ -11,9 +11,11 @@ use opentelemetry::{Array, KeyValue, Value};
 
 use super::BACK_DATED_MAX;
 use super::trace::Trace;
-use crate::event::{Counted, Event, EventKind, Outcome, TimeoutWait, Trigger, Vote, VoterAnswer};
+use crate::raft::event::{
+    Counted, Event, EventKind, Outcome, TimeoutWait, Trigger, Vote, VoterAnswer,
+};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 use crate::telemetry::keys::{self, span};
-use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// Collects the facts of a leaderless period, which is exported when it ends.
 #[derive(Debug, Default)]

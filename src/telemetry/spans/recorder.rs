@@ -9,9 +9,9 @@ use opentelemetry::global::{BoxedSpan, BoxedTracer};
 use opentelemetry::trace::{Event, Link, Span, SpanBuilder, Status, TraceContextExt, Tracer};
 use opentelemetry::{Context, KeyValue};
 
+use crate::raft::types::TraceContext;
 use crate::telemetry::context::{span_context, trace_context};
 use crate::telemetry::ids;
-use crate::types::TraceContext;
 
 /// The destination of a span's data.
 pub(super) enum Recorder {

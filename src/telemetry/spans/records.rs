@@ -2,9 +2,9 @@
 //! a `raft.transition` span until it commits.
 
 use super::trace::Trace;
-use crate::event::{Event, RecordCause};
-use crate::record::RecordId;
-use crate::types::{Time, TraceContext};
+use crate::raft::event::{Event, RecordCause};
+use crate::raft::record::RecordId;
+use crate::raft::types::{Time, TraceContext};
 
 /// The record that is being replicated. Its span is `trace.open.record`.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::trace::Trace;
-use crate::observer::report::Target;
-use crate::observer::{MemberReport, ReportKind};
-use crate::reports::{Field, Report, Value};
+use crate::observe::observer::report::Target;
+use crate::observe::observer::{MemberReport, ReportKind};
+use crate::observe::reports::{Field, Report, Value};
 use crate::telemetry::keys::{self, link};
 
 /// Exports `report` as the only span of a new trace.

@@ -8,11 +8,11 @@ use opentelemetry::trace::SpanKind;
 
 use super::trace::{Trace, unanswered};
 use super::tree::{EarlyEnd, Key, Plan};
-use crate::event::{Ballot, Event};
-use crate::message::{CallError, RequestId, RequestKind, Verdict};
+use crate::raft::event::{Ballot, Event};
+use crate::raft::message::{CallError, RequestId, RequestKind, Verdict};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 use crate::telemetry::ids;
 use crate::telemetry::keys;
-use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// More unanswered requests than this trigger a sweep.
 const REQUESTS_MAX: usize = 1024;

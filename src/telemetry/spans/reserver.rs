@@ -7,11 +7,11 @@ use std::sync::{Mutex, Once, PoisonError};
 use super::budget::Budgets;
 use super::source::Source;
 use super::{ELECTIONS_PER_MINUTE, Spans};
-use crate::event::Event;
-use crate::observer::{Reservation, Reserver};
+use crate::observe::observer::{Reservation, Reserver};
+use crate::raft::event::Event;
+use crate::raft::types::GroupId;
 use crate::telemetry::TARGET;
 use crate::telemetry::setup_check::Support;
-use crate::types::GroupId;
 
 #[derive(Debug)]
 pub(in crate::telemetry) struct Reservations(Mutex<State>);
@@ -76,7 +76,7 @@ impl Reserver for Reservations {
         }
 
         let source = self.with_state(|state| state.source.clone());
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             if source.has_provider() {
                 WARNED.call_once(log_missed_context);
             }

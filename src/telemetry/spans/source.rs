@@ -6,7 +6,7 @@ use std::sync::Arc;
 use opentelemetry::global::{self, BoxedTracer, ObjectSafeTracerProvider};
 use opentelemetry::trace::noop::NoopTracer;
 
-use crate::message::Identity;
+use crate::raft::message::Identity;
 use crate::telemetry::scope;
 use crate::telemetry::setup_check::{self, Support};
 
@@ -72,7 +72,7 @@ impl super::Spans {
 impl super::Spans {
     /// Returns the support for the spans of `who`'s work, by its own provider or the global one.
     pub(in crate::telemetry) fn support(
-        gauges: &crate::observer::DriverGauges,
+        gauges: &crate::observe::observer::DriverGauges,
         who: &Identity,
     ) -> Support {
         if setup_check::HAS_UNSTAMPED_LAYER.load(std::sync::atomic::Ordering::Relaxed) {

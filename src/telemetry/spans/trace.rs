@@ -11,11 +11,11 @@ use opentelemetry::trace::SpanKind;
 use super::Setup;
 use super::budget::Budgets;
 use super::tree::{Key, Plan, Tree};
-use crate::event::{Event, EventKind};
-use crate::message::{Identity, RequestKind};
-use crate::observer::Reservation;
+use crate::observe::observer::Reservation;
+use crate::raft::event::{Event, EventKind};
+use crate::raft::message::{Identity, RequestKind};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 use crate::telemetry::keys::{self, link, span};
-use crate::types::{NodeId, Term, Time, TraceContext};
 
 #[derive(Debug)]
 pub(super) struct Trace {

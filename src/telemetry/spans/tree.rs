@@ -16,12 +16,12 @@ use opentelemetry::trace::{Event, Link, SpanBuilder, SpanKind};
 
 use super::recorder::{self, Draft, Recorder};
 use super::source::Source;
-use crate::clock::Anchor;
-use crate::message::Identity;
+use crate::host::clock::Anchor;
+use crate::raft::message::Identity;
+use crate::raft::types::{Time, TraceContext};
 use crate::telemetry::context::span_context;
 use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
-use crate::types::{Time, TraceContext};
 use links::mirror_links;
 use snapshots::Content;
 

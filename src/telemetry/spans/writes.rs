@@ -9,9 +9,9 @@ use opentelemetry::{Array, KeyValue, StringValue, Value};
 
 use super::trace::Trace;
 use super::tree::{EarlyEnd, Key};
-use crate::event::{Event, PersistCause, WriteId};
+use crate::raft::event::{Event, PersistCause, WriteId};
+use crate::raft::types::TraceContext;
 use crate::telemetry::keys::{self, span};
-use crate::types::TraceContext;
 
 #[derive(Debug, Default)]
 pub(super) struct Writes {

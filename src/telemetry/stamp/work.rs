@@ -12,13 +12,13 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::Stamp;
 use super::polls::Polling;
-use crate::message::Identity;
-use crate::observer::DriverGauges;
+use crate::observe::observer::DriverGauges;
+use crate::raft::message::Identity;
+use crate::raft::types::{Term, TraceContext};
 use crate::telemetry::context::span_context;
 use crate::telemetry::keys::{self, link};
 use crate::telemetry::setup_check::Support;
 use crate::telemetry::{Spans, ids};
-use crate::types::{Term, TraceContext};
 
 /// The target of the `tracing` span that spawned tasks inherit.
 pub(in crate::telemetry) const WORK_TARGET: &str = "hustings::work";
@@ -70,7 +70,7 @@ impl StampedWork<'_> {
     }
 
     fn stamp(&self) -> Stamp {
-        let id = crate::event::election_id(&self.who.cluster, &self.who.group, self.term);
+        let id = crate::raft::event::election_id(&self.who.cluster, &self.who.group, self.term);
         let election = shared_attribute("raft.election.id", &id);
         let mut attributes = vec![
             election.clone(),

@@ -24,11 +24,11 @@ use self::triggers::{ChainCounter, Context, TriggerEvent};
 use super::rng::Rng;
 use super::swarm::Report;
 use super::{Cluster, Detail};
-use crate::config::Timing;
-use crate::elector::StartWhen;
-use crate::event::Role;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
-use crate::types::Time;
+use crate::member::elector::StartWhen;
+use crate::raft::config::Timing;
+use crate::raft::event::Role;
+use crate::raft::types::Time;
+use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 /// Simulates the cluster and the targeted faults that `seed` generates, and reports the first
 /// violation of a safety rule, if any. With [`Detail::All`] the report holds the full log.

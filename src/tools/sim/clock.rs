@@ -1,6 +1,6 @@
 //! Simulated clocks that drift from *true time*, the simulator's own clock, which no node can read.
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 const MILLION: i128 = 1_000_000;
 

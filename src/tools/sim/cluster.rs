@@ -27,13 +27,13 @@ use super::check::{Checker, Violation};
 use super::clock::Clock;
 use super::log::{Detail, Log};
 use super::rng::Rng;
-use crate::config::{Config, Timing};
-use crate::event::Event;
-use crate::message::Willingness;
-use crate::node::{Input, Node, Output};
-use crate::observer::{Observer, Propagator};
-use crate::record::HardState;
-use crate::types::{ClusterId, DiskId, NameError, NodeId, Time};
+use crate::observe::observer::{Observer, Propagator};
+use crate::raft::config::{Config, Timing};
+use crate::raft::event::Event;
+use crate::raft::message::Willingness;
+use crate::raft::node::{Input, Node, Output};
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, DiskId, NameError, NodeId, Time};
 
 /// A simulated cluster of [`Node`]s in virtual time.
 ///

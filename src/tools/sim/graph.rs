@@ -20,11 +20,11 @@ use std::time::Duration;
 
 use super::rng::Rng;
 use super::{Cluster, Detail};
-use crate::config::Timing;
-use crate::event::Role;
-use crate::node::{Input, Node};
-use crate::sim::cluster::options::{DiskOptions, LinkOptions};
-use crate::types::{Term, Time};
+use crate::raft::config::Timing;
+use crate::raft::event::Role;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{Term, Time};
+use crate::tools::sim::cluster::options::{DiskOptions, LinkOptions};
 
 mod links;
 mod survey;

@@ -2,9 +2,9 @@
 
 use std::hash::{Hash, Hasher};
 
-use crate::event::Event;
-use crate::node::Input;
-use crate::types::{NodeId, Time};
+use crate::raft::event::Event;
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, Time};
 
 /// The level of detail of a run's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng as _, SeedableRng};
 
-use crate::types::nanos;
+use crate::raft::types::nanos;
 
 /// A stream of random draws that depends on the seed and on its name only.
 #[derive(Debug, Clone)]

@@ -12,9 +12,9 @@ use super::story::command::{Command, DiskChange, LinkChange, Setting, micros};
 use super::story::engine::Engine;
 use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
-use crate::config::Timing;
-use crate::sim::cluster::options::{DiskOptions, LinkOptions, UserOptions};
-use crate::types::Time;
+use crate::raft::config::Timing;
+use crate::raft::types::Time;
+use crate::tools::sim::cluster::options::{DiskOptions, LinkOptions, UserOptions};
 
 mod remove_node;
 

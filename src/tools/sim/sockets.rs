@@ -12,11 +12,11 @@ use tokio::time::Instant;
 
 use super::clock::Clock;
 use super::rng::Rng;
-use crate::clock::{self, BoxedTask, Simulated};
-use crate::elector::ElectorBuilder;
-use crate::transport::grpc::net::Net;
-pub use crate::transport::grpc::net::{Answer, Connection, Listening, Sockets};
-use crate::types::Time;
+use crate::host::clock::{self, BoxedTask, Simulated};
+use crate::member::elector::ElectorBuilder;
+use crate::net::transport::grpc::net::Net;
+pub use crate::net::transport::grpc::net::{Answer, Connection, Listening, Sockets};
+use crate::raft::types::Time;
 
 /// The default maximum duration of a storage call.
 const DISK_MAX: Duration = Duration::from_millis(2);

@@ -83,7 +83,7 @@ pub use self::shrink::{shrink, shrink_operated};
 use self::simulation::{Plan, Simulation};
 use super::Detail;
 use super::swarm::Report;
-use crate::config::Timing;
+use crate::raft::config::Timing;
 
 /// Simulates real electors under the applications and faults that `seed` generates, and reports the
 /// first violation of a rule, if any. With [`Detail::All`] the report holds the log.

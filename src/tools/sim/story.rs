@@ -34,8 +34,8 @@ pub use self::parse::ParseError;
 
 use self::command::{Command, Setting};
 use super::Violation;
-use crate::observer::{Observer, Propagator};
-use crate::types::NodeId;
+use crate::observe::observer::{Observer, Propagator};
+use crate::raft::types::NodeId;
 
 /// The prefix of output lines.
 const OUTPUT: char = '|';

@@ -19,8 +19,8 @@ use super::story::command::{Command, Setting};
 use super::story::engine::Engine;
 use super::story::print;
 use super::{Cluster, Detail, Figures, Violation};
-use crate::observer::{Observer, Propagator};
-use crate::types::NodeId;
+use crate::observe::observer::{Observer, Propagator};
+use crate::raft::types::NodeId;
 
 use self::chaos::Chaos;
 use self::mix::Mix;

@@ -15,7 +15,7 @@ use super::place::Place;
 use super::processes::{KEPT_MAX, Processes};
 use super::value::{Fields, Value};
 use super::{Each, Flaw, LogId, Record, State, Who, report};
-use crate::reports::{AT_TERM, IN_TERM, JOBS_TERM, TERM};
+use crate::observe::reports::{AT_TERM, IN_TERM, JOBS_TERM, TERM};
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::{Fact, Record, time};
-use crate::conditions::ConditionKind;
-use crate::reports::{Condition, Report};
+use crate::observe::conditions::ConditionKind;
+use crate::observe::reports::{Condition, Report};
 
 /// The time that a scheduler waited for an attempt that it had cancelled.
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);

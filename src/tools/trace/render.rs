@@ -41,7 +41,7 @@ use super::explain::{Event, Histories, History, IntervalKind, Moment, Reviewer, 
 use super::time::{Band, length};
 pub use super::time::{NoTime, When};
 use super::{Fact, Name, Record};
-use crate::trace::sorting::OrderBy;
+use crate::tools::trace::sorting::OrderBy;
 use downtime::Downtime;
 use election::Election;
 use job_lanes::JobLanes;

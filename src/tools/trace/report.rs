@@ -1,4 +1,4 @@
-//! Converts the reports in journal lines and spans to facts. `src/reports.rs` declares their fields.
+//! Converts the reports in journal lines and spans to facts. `src/observe/reports.rs` declares their fields.
 
 use std::iter::{Chain, Once, once};
 use std::option;
@@ -9,8 +9,10 @@ use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
 use super::{State, legacy};
-use crate::conditions::Severity;
-use crate::reports::{self, ALIVE_INTERVAL, Declaration, Field, Form, Kind, Report, Source, Value};
+use crate::observe::conditions::Severity;
+use crate::observe::reports::{
+    self, ALIVE_INTERVAL, Declaration, Field, Form, Kind, Report, Source, Value,
+};
 
 /// The span that covers an attempt of a job. It is the only record of a success.
 const JOB_SPAN: &str = "raft.job";

@@ -9,12 +9,11 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-const HEADER: &str =
-    "// Generated from src/wire/hustings.proto by the package hustings-codegen: do not edit.\n\n";
+const HEADER: &str = "// Generated from src/net/wire/hustings.proto by the package hustings-codegen: do not edit.\n\n";
 
 #[test]
 fn the_committed_code_matches_the_proto_file() -> Result<(), Box<dyn Error>> {
-    let wire = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../src/wire");
+    let wire = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../src/net/wire");
     let output = tempfile::tempdir()?;
     tonic_prost_build::configure()
         .build_client(false)
@@ -30,7 +29,7 @@ fn the_committed_code_matches_the_proto_file() -> Result<(), Box<dyn Error>> {
     }
     assert!(
         fs::read_to_string(committed)? == code,
-        "src/wire/proto.rs is out of date: run HUSTINGS_REWRITE=1 cargo test -p hustings-codegen"
+        "src/net/wire/proto.rs is out of date: run HUSTINGS_REWRITE=1 cargo test -p hustings-codegen"
     );
     Ok(())
 }

@@ -25,7 +25,7 @@ fn links_of_the_guide_lead_to_the_api_too() {
 
 #[test]
 fn the_glossary_s_reasons_are_those_of_the_code() {
-    let code = read("src/message.rs");
+    let code = read("src/raft/message.rs");
     let reasons = rows(&read(GLOSSARY), "# Reasons");
     assert!(!reasons.is_empty(), "{GLOSSARY} lists reasons");
     none(reasons.iter().filter_map(|row| {

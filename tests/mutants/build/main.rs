@@ -11,7 +11,7 @@ use std::{env, fs, io};
 use fault::Fault;
 
 /// Sources that are not copied, so that editing them does not rebuild the mutants.
-const EXCLUDED: [&str; 3] = ["trace", "trace.rs", "bin"];
+const EXCLUDED: [&str; 3] = ["tools/trace", "tools/trace.rs", "bin"];
 
 fn main() -> io::Result<()> {
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it"));

@@ -135,12 +135,12 @@ fn agent_spans_match_the_conventions_table() {
 
 #[test]
 fn the_conventions_page_matches_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/agent/conventions.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/app/agent/conventions.md");
     if std::env::var_os("HUSTINGS_REWRITE").is_some() {
         std::fs::write(&path, page()).expect("a page");
     }
     let text = std::fs::read_to_string(path).expect("a page");
-    assert!(text == page(), "src/agent/conventions.md is outdated: set HUSTINGS_REWRITE=1");
+    assert!(text == page(), "src/app/agent/conventions.md is outdated: set HUSTINGS_REWRITE=1");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 // The templates of the fence, which docs/internals/fence.md explains. A test compares them with
-// those of Python, and with the commented ones in src/elector/fence/postgres.
+// those of Python, and with the commented ones in src/member/elector/fence/postgres.
 
 /** Allows the fence its wait. Returns 'true' if the transaction has locked rows before its fence. */
 export const PREPARE = `SELECT (txid_current_if_assigned() IS NOT NULL AND coalesce(current_setting('hustings.fences', true), '') = '')::text,

@@ -12,9 +12,9 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::completion::Completion;
-use crate::elector::gate::admission::sleep;
-use crate::elector::{BoxError, Fence};
-use crate::types::error_text;
+use crate::member::elector::gate::admission::sleep;
+use crate::member::elector::{BoxError, Fence};
+use crate::raft::types::error_text;
 
 type Saving = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 
@@ -33,7 +33,7 @@ impl Store {
     }
 
     /// Saves `fence` unless it is saved already, and returns whether that succeeded within
-    /// `wait_max`. The caller holds a `Pass` (`elector/gate/admission.rs`), so no request with
+    /// `wait_max`. The caller holds a `Pass` (`member/elector/gate/admission.rs`), so no request with
     /// another fence is admitted meanwhile.
     pub(super) async fn ensure(&self, fence: Fence, wait_max: Duration) -> bool {
         tokio::select! {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use super::{End, FailureStreak, Lane, Machine, Now, Phase, Report, entry_of};
-use crate::job_table::{Entry, Loss, Outcome, Reason, Success, WallTime};
-use crate::jobs::policy::{Budget, restart_backoff};
-use crate::message::STATUS_LEN_MAX;
-use crate::types::error_text;
+use crate::app::jobs::policy::{Budget, restart_backoff};
+use crate::observe::job_table::{Entry, Loss, Outcome, Reason, Success, WallTime};
+use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::types::error_text;
 
 /// Every commit writes the whole history, so its errors are shorter than the latest one.
 const HISTORY_ERROR_LEN_MAX: usize = 160;

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use super::{Lane, Machine, Now, Slot, entry_of};
-use crate::job_table::{Entry, MOVE_WAIT_MAX, Reason, VICTIM_WAIT_MAX};
-use crate::jobs::due_times::FAR;
-use crate::jobs::history::VICTIMS_MAX;
-use crate::jobs::plan::RARE_PERIOD;
-use crate::jobs::policy::{ATTEMPTS_DEFAULT, Budget};
+use crate::app::jobs::due_times::FAR;
+use crate::app::jobs::history::VICTIMS_MAX;
+use crate::app::jobs::plan::RARE_PERIOD;
+use crate::app::jobs::policy::{ATTEMPTS_DEFAULT, Budget};
+use crate::observe::job_table::{Entry, MOVE_WAIT_MAX, Reason, VICTIM_WAIT_MAX};
 
 /// A job that is due this soon will show whether the host is at fault.
 const DUE_SOON: Duration = Duration::from_secs(10);

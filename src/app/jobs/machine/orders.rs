@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use super::{End, Lane, Machine, Now, entry_of};
-use crate::job_table::{Action, Entry, Loss, OrderRecord, Outcome, Pause, Reason, WallTime};
-use crate::jobs::due_times::FAR;
-use crate::jobs::schedule::Schedule;
-use crate::observer::order_box::OrderRequest;
-use crate::types::{Time, truncated};
+use crate::app::jobs::due_times::FAR;
+use crate::app::jobs::schedule::Schedule;
+use crate::observe::job_table::{
+    Action, Entry, Loss, OrderRecord, Outcome, Pause, Reason, WallTime,
+};
+use crate::observe::observer::order_box::OrderRequest;
+use crate::raft::types::{Time, truncated};
 
 /// The finished orders that the table keeps. An order that is sent again is recognised among them.
 const ORDERS_MAX: usize = 32;

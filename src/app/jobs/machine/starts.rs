@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{End, Lane, Machine, Now, Phase, Slot, Start, Started, entry_of};
-use crate::job_table::{AttemptDetails, Entry, Loss, Outcome, Reason, WallTime};
-use crate::jobs::isolation::Risk;
-use crate::types::{Time, TraceContext};
+use crate::app::jobs::isolation::Risk;
+use crate::observe::job_table::{AttemptDetails, Entry, Loss, Outcome, Reason, WallTime};
+use crate::raft::types::{Time, TraceContext};
 
 /// A continuous job has recovered after twice the length of its failed attempt, within these bounds.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);

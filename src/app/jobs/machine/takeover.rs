@@ -6,10 +6,10 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use super::{End, Lane, Machine, Now, Phase, Report, Slot, entry_of};
-use crate::job_table::{ClockFault, Entry, Loss, Outcome, Reason, Table, WallTime};
-use crate::jobs::due_times::FAR;
-use crate::jobs::plan::{Plan, Spec};
-use crate::types::{NodeId, Time};
+use crate::app::jobs::due_times::FAR;
+use crate::app::jobs::plan::{Plan, Spec};
+use crate::observe::job_table::{ClockFault, Entry, Loss, Outcome, Reason, Table, WallTime};
+use crate::raft::types::{NodeId, Time};
 
 /// A clock fault is reported for at least this long, so that an alert sees it.
 const CLOCK_FAULT_MIN: Duration = Duration::from_secs(600);

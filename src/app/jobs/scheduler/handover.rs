@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use super::{Scheduler, read_clocks};
-use crate::driver::{Command, LossCause, Obstacle, target};
-use crate::elector::Leadership;
-use crate::jobs::attempt::Running;
-use crate::jobs::machine::{Admission, Move, Now, Start};
-use crate::types::Time;
+use crate::app::jobs::attempt::Running;
+use crate::app::jobs::machine::{Admission, Move, Now, Start};
+use crate::member::driver::{Command, LossCause, Obstacle, target};
+use crate::member::elector::Leadership;
+use crate::raft::types::Time;
 
 /// The time that continuous jobs get to stop, unless the drain limit is very short or long.
 const STOP_TIME: Duration = Duration::from_secs(10);

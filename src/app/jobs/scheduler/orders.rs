@@ -1,11 +1,11 @@
 //! Takes an operator's orders, and acknowledges and acts on them once they are committed.
 
 use super::Scheduler;
-use crate::job_table::{OrderRecord, Reason};
-use crate::jobs::log;
-use crate::jobs::machine::Now;
-use crate::observer::order_box::OrderReply;
-use crate::types::TraceContext;
+use crate::app::jobs::log;
+use crate::app::jobs::machine::Now;
+use crate::observe::job_table::{OrderRecord, Reason};
+use crate::observe::observer::order_box::OrderReply;
+use crate::raft::types::TraceContext;
 
 /// An order that is applied to the table, and whose reply waits for the commit.
 pub(super) struct Accepted {

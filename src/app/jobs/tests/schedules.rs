@@ -4,7 +4,7 @@
 //! `Schedule::after` is the next due time, and `newest` the last one that has been reached.
 
 use super::*;
-use crate::jobs::schedule::Schedule;
+use crate::app::jobs::schedule::Schedule;
 
 fn due_times(text: &str, after: &str, count: usize) -> Vec<WallTime> {
     let schedule = Schedule::parse(text).unwrap();

@@ -6,8 +6,8 @@
 //! returns the due times. A job is `excluded` if the table has no room for it.
 
 use super::*;
-use crate::job_table::Unreadable;
-use crate::types::TraceContext;
+use crate::observe::job_table::Unreadable;
+use crate::raft::types::TraceContext;
 
 /// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
 fn many(prefix: &str, count: usize) -> Plan {

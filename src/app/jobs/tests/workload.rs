@@ -6,9 +6,9 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::job_table::{Action, Loss};
-use crate::observer::order_box::OrderRequest;
-use crate::types::TraceContext;
+use crate::observe::job_table::{Action, Loss};
+use crate::observe::observer::order_box::OrderRequest;
+use crate::raft::types::TraceContext;
 
 /// A job is its index here. Job 1 retries for an hour, and job 2 has two attempts per run.
 const NAMES: [&str; 4] = ["frequent", "nightly", "monthly", "consumer"];

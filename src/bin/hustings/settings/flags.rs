@@ -1,6 +1,6 @@
 //! Declares a flag for each setting, and lays the flags out for `run -h` and `run --help`.
 //!
-//! A `Key` (src/settings/keys.rs) describes one setting. Its name is that in the TOML file, such as
+//! A `Key` (src/app/settings/keys.rs) describes one setting. Its name is that in the TOML file, such as
 //! `timing.promise` in the table `timing`. It has no type, so that is inferred from its `example`,
 //! which is `true` for a switch.
 

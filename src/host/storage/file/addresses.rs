@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::directory::sync_directory;
 use super::errors::io_error;
-use crate::storage::StorageError;
+use crate::host::storage::StorageError;
 
 const NAME: &str = "addresses.json";
 const STAGED: &str = "addresses.json.new";

@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use super::errors::io_error;
-use crate::storage::StorageError;
+use crate::host::storage::StorageError;
 
 /// A file of fixed size.
 pub(super) trait BlockFile {

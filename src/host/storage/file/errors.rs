@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use crate::storage::StorageError;
+use crate::host::storage::StorageError;
 
 /// Fails unless `resolves`, the result of checking that `path` is still the open file, is true.
 pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(), StorageError> {

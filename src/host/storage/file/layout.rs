@@ -6,8 +6,8 @@ use std::path::Path;
 use super::directory::BlockFile;
 use super::errors::io_error;
 use super::slot::{self, HEADER_LEN, SLOT_LEN, Slot, SlotError};
-use crate::storage::StorageError;
-use crate::types::GroupId;
+use crate::host::storage::StorageError;
+use crate::raft::types::GroupId;
 
 pub(super) enum ReadError {
     Io(std::io::Error),

@@ -17,8 +17,8 @@ use std::path::Path;
 use super::errors::corrupt;
 use super::layout::{ReadError, read_frame, tolerate_one_io_error};
 use super::slot::{self, SLOT_LEN, Slot, SlotError, unknown_version, unreadable};
-use crate::storage::StorageError;
-use crate::types::GroupId;
+use crate::host::storage::StorageError;
+use crate::raft::types::GroupId;
 
 /// The largest valid log capacity: above any real log, and too small to overflow an offset.
 const CAPACITY_MAX: u64 = 1 << 48;

@@ -9,7 +9,7 @@ use super::directory::{BlockFile, Directory};
 use super::errors::io_error;
 use super::layout::slot_offset;
 use super::slot::SLOT_LEN;
-use crate::storage::StorageError;
+use crate::host::storage::StorageError;
 
 /// The temporary file. No release reads it, and a leftover from a crash is replaced.
 pub(super) const NAME: &str = "probe";
@@ -54,8 +54,8 @@ mod tests {
     use super::super::samples::{cluster, group, node, small};
     use super::super::store::Store;
     use super::*;
-    use crate::record::HardState;
-    use crate::types::GroupId;
+    use crate::raft::record::HardState;
+    use crate::raft::types::GroupId;
 
     /// Group counts that give a file for each group, and a shared file.
     const GROUPS: [usize; 2] = [2, 10];

@@ -11,10 +11,10 @@ use super::errors::{corrupt, io_error};
 use super::log::NewestLog;
 use super::slot::{self, SLOT_LEN, Slot};
 use super::{FileStorage, shared};
-use crate::clock::Clock;
-use crate::record::{HardState, Member, Record, RecordId};
-use crate::storage::{Storage, StorageError};
-use crate::types::{ClusterHash, GroupId};
+use crate::host::clock::Clock;
+use crate::host::storage::{Storage, StorageError};
+use crate::raft::record::{HardState, Member, Record, RecordId};
+use crate::raft::types::{ClusterHash, GroupId};
 
 mod terms;
 

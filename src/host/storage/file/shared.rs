@@ -16,9 +16,9 @@ use super::layout::{file_name, slot_offset};
 use super::log::{Head, NewestLog, OtherSlot};
 use super::probe;
 use super::slot::{self, Owner, SLOT_LEN};
-use crate::record::HardState;
-use crate::storage::StorageError;
-use crate::types::{ClusterId, GroupId, NodeId};
+use crate::host::storage::StorageError;
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 #[cfg(test)]
 mod tests;

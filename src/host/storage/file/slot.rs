@@ -22,9 +22,9 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::errors::corrupt;
-use crate::record::{HardState, Member, Record, RecordId};
-use crate::storage::StorageError;
-use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
+use crate::host::storage::StorageError;
+use crate::raft::record::{HardState, Member, Record, RecordId};
+use crate::raft::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
 
 /// The size in bytes of a slot, one of the two regions of a state file that each hold a copy of the
 /// state. It is a multiple of every sector and page size, so a write never touches the other slot.

@@ -16,9 +16,9 @@ use super::layout::{file_name, read_slot, slot_offset, staged_name, tolerate_one
 use super::probe;
 use super::shared::{self, Batch, SharedFile, own_file_path};
 use super::slot::{self, Newest, Owner, SLOT_LEN, Slot};
-use crate::record::HardState;
-use crate::storage::{SEPARATE_GROUPS_MAX, StorageError};
-use crate::types::{ClusterId, GroupId, NodeId};
+use crate::host::storage::{SEPARATE_GROUPS_MAX, StorageError};
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, GroupId, NodeId};
 
 /// The state files of a directory: one for each of a few groups, and one shared by all others.
 ///
@@ -190,7 +190,7 @@ impl<D: Directory> Store<D> {
     fn probe(&mut self) -> Result<(), StorageError> {
         let Err(error) = probe::write_new_file(&mut self.directory) else {
             if std::mem::take(&mut self.cannot_create_files) {
-                crate::logging::defer(|| {
+                crate::host::logging::defer(|| {
                     tracing::info!(target: "hustings::storage", "files can be created in the data directory again");
                 });
             }
@@ -204,7 +204,7 @@ impl<D: Directory> Store<D> {
         overwritten?;
         if !std::mem::replace(&mut self.cannot_create_files, true) {
             // A log that blocks must not delay a vote.
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::warn!(
                     target: "hustings::storage", %error,
                     "cannot create files in the data directory: this member still votes, but could not add a group or replace a state file"

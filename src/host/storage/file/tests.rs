@@ -5,9 +5,9 @@ use super::layout::file_name;
 use super::samples::{cluster, group, largest, node, owner, small};
 use super::slot::{self, SLOT_LEN};
 use super::store::Store;
-use crate::record::HardState;
-use crate::storage::StorageError;
-use crate::types::GroupId;
+use crate::host::storage::StorageError;
+use crate::raft::record::HardState;
+use crate::raft::types::GroupId;
 
 /// The default group, which is named `main`.
 fn main() -> GroupId {

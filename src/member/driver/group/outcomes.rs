@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Group;
-use crate::driver::command::TransferDone;
-use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
-use crate::driver::lease::lease_cell::{LeaseCell, OnHandover};
-use crate::driver::lease::waiter::Waiter;
-use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
-use crate::node::{MembershipRefused, TransferRefused};
-use crate::types::{NodeId, Time};
+use crate::member::driver::command::TransferDone;
+use crate::member::driver::error::{
+    LossCause, MembershipError, ProclaimError, ResignError, TransferError,
+};
+use crate::member::driver::lease::lease_cell::{LeaseCell, OnHandover};
+use crate::member::driver::lease::waiter::Waiter;
+use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
+use crate::raft::node::{MembershipRefused, TransferRefused};
+use crate::raft::types::{NodeId, Time};
 
 /// The longest wait for a value's commit. A leader may last although the disks hang, because
 /// heartbeats need no disk. This needs no timer: the step of each heartbeat checks it.

@@ -7,13 +7,13 @@
 use std::sync::Arc;
 
 use super::{Group, Work};
-use crate::driver::command::{StartWhen, WorkEnd};
-use crate::driver::lease::guard::{Delivery, Guard};
-use crate::driver::lease::waiter::Waiter;
-use crate::driver::mailbox::MailSender;
-use crate::driver::policy::lifecycle::Activity;
-use crate::driver::policy::standby::NoWork;
-use crate::types::{Term, Time};
+use crate::member::driver::command::{StartWhen, WorkEnd};
+use crate::member::driver::lease::guard::{Delivery, Guard};
+use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::mailbox::MailSender;
+use crate::member::driver::policy::lifecycle::Activity;
+use crate::member::driver::policy::standby::NoWork;
+use crate::raft::types::{Term, Time};
 
 impl Group {
     /// Whether no work runs and a waiting call may start. Drops the cancelled calls.

@@ -7,8 +7,8 @@ use std::iter::successors;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::observer::WorkFailure;
-use crate::types::Time;
+use crate::observe::observer::WorkFailure;
+use crate::raft::types::Time;
 
 /// At this size `entered` is cleared, which only makes the work enter its fences again.
 const ENTERED_MAX: usize = 10_000;

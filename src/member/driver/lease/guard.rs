@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::lease_cell::LeaseCell;
-use crate::message::Identity;
-use crate::observer::RunningWork;
-use crate::types::Term;
+use crate::observe::observer::RunningWork;
+use crate::raft::message::Identity;
+use crate::raft::types::Term;
 
 /// The channel back to the group that has issued a guard.
 pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {

@@ -19,11 +19,11 @@ use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::takeover::Takeover;
-use crate::clock::Clock;
-use crate::config::{Timing, margin_of};
-use crate::driver::error::LossCause;
-use crate::promise::Lease;
-use crate::types::{Term, Time, TraceContext, nanos};
+use crate::host::clock::Clock;
+use crate::member::driver::error::LossCause;
+use crate::raft::config::{Timing, margin_of};
+use crate::raft::promise::Lease;
+use crate::raft::types::{Term, Time, TraceContext, nanos};
 
 /// The longest wait of work for its election's trace context. Covers two of the 100 ms periods for
 /// which a container's CPU limit can stop the observer thread.
@@ -469,7 +469,7 @@ impl LeaseCell {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::LeadershipEnd;
+    use crate::raft::event::LeadershipEnd;
 
     fn at(ms: u64) -> Time {
         Time(ms * 1_000_000)

@@ -27,12 +27,12 @@ use tokio_util::sync::CancellationToken;
 use super::guard::Guard;
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
 use super::watchdog::{self, Watched};
-use crate::driver::Handle;
-use crate::driver::command::{Command, EndedRun, OnStall, WorkEnd};
-use crate::driver::error::LossCause;
-use crate::message::Identity;
-use crate::observer::{HandoverReason, Liveness, RunningWork, WorkFailure};
-use crate::types::{Millis, Time, whole_millis};
+use crate::member::driver::Handle;
+use crate::member::driver::command::{Command, EndedRun, OnStall, WorkEnd};
+use crate::member::driver::error::LossCause;
+use crate::observe::observer::{HandoverReason, Liveness, RunningWork, WorkFailure};
+use crate::raft::message::Identity;
+use crate::raft::types::{Millis, Time, whole_millis};
 
 /// Work that delays the end of a leadership for this long is logged.
 const SLOW_DRAIN_LOG_AFTER: Duration = Duration::from_secs(1);
@@ -338,7 +338,7 @@ impl Session {
 
         let who = self.who.clone();
         let term = self.lease.term.0;
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
                 "the work sleeps for {}, but counts as stalled after {} without progress. For periodic work, use \
@@ -374,7 +374,7 @@ impl Session {
         let limit = Millis(self.lease.drain_limit());
 
         // A blocked log must not block the watchdog, which also ends other work (E13).
-        crate::logging::defer(move || match waits_for {
+        crate::host::logging::defer(move || match waits_for {
             Some(what) => tracing::info!(
                 target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
                 "draining: the handover waits for {what}, for at most the drain_limit of {limit}"
@@ -444,7 +444,7 @@ impl Session {
         let term = self.lease.term.0;
         let handles = owner.strong_count();
         // A blocked log must not block the watchdog.
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, term, handles,
                 "the work still holds its leadership after the drain_limit: that leadership is now invalid, \

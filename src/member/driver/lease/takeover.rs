@@ -7,8 +7,8 @@ use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};
 use std::time::SystemTime;
 
-use crate::event::{Event, EventKind, LostLeader};
-use crate::types::Time;
+use crate::raft::event::{Event, EventKind, LostLeader};
+use crate::raft::types::Time;
 
 /// The leader before this one, as far as this node knows.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Takeover {
     }
 
     pub(super) fn begin_work(&self, now: Time) {
-        self.work_began.get_or_init(|| (now, crate::clock::wall()));
+        self.work_began.get_or_init(|| (now, crate::host::clock::wall()));
     }
 
     /// Returns true the first time that it is called for a task, so that its wait is recorded once.

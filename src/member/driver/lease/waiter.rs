@@ -8,11 +8,13 @@ use std::sync::Arc;
 
 use super::guard::Delivery;
 use super::lease_cell::{LeaseCell, OnHandover};
-use crate::driver::caller::Caller;
-use crate::driver::command::{StartWhen, TransferDone};
-use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
-use crate::event::Change;
-use crate::types::{NodeId, Time};
+use crate::member::driver::caller::Caller;
+use crate::member::driver::command::{StartWhen, TransferDone};
+use crate::member::driver::error::{
+    LossCause, MembershipError, ProclaimError, ResignError, TransferError,
+};
+use crate::raft::event::Change;
+use crate::raft::types::{NodeId, Time};
 
 /// A waiting call, with the data needed to recognise its outcome.
 #[derive(Debug)]

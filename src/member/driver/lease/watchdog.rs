@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::{self, Alarm, Clock};
-use crate::types::{Time, nanos};
+use crate::host::clock::{self, Alarm, Clock};
+use crate::raft::types::{Time, nanos};
 
 /// The delay before a check that panicked is repeated.
 const AFTER_PANIC: Duration = Duration::from_millis(1);

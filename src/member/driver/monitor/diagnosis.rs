@@ -21,21 +21,21 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::clock::Clock;
-use crate::driver::disk_check::DiskCheck;
-use crate::driver::peers::Peers;
-use crate::driver::policy::standby::NoWork;
-use crate::event::EventKind;
-use crate::message::{Reason, Reply, Verdict, Willingness};
-use crate::node::{Input, Node, Output};
-use crate::observer::condition::{
+use crate::host::clock::Clock;
+use crate::member::driver::disk_check::DiskCheck;
+use crate::member::driver::peers::Peers;
+use crate::member::driver::policy::standby::NoWork;
+use crate::net::transport::Unready;
+use crate::observe::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, same_bootstrap,
 };
-use crate::observer::{
+use crate::observe::observer::{
     ApplicationFault, ClockOffset, DriverGauges, ReportKind, RunningWork, WorkFailure,
 };
-use crate::transport::Unready;
-use crate::types::{NodeId, StartId, Time};
+use crate::raft::event::EventKind;
+use crate::raft::message::{Reason, Reply, Verdict, Willingness};
+use crate::raft::node::{Input, Node, Output};
+use crate::raft::types::{NodeId, StartId, Time};
 use anomalies::Anomalies;
 use certificates::Certificates;
 use conditions::Conditions;

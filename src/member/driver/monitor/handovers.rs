@@ -3,8 +3,8 @@
 //! The driver calls `plan` before it asks the core for a handover, and `record` with the events of
 //! a step.
 
-use crate::event::{Event, EventKind, Revocation, TransferCause};
-use crate::observer::HandoverReason;
+use crate::observe::observer::HandoverReason;
+use crate::raft::event::{Event, EventKind, Revocation, TransferCause};
 
 #[derive(Debug, Default)]
 pub(crate) struct Handovers {

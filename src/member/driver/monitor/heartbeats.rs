@@ -8,12 +8,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::clock::Clock;
-use crate::event::{CallId, Role};
-use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
-use crate::node::{Input, Node, Output};
-use crate::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
-use crate::types::{NodeId, Term, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::observe::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
+use crate::raft::event::{CallId, Role};
+use crate::raft::message::{Identity, Reply, ReplyBody, Request, RequestId};
+use crate::raft::node::{Input, Node, Output};
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
 /// A silence longer than this many heartbeat intervals is a gap.
 const GAP: u32 = 2;

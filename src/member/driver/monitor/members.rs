@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::driver::peers::{Peers, members};
-use crate::driver::policy::standby::Standby;
-use crate::event::{Event, EventKind, Role};
-use crate::node::Node;
-use crate::observer::{CollectiveState, DiskState, MemberState, RunningWork};
-use crate::record::RecordId;
-use crate::types::{NodeId, Time};
+use crate::member::driver::peers::{Peers, members};
+use crate::member::driver::policy::standby::Standby;
+use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::node::Node;
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Time};
 
 /// The minimum interval between publications, so that a flapping member causes no flood.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);

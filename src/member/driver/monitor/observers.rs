@@ -23,18 +23,18 @@ use tokio::sync::{mpsc, oneshot};
 use super::heartbeats::HeartbeatSampler;
 use super::members::MemberMonitor;
 use super::routine::RoutineSteps;
-use crate::clock::Clock;
-use crate::config::Timing;
-use crate::driver::lease::lease_cell::LeaseCell;
-use crate::driver::peers::Peers;
-use crate::event::{Ballot, Event, EventKind};
-use crate::message::{Request, RequestId, RequestKind};
-use crate::node::{Node, Output};
-use crate::observer::{
+use crate::host::clock::Clock;
+use crate::member::driver::lease::lease_cell::LeaseCell;
+use crate::member::driver::peers::Peers;
+use crate::observe::observer::{
     CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
     Propagator, Reservation, Reserver, UserCommand,
 };
-use crate::types::{GroupId, Time, TraceContext};
+use crate::raft::config::Timing;
+use crate::raft::event::{Ballot, Event, EventKind};
+use crate::raft::message::{Request, RequestId, RequestKind};
+use crate::raft::node::{Node, Output};
+use crate::raft::types::{GroupId, Time, TraceContext};
 use reserved::ReservedIds;
 use thread::{ObserverThread, Published, Tracing};
 
@@ -436,7 +436,7 @@ impl Observers {
 
         if clock.timeout(FINISH_MAX, ended).await.is_none() {
             let waiting = driver_gauges.observers().waiting();
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::warn!(
                     target: "hustings::driver", waiting,
                     "the observers did not finish within {FINISH_MAX:?}: shutting down without their last events"

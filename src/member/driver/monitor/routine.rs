@@ -8,14 +8,14 @@
 
 use std::sync::Arc;
 
-use crate::event::{CallId, Event, EventKind, PersistCause, WriteId};
-use crate::job_table::is_table;
-use crate::message::RequestId;
-use crate::message::RequestKind::AppendEntries;
-use crate::node::Node;
-use crate::observer::RoutineEvents;
-use crate::record::{Record, RecordId};
-use crate::types::NodeId;
+use crate::observe::job_table::is_table;
+use crate::observe::observer::RoutineEvents;
+use crate::raft::event::{CallId, Event, EventKind, PersistCause, WriteId};
+use crate::raft::message::RequestId;
+use crate::raft::message::RequestKind::AppendEntries;
+use crate::raft::node::Node;
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::NodeId;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct RoutineSteps {

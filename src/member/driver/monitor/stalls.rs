@@ -1,15 +1,15 @@
 //! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
-//! `trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
+//! `tools/trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
 //!
 //! A lease lapses either because this process stalled, or because no quorum answered. The first is
 //! logged at the lapse. The second is logged once there is a leader again, which gives its length.
 
 use std::time::Duration;
 
-use crate::config::{Timing, tolerance_for};
-use crate::event::{Event, EventKind, LeadershipEnd, Revocation};
-use crate::node::Node;
-use crate::types::{Millis, Term, Time};
+use crate::raft::config::{Timing, tolerance_for};
+use crate::raft::event::{Event, EventKind, LeadershipEnd, Revocation};
+use crate::raft::node::Node;
+use crate::raft::types::{Millis, Term, Time};
 
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {

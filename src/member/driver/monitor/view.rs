@@ -4,11 +4,11 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use tokio::sync::{broadcast, watch};
 
-use crate::codes::codes;
-use crate::event::{Event, EventKind, LeadershipEnd, LossOfLeader, Role, StopCause, Trigger};
-use crate::message::Willingness;
-use crate::node::Node;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::codes::codes;
+use crate::raft::event::{Event, EventKind, LeadershipEnd, LossOfLeader, Role, StopCause, Trigger};
+use crate::raft::message::Willingness;
+use crate::raft::node::Node;
+use crate::raft::types::{NodeId, Term, Time};
 
 /// A snapshot of a node's view of its group: leader, term and role.
 #[derive(Debug, Clone, PartialEq, Eq)]

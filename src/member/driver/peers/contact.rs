@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Peer, Peers, other_members};
-use crate::node::Node;
-use crate::observer::condition::{PeerCause, PeerState};
-use crate::quorum::quorum;
-use crate::record::MEMBERS_MAX;
-use crate::types::{NodeId, Time};
+use crate::observe::observer::condition::{PeerCause, PeerState};
+use crate::raft::node::Node;
+use crate::raft::quorum::quorum;
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::{NodeId, Time};
 
 /// The lifetime of a measured distance. While elections fail, new measurements keep arriving.
 const DISTANCE_TTL: Duration = Duration::from_secs(10);

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use super::{Peers, is_member, members};
-use crate::driver::policy::target::Obstacle;
-use crate::event::{Event, EventKind, Role};
-use crate::message::{Reason, Reply, ReplyBody, Request, Verdict, Willingness};
-use crate::node::{Node, Output};
-use crate::observer::{ClockOffset, Gauges};
-use crate::types::{Incarnation, NodeId, Term, Time};
+use crate::member::driver::policy::target::Obstacle;
+use crate::observe::observer::{ClockOffset, Gauges};
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::{Reason, Reply, ReplyBody, Request, Verdict, Willingness};
+use crate::raft::node::{Node, Output};
+use crate::raft::types::{Incarnation, NodeId, Term, Time};
 
 /// An unbroken run of acknowledgements from a follower that can run the work.
 #[derive(Debug)]

@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use super::{Peer, Peers, is_member, members};
-use crate::event::Role;
-use crate::message::{Reply, Request, RequestId};
-use crate::node::Node;
-use crate::observer::{PeerCause, PeerContact, ReportKind};
-use crate::reports::ALIVE_INTERVAL;
-use crate::types::{NodeId, Time, whole_millis};
+use crate::observe::observer::{PeerCause, PeerContact, ReportKind};
+use crate::observe::reports::ALIVE_INTERVAL;
+use crate::raft::event::Role;
+use crate::raft::message::{Reply, Request, RequestId};
+use crate::raft::node::Node;
+use crate::raft::types::{NodeId, Time, whole_millis};
 
 /// The number of round trips to a peer that are measured between two signs of life.
 pub(crate) const ROUND_TRIPS_MAX: u32 = 9;

@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Peers, is_member, other_members};
-use crate::driver::policy::backoff::RECENT;
-use crate::event::Role;
-use crate::message::{
+use crate::member::driver::policy::backoff::RECENT;
+use crate::observe::observer::DiskState;
+use crate::raft::event::Role;
+use crate::raft::message::{
     Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
     Willingness,
 };
-use crate::node::{Input, Node};
-use crate::observer::DiskState;
-use crate::record::{MEMBERS_MAX, RecordId};
-use crate::types::{Incarnation, NodeId, Term, Time};
+use crate::raft::node::{Input, Node};
+use crate::raft::record::{MEMBERS_MAX, RecordId};
+use crate::raft::types::{Incarnation, NodeId, Term, Time};
 
 #[derive(Debug)]
 pub(crate) struct LastState {

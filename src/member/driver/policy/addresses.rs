@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::driver::by_node::ByNode;
-use crate::record::MEMBERS_MAX;
-use crate::transport::AddressRule;
-use crate::types::NodeId;
-use crate::wire::ADDRESSES_LEN_MAX;
+use crate::member::driver::by_node::ByNode;
+use crate::net::transport::AddressRule;
+use crate::net::wire::ADDRESSES_LEN_MAX;
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::NodeId;
 
 pub(crate) use stored::AddressStore;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::message::{Reply, Request, RequestBody, RequestId, RequestKind};
-use crate::node::{Input, Node};
-use crate::types::{NodeId, StartId, Term};
+use crate::raft::message::{Reply, Request, RequestBody, RequestId, RequestKind};
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{NodeId, StartId, Term};
 
 #[derive(Debug, Default)]
 pub(crate) struct Advertisement {

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use crate::driver::peers::is_member;
-use crate::message::{Request, RequestBody};
-use crate::node::{Input, Node};
-use crate::observer::condition::same_bootstrap;
-use crate::types::{NodeId, Time};
+use crate::member::driver::peers::is_member;
+use crate::observe::observer::condition::same_bootstrap;
+use crate::raft::message::{Request, RequestBody};
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{NodeId, Time};
 
 /// The lifetime of a join request. An applicant repeats it at least once a second.
 const APPLICANT_TTL: Duration = Duration::from_secs(3);
@@ -75,12 +75,12 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::Config;
-    use crate::event::CallId;
-    use crate::message::{Identity, RequestId};
-    use crate::node::Output;
-    use crate::record::HardState;
-    use crate::types::{ClusterHash, ClusterId, DiskId, StartId, Term, TraceContext};
+    use crate::raft::config::Config;
+    use crate::raft::event::CallId;
+    use crate::raft::message::{Identity, RequestId};
+    use crate::raft::node::Output;
+    use crate::raft::record::HardState;
+    use crate::raft::types::{ClusterHash, ClusterId, DiskId, StartId, Term, TraceContext};
 
     const NOW: Time = Time(1_000_000_000);
 

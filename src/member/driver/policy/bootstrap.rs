@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use super::addresses::{Addresses, LISTEN_TIME_WITH_RULE};
-use crate::config::Timing;
-use crate::node::{Consent, Node};
-use crate::record::Record;
-use crate::types::{NodeId, Time};
+use crate::raft::config::Timing;
+use crate::raft::node::{Consent, Node};
+use crate::raft::record::Record;
+use crate::raft::types::{NodeId, Time};
 
 /// The longest time to listen. An added member redials often enough to be heard within it.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);

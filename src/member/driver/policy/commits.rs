@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use super::succession::{self, voters_in_rotation};
-use crate::driver::peers::Peers;
-use crate::node::Node;
-use crate::quorum::quorum;
-use crate::record::RecordId;
-use crate::types::{NodeId, Time};
+use crate::member::driver::peers::Peers;
+use crate::raft::node::Node;
+use crate::raft::quorum::quorum;
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Time};
 
 /// For this long after it has resigned, a member is the last choice as successor. This is also the
 /// longest wait before it resigns again.

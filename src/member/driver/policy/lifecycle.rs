@@ -13,12 +13,12 @@ use std::time::Duration;
 use self::application::{Application, Demand, Verdict};
 use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
 use super::short_terms::ShortTerms;
-use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
-use crate::observer::{
+use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
+use crate::observe::observer::{
     ApplicationFault, FailedRun, Progress, ReportKind, RunningWork, WorkFailure, WorkState,
     WorkSummary,
 };
-use crate::types::{Term, Time};
+use crate::raft::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);

@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use super::spread;
 use super::standby::Standby;
-use crate::driver::command::Transfer;
-use crate::driver::peers::{Peers, is_member, members};
-use crate::message::{ReplyBody, RequestBody, RequestId, Willingness};
-use crate::node::{Input, Node};
-use crate::observer::HandoverReason;
-use crate::observer::run_gate::RunGate;
-use crate::types::{NodeId, Term, Time};
+use crate::member::driver::command::Transfer;
+use crate::member::driver::peers::{Peers, is_member, members};
+use crate::observe::observer::HandoverReason;
+use crate::observe::observer::run_gate::RunGate;
+use crate::raft::message::{ReplyBody, RequestBody, RequestId, Willingness};
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// After failbacks that did not last, the wait grows to at most this many stable periods.
 const BACKOFF_MAX: u32 = 32;

@@ -9,10 +9,10 @@
 
 use std::time::Duration;
 
-use crate::event::{Event, EventKind, Revocation, Trigger};
-use crate::message::RequestKind;
-use crate::node::{Input, Node};
-use crate::types::Time;
+use crate::raft::event::{Event, EventKind, Revocation, Trigger};
+use crate::raft::message::RequestKind;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::Time;
 
 const STABLE_PERIOD_MIN: Duration = Duration::from_secs(10);
 /// The stable period for a new leader whose predecessor had just used a shortened interval.

@@ -8,11 +8,11 @@
 //! reconnect has failed. The loop in driver/run.rs calls `release` at the `deadline` and after each
 //! change of a connection, and handles the requests as if they had just arrived.
 
-use crate::event::Ballot;
-use crate::message::Request;
-use crate::node::{Input, Node};
-use crate::transport::InboundRequest;
-use crate::types::{NodeId, Time};
+use crate::net::transport::InboundRequest;
+use crate::raft::event::Ballot;
+use crate::raft::message::Request;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{NodeId, Time};
 
 #[derive(Debug, Default)]
 pub(crate) struct Reconnect {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::quorum::quorum;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::quorum::quorum;
+use crate::raft::types::{NodeId, Term, Time};
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The longest wait for a restarted member, which covers a database's failover.

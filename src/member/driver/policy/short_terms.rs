@@ -9,9 +9,9 @@
 use std::time::Duration;
 
 use super::backoff::{FULL_RUN, backoff};
-use crate::message::RequestBody;
-use crate::node::{Input, Node};
-use crate::types::{Term, Time};
+use crate::raft::message::RequestBody;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{Term, Time};
 
 /// The number of short terms in a row at which the backoff first exceeds a second.
 const WARN_AT: u32 = 6;

@@ -6,11 +6,11 @@
 //! configured *priority*. A higher priority is preferred as a successor, so place 0 is the
 //! favorite.
 
-use crate::config::Config;
-use crate::driver::peers::{PeerHistory, members};
-use crate::node::Node;
-use crate::observer::CollectiveState;
-use crate::types::GroupId;
+use crate::member::driver::peers::{PeerHistory, members};
+use crate::observe::observer::CollectiveState;
+use crate::raft::config::Config;
+use crate::raft::node::Node;
+use crate::raft::types::GroupId;
 
 /// One group's view of the members, from which `elector/groups/` decides where its leadership may
 /// move.

@@ -4,9 +4,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::message::{STATUS_LEN_MAX, Willingness};
-use crate::observer::{HandoverReason, MemberState};
-use crate::types::truncated;
+use crate::observe::observer::{HandoverReason, MemberState};
+use crate::raft::message::{STATUS_LEN_MAX, Willingness};
+use crate::raft::types::truncated;
 
 /// Why a member runs no work, whatever its application wants.
 ///

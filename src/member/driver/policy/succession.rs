@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 
 use super::standby::Standby;
-use crate::driver::peers::{Peers, members};
-use crate::message::Willingness;
-use crate::node::Node;
-use crate::types::NodeId;
+use crate::member::driver::peers::{Peers, members};
+use crate::raft::message::Willingness;
+use crate::raft::node::Node;
+use crate::raft::types::NodeId;
 
 /// A member's likelihood of running the work, from least to most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,10 +5,10 @@
 //! the best successor that there is: see `succession`.
 
 use super::standby::Standby;
-use crate::event::Role;
-use crate::message::Willingness;
-use crate::observer::{CollectiveState, DiskState, MemberState};
-use crate::types::NodeId;
+use crate::observe::observer::{CollectiveState, DiskState, MemberState};
+use crate::raft::event::Role;
+use crate::raft::message::Willingness;
+use crate::raft::types::NodeId;
 
 /// Why a member is no target for a planned move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::standby::Standby;
-use crate::message::Willingness;
-use crate::node::Input;
-use crate::types::Time;
+use crate::raft::message::Willingness;
+use crate::raft::node::Input;
+use crate::raft::types::Time;
 
 #[derive(Debug)]
 pub(crate) struct WillingnessTracker {

@@ -5,23 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Driver;
-use crate::config::Config;
-use crate::driver::calls::{Calls, ReplyRoute};
-use crate::driver::error::StartError;
-use crate::driver::group::{Group, GroupSetup};
-use crate::driver::io::{Io, IoParts};
-use crate::driver::mailbox::Mailbox;
-use crate::driver::monitor::observers::Observers;
-use crate::driver::policy::addresses::{AddressStore, Addresses};
-use crate::driver::policy::bootstrap::Bootstrap;
-use crate::driver::policy::reconnect::Reconnect;
-use crate::driver::policy::spread;
-use crate::driver::writer::Writer;
-use crate::driver::{Handle, Setup};
-use crate::node::Node;
-use crate::observer::Gauges;
-use crate::record::HardState;
-use crate::transport::{Arrivals, Inbox};
+use crate::member::driver::calls::{Calls, ReplyRoute};
+use crate::member::driver::error::StartError;
+use crate::member::driver::group::{Group, GroupSetup};
+use crate::member::driver::io::{Io, IoParts};
+use crate::member::driver::mailbox::Mailbox;
+use crate::member::driver::monitor::observers::Observers;
+use crate::member::driver::policy::addresses::{AddressStore, Addresses};
+use crate::member::driver::policy::bootstrap::Bootstrap;
+use crate::member::driver::policy::reconnect::Reconnect;
+use crate::member::driver::policy::spread;
+use crate::member::driver::writer::Writer;
+use crate::member::driver::{Handle, Setup};
+use crate::net::transport::{Arrivals, Inbox};
+use crate::observe::observer::Gauges;
+use crate::raft::config::Config;
+use crate::raft::node::Node;
+use crate::raft::record::HardState;
 
 impl Driver {
     /// Starts the observers, the writer and the transport, and then adds the groups.

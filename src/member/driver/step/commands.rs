@@ -7,22 +7,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::StopReason;
-use crate::driver::caller::Caller;
-use crate::driver::command::Command;
-use crate::driver::error::{LossCause, ProclaimError, ResignError};
-use crate::driver::lease::lease_cell::OnHandover;
-use crate::driver::lease::waiter::Waiter;
-use crate::job_table::is_table;
-use crate::node::Input;
-use crate::observer::{CollectiveState, HandoverReason, UserCommand, UserCommandKind};
-use crate::types::{Term, TraceContext};
+use crate::member::driver::StopReason;
+use crate::member::driver::caller::Caller;
+use crate::member::driver::command::Command;
+use crate::member::driver::error::{LossCause, ProclaimError, ResignError};
+use crate::member::driver::lease::lease_cell::OnHandover;
+use crate::member::driver::lease::waiter::Waiter;
+use crate::observe::job_table::is_table;
+use crate::observe::observer::{CollectiveState, HandoverReason, UserCommand, UserCommandKind};
+use crate::raft::node::Input;
+use crate::raft::types::{Term, TraceContext};
 
 impl GroupMut<'_> {
-    pub(in crate::member::driver) fn receive_command(
-        &mut self,
-        command: Command,
-    ) -> Result<(), HasLeft> {
+    pub(in super::super) fn receive_command(&mut self, command: Command) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         if self.group.node_deadline() <= now {
             // Serve a passed deadline first, so that an expired leader accepts no command.

@@ -1,10 +1,10 @@
 //! Serves a group's deadline, starts its work, reports its willingness to lead, and sends probes.
 
 use super::{GroupMut, HasLeft};
-use crate::driver::peers::{is_member, other_members};
-use crate::message::{Request, RequestBody, RequestId};
-use crate::node::Input;
-use crate::types::NodeId;
+use crate::member::driver::peers::{is_member, other_members};
+use crate::raft::message::{Request, RequestBody, RequestId};
+use crate::raft::node::Input;
+use crate::raft::types::NodeId;
 
 /// The request id of every probe. The core never uses it.
 const PROBE: RequestId = RequestId(u64::MAX);

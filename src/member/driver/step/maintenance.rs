@@ -5,13 +5,13 @@
 //! `lifecycle.rs` has the backoff, and `maintenance.rs` times the transfers.
 
 use super::{GroupMut, HasLeft};
-use crate::driver::error::LossCause;
-use crate::driver::group::Group;
-use crate::driver::policy::standby::Standby;
-use crate::driver::policy::succession::{self, all_are_reachable, voters_in_rotation};
-use crate::node::Input;
-use crate::observer::HandoverReason;
-use crate::types::NodeId;
+use crate::member::driver::error::LossCause;
+use crate::member::driver::group::Group;
+use crate::member::driver::policy::standby::Standby;
+use crate::member::driver::policy::succession::{self, all_are_reachable, voters_in_rotation};
+use crate::observe::observer::HandoverReason;
+use crate::raft::node::Input;
+use crate::raft::types::NodeId;
 
 /// After a cancelled transfer, a leader on standby waits this many maximum election timeouts. That
 /// lets membership changes through, which a transfer blocks.

@@ -10,16 +10,16 @@
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::command::{AddressCheck, Command, MemberChange};
-use crate::driver::error::MembershipError;
-use crate::driver::lease::lease_cell::LeaseCell;
-use crate::driver::lease::waiter::Waiter;
-use crate::driver::mailbox::Mail;
-use crate::event::Change;
-use crate::message::{CallError, Identity, Instance, Reply, Request};
-use crate::node::{Input, MembershipRefused};
-use crate::observer::PeerCause;
-use crate::types::NodeId;
+use crate::member::driver::command::{AddressCheck, Command, MemberChange};
+use crate::member::driver::error::MembershipError;
+use crate::member::driver::lease::lease_cell::LeaseCell;
+use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::mailbox::Mail;
+use crate::observe::observer::PeerCause;
+use crate::raft::event::Change;
+use crate::raft::message::{CallError, Identity, Instance, Reply, Request};
+use crate::raft::node::{Input, MembershipRefused};
+use crate::raft::types::NodeId;
 
 impl GroupMut<'_> {
     /// Refuses the request, starts the check of its address, or begins the change.

@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use super::GroupMut;
-use crate::driver::group::Group;
-use crate::driver::monitor::diagnosis::report;
-use crate::driver::monitor::heartbeats::{ClockReading, gap_min};
-use crate::driver::peers::is_member;
-use crate::event::EventKind;
-use crate::message::{Identity, Reply, RequestBody};
-use crate::node::{Input, Output};
-use crate::observer::condition::{ConditionNews, PeerCause};
-use crate::types::{ClusterHash, NodeId, Time};
+use crate::member::driver::group::Group;
+use crate::member::driver::monitor::diagnosis::report;
+use crate::member::driver::monitor::heartbeats::{ClockReading, gap_min};
+use crate::member::driver::peers::is_member;
+use crate::observe::observer::condition::{ConditionNews, PeerCause};
+use crate::raft::event::EventKind;
+use crate::raft::message::{Identity, Reply, RequestBody};
+use crate::raft::node::{Input, Output};
+use crate::raft::types::{ClusterHash, NodeId, Time};
 
 impl GroupMut<'_> {
     /// Call before the step, which consumes the input.

@@ -16,11 +16,11 @@
 //! | the time | [`Steady::until`] |
 
 use super::{GroupMut, HasLeft};
-use crate::driver::group::{Group, Steady};
-use crate::driver::monitor::view;
-use crate::message::{ReplyBody, RequestBody};
-use crate::node::Input;
-use crate::types::Time;
+use crate::member::driver::group::{Group, Steady};
+use crate::member::driver::monitor::view;
+use crate::raft::message::{ReplyBody, RequestBody};
+use crate::raft::node::Input;
+use crate::raft::types::Time;
 
 impl GroupMut<'_> {
     /// Like [`GroupMut::receive`], for an input that may be a heartbeat or its reply.

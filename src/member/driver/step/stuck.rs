@@ -7,11 +7,11 @@
 use std::time::Duration;
 
 use super::GroupMut;
-use crate::driver::peers::{is_member, members};
-use crate::driver::policy::restart::{Ability, Answer, Own, Survey, Wait};
-use crate::message::{Reply, ReplyBody, Request, RequestId, Willingness};
-use crate::transport::StuckProbes;
-use crate::types::{Term, Time};
+use crate::member::driver::peers::{is_member, members};
+use crate::member::driver::policy::restart::{Ability, Answer, Own, Survey, Wait};
+use crate::net::transport::StuckProbes;
+use crate::raft::message::{Reply, ReplyBody, Request, RequestId, Willingness};
+use crate::raft::types::{Term, Time};
 
 /// The request id of a state query. The core never uses it.
 const STATE_QUERY: RequestId = RequestId(u64::MAX - 1);

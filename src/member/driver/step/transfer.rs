@@ -7,18 +7,18 @@
 //! successor or refuses.
 
 use super::{GroupMut, HasLeft};
-use crate::driver::command::Transfer;
-use crate::driver::error::TransferError;
-use crate::driver::group::Group;
-use crate::driver::lease::waiter::Waiter;
-use crate::driver::policy::maintenance::RequestedTransfer;
-use crate::driver::policy::spread::{self, GroupReport};
-use crate::driver::policy::succession;
-use crate::driver::policy::target::{self, Obstacle};
-use crate::message::RequestId;
-use crate::node::{Input, TransferRefused};
-use crate::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
-use crate::types::NodeId;
+use crate::member::driver::command::Transfer;
+use crate::member::driver::error::TransferError;
+use crate::member::driver::group::Group;
+use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::policy::maintenance::RequestedTransfer;
+use crate::member::driver::policy::spread::{self, GroupReport};
+use crate::member::driver::policy::succession;
+use crate::member::driver::policy::target::{self, Obstacle};
+use crate::observe::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
+use crate::raft::message::RequestId;
+use crate::raft::node::{Input, TransferRefused};
+use crate::raft::types::NodeId;
 
 impl GroupMut<'_> {
     /// Asks the members for fresh reports, or decides at once if those could change nothing.

@@ -13,18 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::StopReason;
-use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
-use crate::driver::error::LossCause;
-use crate::driver::lease::guard::Guard;
-use crate::driver::monitor::diagnosis;
-use crate::driver::peers::other_members;
-use crate::driver::policy::backoff::RETRY_MAX;
-use crate::event::{Event, EventKind, Revocation};
-use crate::message::{Request, Willingness};
-use crate::node::Input;
-use crate::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
-use crate::types::{Millis, NodeId, Term, Time};
+use crate::member::driver::StopReason;
+use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
+use crate::member::driver::error::LossCause;
+use crate::member::driver::lease::guard::Guard;
+use crate::member::driver::monitor::diagnosis;
+use crate::member::driver::peers::other_members;
+use crate::member::driver::policy::backoff::RETRY_MAX;
+use crate::observe::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::raft::event::{Event, EventKind, Revocation};
+use crate::raft::message::{Request, Willingness};
+use crate::raft::node::Input;
+use crate::raft::types::{Millis, NodeId, Term, Time};
 
 impl GroupMut<'_> {
     /// Stores the outcome of one run, and reports it if it is a failure. Other runs may still hold

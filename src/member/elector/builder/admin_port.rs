@@ -1,10 +1,10 @@
 //! The port for probes, the status and admin commands of a member with a custom transport.
 
 use super::{ElectorBuilder, StartError, required};
-use crate::config::Config;
-use crate::transport::grpc::{GrpcConfig, GrpcTransport};
-use crate::transport::{AddressRule, AnyTransport};
-use crate::types::NodeId;
+use crate::net::transport::grpc::{GrpcConfig, GrpcTransport};
+use crate::net::transport::{AddressRule, AnyTransport};
+use crate::raft::config::Config;
+use crate::raft::types::NodeId;
 
 /// Finds the address at which the CLI reaches each member.
 #[derive(Debug, Clone)]

@@ -8,17 +8,19 @@ use std::sync::Arc;
 
 use super::storage::{FORK_LOCK_WAIT, LOCK_POLL_INTERVAL};
 use super::{ElectorBuilder, StartError, StorageKind};
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::driver;
-use crate::event::Role;
-use crate::message::Identity;
-use crate::observer::{MemberReport, ReportKind, journal};
-use crate::record::HardState;
-use crate::storage::StorageError;
-use crate::storage::file::{LockedFile, lock_if_used, recovery};
-use crate::transport::TransportError;
-use crate::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, error_text};
+use crate::host::clock::Clock;
+use crate::host::storage::StorageError;
+use crate::host::storage::file::{LockedFile, lock_if_used, recovery};
+use crate::member::driver;
+use crate::net::transport::TransportError;
+use crate::observe::observer::{MemberReport, ReportKind, journal};
+use crate::raft::config::Config;
+use crate::raft::event::Role;
+use crate::raft::message::Identity;
+use crate::raft::record::HardState;
+use crate::raft::types::{
+    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, error_text,
+};
 
 const ERROR_LEN_MAX: usize = 1024;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::ElectorBuilder;
-use crate::config::Config;
-use crate::driver::Failback;
-use crate::elector::groups::balancer;
+use crate::member::driver::Failback;
+use crate::member::elector::groups::balancer;
+use crate::raft::config::Config;
 
 #[derive(Debug, Default)]
 pub(super) struct Options {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ElectorBuilder, StartError, StorageKind, warnings};
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::driver::Handle;
+use crate::host::clock::Clock;
+use crate::member::driver::Handle;
 #[cfg(doc)]
-use crate::elector::Elector;
-use crate::elector::autopilot::{self, Policy, REMOVE_AFTER_MIN};
-use crate::elector::statefulset::{StatefulSet, ordinal, pod_of};
-use crate::transport::AddressRule;
-use crate::types::NodeId;
+use crate::member::elector::Elector;
+use crate::member::elector::autopilot::{self, Policy, REMOVE_AFTER_MIN};
+use crate::member::elector::statefulset::{StatefulSet, ordinal, pod_of};
+use crate::net::transport::AddressRule;
+use crate::raft::config::Config;
+use crate::raft::types::NodeId;
 
 /// The wildcard listen address. Only on Unix does `[::]` include IPv4.
 const ANY_ADDRESS: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };

@@ -4,12 +4,12 @@ use std::any::Any;
 use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
-use crate::elector::StartError;
-use crate::observer::explain::Recent;
-use crate::observer::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
-use crate::observer::log::Log;
-use crate::observer::{Observer, Propagator};
-use crate::status::TelemetryStatus;
+use crate::member::elector::StartError;
+use crate::observe::observer::explain::Recent;
+use crate::observe::observer::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
+use crate::observe::observer::log::Log;
+use crate::observe::observer::{Observer, Propagator};
+use crate::observe::status::TelemetryStatus;
 
 impl ElectorBuilder {
     /// Adds an observer, which receives every event in order. It runs on the observers' thread: one

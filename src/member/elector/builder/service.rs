@@ -1,7 +1,7 @@
 //! The defaults of `hustings run`, for the member of a `Service`.
 
 use super::{ElectorBuilder, StorageKind};
-use crate::config::TOLERANCE_RECOMMENDED;
+use crate::raft::config::TOLERANCE_RECOMMENDED;
 
 impl ElectorBuilder {
     pub(crate) fn given_cluster(&self) -> Option<&str> {

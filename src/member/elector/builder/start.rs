@@ -5,14 +5,14 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use super::{ElectorBuilder, StartError, members, required, warnings};
-use crate::config::Config;
-use crate::driver::{self, Setup};
-use crate::elector::admin::AdminHandler;
-use crate::elector::{Elector, Shared, groups};
-use crate::message::ADVERTISED_LEN_MAX;
-use crate::storage::Storage;
-use crate::transport::AnyTransport;
-use crate::types::{ClusterId, GroupId, NameError, NodeId};
+use crate::host::storage::Storage;
+use crate::member::driver::{self, Setup};
+use crate::member::elector::admin::AdminHandler;
+use crate::member::elector::{Elector, Shared, groups};
+use crate::net::transport::AnyTransport;
+use crate::raft::config::Config;
+use crate::raft::message::ADVERTISED_LEN_MAX;
+use crate::raft::types::{ClusterId, GroupId, NameError, NodeId};
 
 impl ElectorBuilder {
     /// Starts this member and returns its handle: loads its term, vote and membership from storage,

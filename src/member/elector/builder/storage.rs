@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{ElectorBuilder, StartError, StorageKind};
-use crate::clock::Clock;
-use crate::config::Config;
-use crate::driver;
-use crate::storage::file::FileStorage;
-use crate::storage::memory::VolatileStorage;
-use crate::storage::{Storage, StorageError};
+use crate::host::clock::Clock;
+use crate::host::storage::file::FileStorage;
+use crate::host::storage::memory::VolatileStorage;
+use crate::host::storage::{Storage, StorageError};
+use crate::member::driver;
+use crate::raft::config::Config;
 
 /// The longest time that [`ElectorBuilder::start`] waits for a previous elector of this process,
 /// which is still shutting down, to release the data directory.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::ElectorBuilder;
-use crate::config::{Config, ConfigError, Timing};
-use crate::driver::OnStall;
-use crate::elector::groups;
+use crate::member::driver::OnStall;
+use crate::member::elector::groups;
+use crate::raft::config::{Config, ConfigError, Timing};
 
 /// The time that a write may take, beyond a tolerated pause, before it counts as stalled.
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
@@ -154,7 +154,9 @@ impl ElectorBuilder {
         let backoff = timing.round_timeout() * 2 / 5;
         match self.tolerance {
             // After a pause of the network, the rest of the lease must suffice to reconnect.
-            Some(_) => backoff.min(crate::config::RECONNECT_BACKOFF.max(timing.round_trip_max / 2)),
+            Some(_) => {
+                backoff.min(crate::raft::config::RECONNECT_BACKOFF.max(timing.round_trip_max / 2))
+            }
             None => backoff,
         }
     }

@@ -4,17 +4,17 @@ use std::any::Any;
 use std::sync::Arc;
 
 use super::{ElectorBuilder, StartError, warnings};
-use crate::config::Config;
 #[cfg(feature = "grpc")]
-use crate::driver::Bootstrap;
+use crate::member::driver::Bootstrap;
 #[cfg(doc)]
-use crate::elector::Elector;
+use crate::member::elector::Elector;
 #[cfg(feature = "grpc")]
-use crate::transport::grpc::{GrpcConfig, GrpcTransport, Security};
-use crate::transport::memory::MemoryTransport;
-use crate::transport::{
+use crate::net::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+use crate::net::transport::memory::MemoryTransport;
+use crate::net::transport::{
     AnyTransport, CustomSetup, CustomTransport, RuntimeWatch, Transport, TransportError,
 };
+use crate::raft::config::Config;
 
 impl ElectorBuilder {
     /// The address to listen on, such as `0.0.0.0:7300`. Required with the built-in transport.

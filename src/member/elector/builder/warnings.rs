@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::config::{Config, TOLERANCE_RECOMMENDED};
+use crate::raft::config::{Config, TOLERANCE_RECOMMENDED};
 
 pub(super) fn risky_settings(config: &Config) {
     if config.trust_connection_refused {

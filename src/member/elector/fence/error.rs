@@ -1,7 +1,7 @@
 //! The errors of a fenced transaction.
 
 use super::Fence;
-use crate::elector::{BoxError, FenceRefusal, LossCause};
+use crate::member::elector::{BoxError, FenceRefusal, LossCause};
 
 pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(
     "no transaction is open, so the fence would protect nothing. Pass a transaction, and run the \

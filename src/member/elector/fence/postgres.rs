@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
-use crate::config::TOLERANCE_RECOMMENDED;
-use crate::driver::{FenceEntry, Session};
-use crate::elector::{BoxError, FenceRefusal, Leadership};
+use crate::member::driver::{FenceEntry, Session};
+use crate::member::elector::{BoxError, FenceRefusal, Leadership};
+use crate::raft::config::TOLERANCE_RECOMMENDED;
 
 /// Waits on the server, so that a blocking driver needs no runtime.
 const NAP: &str = "SELECT pg_sleep(0.02)::text";
@@ -67,7 +67,7 @@ fn record_blockers(lead: &Leadership, lines: &str) {
     let is_first = lead.session.parent.as_deref().map_or(is_first_here, record);
 
     if is_first && let Some(blocker) = lines.split(['\t', '\n']).nth(1) {
-        crate::logging::warn_at_start(blocker);
+        crate::host::logging::warn_at_start(blocker);
     }
 }
 
@@ -127,7 +127,7 @@ fn warn_of_row_locks(resource: &FencedResource) {
              Fence the transaction before its first write or FOR UPDATE",
             resource.name
         );
-        crate::logging::warn_at_start(&text);
+        crate::host::logging::warn_at_start(&text);
     }
 }
 

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::{FenceError, postgres, sqlite};
-use crate::elector::{BoxError, FenceRefusal, Leadership};
+use crate::member::elector::{BoxError, FenceRefusal, Leadership};
 
 /// Data in PostgreSQL or SQLite that only the newest leader may write.
 ///

@@ -3,7 +3,7 @@
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{Fence, FenceError, FencedResource};
-use crate::elector::{FenceRefusal, Leadership};
+use crate::member::elector::{FenceRefusal, Leadership};
 
 pub(super) async fn fence(
     resource: &FencedResource,

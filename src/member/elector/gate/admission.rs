@@ -11,9 +11,9 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::OutdatedFence;
-use crate::clock::Clock;
-use crate::driver;
-use crate::elector::{FENCE_JUMP_MAX, Fence};
+use crate::host::clock::Clock;
+use crate::member::driver;
+use crate::member::elector::{FENCE_JUMP_MAX, Fence};
 
 /// Tracks the newest fence of a resource, and the running writes of the admitted leader.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use crate::elector::FENCE_JUMP_MAX;
+use crate::member::elector::FENCE_JUMP_MAX;
 
 /// The error of a [`FenceGate`](super::FenceGate) that refused a fencing token, and gave no access.
 ///

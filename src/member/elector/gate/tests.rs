@@ -5,9 +5,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use super::*;
-use crate::config::FENCE_FLOOR_MAX;
-use crate::elector::FENCE_JUMP_MAX;
-use crate::types::Term;
+use crate::member::elector::FENCE_JUMP_MAX;
+use crate::raft::config::FENCE_FLOOR_MAX;
+use crate::raft::types::Term;
 
 const SHORT: Duration = Duration::from_millis(20);
 

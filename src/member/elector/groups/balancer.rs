@@ -10,11 +10,11 @@ use super::first_start::{self, FirstStart};
 use super::plan::{Loads, Move, Offer, plan};
 use super::receiver::Receiver;
 use super::survey::{Survey, automatic_targets, outranks};
-use crate::clock::Clock;
-use crate::driver::{Caller, Command, Handle, Transfer};
-use crate::event::Role;
-use crate::observer::HandoverReason;
-use crate::types::{NodeId, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::member::driver::{Caller, Command, Handle, Transfer};
+use crate::observe::observer::HandoverReason;
+use crate::raft::event::Role;
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause, for each group, after a survey that found no move. It bounds the cost of an

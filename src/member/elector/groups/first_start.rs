@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use super::survey::Survey;
-use crate::driver::{Obstacle, target};
-use crate::types::Time;
+use crate::member::driver::{Obstacle, target};
+use crate::raft::types::Time;
 
 /// The period ends this long after the first election, or after the last move.
 const PERIOD: Duration = Duration::from_secs(60);

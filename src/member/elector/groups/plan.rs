@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::NodeId;
+use crate::raft::types::NodeId;
 
 /// The number of groups that each member leads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

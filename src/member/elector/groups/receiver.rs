@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::types::Time;
+use crate::raft::types::Time;
 
 /// A member that loses a group this soon after a move has not kept it.
 const PROBATION: Duration = Duration::from_secs(10);

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::driver::spread::GroupReport;
-use crate::driver::{Caller, Command, Handle, Obstacle, target};
-use crate::message::Willingness;
-use crate::types::{NodeId, Time};
+use crate::member::driver::spread::GroupReport;
+use crate::member::driver::{Caller, Command, Handle, Obstacle, target};
+use crate::raft::message::Willingness;
+use crate::raft::types::{NodeId, Time};
 
 /// The most requests in the event loop's mailbox, so that a survey delays no heartbeat.
 const PENDING_MAX: usize = 32;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::{Cluster, PATIENCE, Peer, request, stop, wait_until, with_timeout};
-use crate::message::{CallError, Reply, Request, RequestBody};
-use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
-use crate::types::{NodeId, Time};
+use crate::net::transport::{HeartbeatSender, PendingHeartbeat, Transport};
+use crate::raft::message::{CallError, Reply, Request, RequestBody};
+use crate::raft::types::{NodeId, Time};
 
 /// Returns `request` as a heartbeat to pass to [`Transport::send_heartbeat`] in a test, and a
 /// future of the reply or error that the transport reports. The future yields `None` if the

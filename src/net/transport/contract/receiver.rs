@@ -2,11 +2,11 @@
 
 use tokio::sync::mpsc;
 
-use crate::message::{Reply, Request};
-use crate::node::Input;
-use crate::transport::inbox::{InboundRequest, Inbox, Responder};
-use crate::types::{NodeId, TraceContext};
-use crate::wire::Envelope;
+use crate::net::transport::inbox::{InboundRequest, Inbox, Responder};
+use crate::net::wire::Envelope;
+use crate::raft::message::{Reply, Request};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, TraceContext};
 
 /// Returns an inbox and its receiving end, for testing a transport without a running member.
 #[must_use]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use crate::types::{Millis, NodeId, whole_millis};
+use crate::raft::types::{Millis, NodeId, whole_millis};
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
@@ -58,7 +58,7 @@ impl RuntimeWatch {
 }
 
 fn warn(node: NodeId, stalled: Millis) {
-    crate::logging::defer(move || {
+    crate::host::logging::defer(move || {
         tracing::warn!(
             target: "hustings::transport", %node,
             "the application's tokio runtime has been blocked for {stalled}, and the custom transport got no answer \

@@ -10,9 +10,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::message::{Identity, Reason, Reply, Verdict};
-use crate::observer::PeerCause;
-use crate::types::{ClusterHash, NodeId, nanos};
+use crate::observe::observer::PeerCause;
+use crate::raft::message::{Identity, Reason, Reply, Verdict};
+use crate::raft::types::{ClusterHash, NodeId, nanos};
 
 /// The number of consecutive invalid replies after which the other end counts as a wrong peer.
 const INVALID_REPLIES_MAX: u32 = 8;
@@ -153,10 +153,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::Config;
-    use crate::message::{ReplyBody, RequestId, RequestKind};
-    use crate::record::HardState;
-    use crate::types::{ClusterId, DiskId, StartId, Term};
+    use crate::raft::config::Config;
+    use crate::raft::message::{ReplyBody, RequestId, RequestKind};
+    use crate::raft::record::HardState;
+    use crate::raft::types::{ClusterId, DiskId, StartId, Term};
 
     fn identity(node: &str, hash: u64) -> Identity {
         let node = NodeId::new(node).expect("a name");

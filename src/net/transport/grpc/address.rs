@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::transport::TransportError;
+use crate::net::transport::TransportError;
 
 /// A parsed, unresolved address. The host is resolved again at each connect.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use crate::config::Config;
-use crate::types::NodeId;
+use crate::raft::config::Config;
+use crate::raft::types::NodeId;
 
 /// The first pause between attempts. It doubles up to [`PAUSE_MAX`].
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(2);

@@ -9,8 +9,8 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use super::error::status_of_wire;
-use crate::message::{Reply, Request};
-use crate::wire::{self, WireError, proto};
+use crate::net::wire::{self, WireError, proto};
+use crate::raft::message::{Reply, Request};
 
 pub(crate) trait WireMessage: Sized + Send + 'static {
     fn encode(&self, buffer: &mut impl BufMut);

@@ -12,7 +12,7 @@ use tonic::codegen::http::{Method, StatusCode, header};
 use super::journal::{CLUSTER, DURATION_MAX, JOURNAL, JSON_LINES, NODE, TIME, WRITE_ERROR};
 use super::security::Security;
 use super::status::{check_sender, send};
-use crate::message::CallError;
+use crate::raft::message::CallError;
 
 /// The largest download, in bytes: twice the default limit of a configured journal.
 const LEN_MAX: usize = 256 * 1024 * 1024;

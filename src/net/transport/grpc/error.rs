@@ -7,9 +7,9 @@ use tonic::{Code, Status};
 
 #[cfg(feature = "tls-no-provider")]
 use super::tls::TlsFailure;
-use crate::message::CallError;
-use crate::transport::HandleError;
-use crate::wire::WireError;
+use crate::net::transport::HandleError;
+use crate::net::wire::WireError;
+use crate::raft::message::CallError;
 
 /// On the server: the status for a message that could not be decoded or encoded.
 pub(super) fn status_of_wire(error: &WireError) -> Status {

@@ -19,11 +19,11 @@ use tonic::{Code, Status};
 use super::activity::Activity;
 use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
-use crate::message::{CallError, Reply, Request};
-use crate::observer::HandoverNote;
-use crate::transport::PendingHeartbeat;
-use crate::types::TraceContext;
-use crate::wire::Envelope;
+use crate::net::transport::PendingHeartbeat;
+use crate::net::wire::Envelope;
+use crate::observe::observer::HandoverNote;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::TraceContext;
 
 /// The maximum bytes buffered for a peer that does not read: a request for each of many groups.
 const SEND_BUFFER_MAX: usize = 4 * 1024 * 1024;

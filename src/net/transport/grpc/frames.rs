@@ -22,7 +22,7 @@ use bytes::{Buf as _, BufMut as _};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::metered::{MeteredStream, READ_LEN_MAX};
-use crate::wire::FRAME_LEN_MAX;
+use crate::net::wire::FRAME_LEN_MAX;
 use repeats::Repeatable;
 pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 

@@ -22,8 +22,8 @@ use tonic::{Request, Response, Status};
 
 use super::codec::{ElectionCodec, WireMessage};
 use super::service::SERVICE_NAME;
-use crate::transport::{HealthWatch, Inbox};
-use crate::wire::{self, WireError};
+use crate::net::transport::{HealthWatch, Inbox};
+use crate::net::wire::{self, WireError};
 
 const PREFIX: &str = "/grpc.health.v1.Health/";
 /// The services that `List` returns. `Check` and `Watch` also accept `leader/GROUP`.

@@ -20,8 +20,8 @@ use tonic::codegen::http::{HeaderValue, Response, StatusCode};
 
 use super::response::{NO_GROUP, respond, text_response};
 use super::security::Rights;
-use crate::observer::journal::{Snapshot, Source};
-use crate::transport::Inbox;
+use crate::net::transport::Inbox;
+use crate::observe::observer::journal::{Snapshot, Source};
 
 pub(super) const JOURNAL: &str = "/journal";
 pub(super) const JSON_LINES: &str = "application/x-ndjson";

@@ -33,10 +33,10 @@ use super::security::Security;
 use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
-use crate::message::{CallError, Reply, Request};
-use crate::observer::Traffic;
-use crate::types::NodeId;
-use crate::wire::{Envelope, FRAME_LEN_MAX};
+use crate::net::wire::{Envelope, FRAME_LEN_MAX};
+use crate::observe::observer::Traffic;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::NodeId;
 
 /// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;

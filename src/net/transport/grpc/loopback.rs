@@ -25,7 +25,7 @@ pub(super) fn warning(
     Some(async move {
         for peer in peers {
             if !resolves_to_loopback(&peer, &net).await {
-                return crate::logging::defer(move || {
+                return crate::host::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::transport",
                         "{} resolves to the loopback address {} on this host, so this member listens only \

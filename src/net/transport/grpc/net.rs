@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 
-use crate::clock;
+use crate::host::clock;
 
 #[cfg(feature = "sim")]
 pub use simulated::{Answer, Connection, Listening, Sockets};
@@ -81,7 +81,7 @@ fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
 
     let (socket, any) = match ipv6 {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::info!(target: "hustings::transport", "this host has no IPv6: listening on IPv4 only");
             });
             (TcpSocket::new_v4()?, IpAddr::from([0_u8; 4]))

@@ -22,11 +22,11 @@ use super::link::{Connection, Link, Protocol, Route, Target};
 use super::peers::PeerContext;
 use super::race;
 use super::resolver::{Resolver, resolve_once};
-use crate::message::{CallError, Reply, Request, RequestKind};
-use crate::observer::Traffic;
-use crate::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
-use crate::types::{NodeId, TraceContext};
-use crate::wire::Envelope;
+use crate::net::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
+use crate::net::wire::Envelope;
+use crate::observe::observer::Traffic;
+use crate::raft::message::{CallError, Reply, Request, RequestKind};
+use crate::raft::types::{NodeId, TraceContext};
 
 /// The cap on `backoff_max` as a pause between attempts: a peer that restarts without its disk
 /// waits only a second for contact before it bootstraps a cluster.

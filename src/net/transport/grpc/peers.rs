@@ -15,9 +15,9 @@ use super::net::Net;
 use super::peer::Peer;
 use super::resolver::Resolver;
 use super::security::Caller;
-use crate::message::{CallError, Reply, Request};
-use crate::transport::{AddressRule, Inbox, TransportError};
-use crate::types::NodeId;
+use crate::net::transport::{AddressRule, Inbox, TransportError};
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::NodeId;
 
 /// The number of removed peers whose lookups are kept.
 const FORMER_MAX: usize = 16;
@@ -234,7 +234,7 @@ mod tests {
                 node.as_str().starts_with("pod").then(|| "127.0.0.1:5".to_owned())
             })),
             net: Net::default(),
-            inbox: crate::transport::contract::inbox().0,
+            inbox: crate::net::transport::contract::inbox().0,
         };
         let list: Vec<_> = list.iter().map(|node| (name(node), "127.0.0.1:1".to_owned())).collect();
         Peers::new(context, &list).expect("addresses that can be used")

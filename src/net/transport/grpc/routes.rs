@@ -21,8 +21,8 @@ use super::security::{LOOPBACK_OPERATOR, Rights};
 use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
 use super::{Security, health};
-use crate::status::Order;
-use crate::transport::{Inbox, Unready};
+use crate::net::transport::{Inbox, Unready};
+use crate::observe::status::Order;
 
 const LEADER: &str = "/leader";
 const READY: &str = "/ready";
@@ -217,7 +217,7 @@ fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) 
     let group = group.or(first.as_ref().map(|identity| identity.group.as_str())).map(str::to_owned);
     let operator = operator.to_owned();
     let order = order.clone();
-    crate::logging::defer(move || {
+    crate::host::logging::defer(move || {
         tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
     });
 }

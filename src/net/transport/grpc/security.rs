@@ -10,8 +10,8 @@ use super::address::Address;
 use super::net::Stream;
 #[cfg(feature = "tls-no-provider")]
 use super::tls::{CertificateNames, Tls};
-use crate::transport::TransportError;
-use crate::types::NodeId;
+use crate::net::transport::TransportError;
+use crate::raft::types::NodeId;
 
 #[cfg(feature = "tls-no-provider")]
 const NO_CERTIFICATE: &str =

@@ -48,12 +48,12 @@ use super::status::ORDER;
 use super::tasks::{ConnectionTasks, Spawner};
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use super::{health, response, routes};
-use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
-use crate::observer::HandoverNote;
-use crate::transport::inbox::RateLimit;
-use crate::transport::{HandleError, Inbox};
-use crate::types::{NodeId, TraceContext};
-use crate::wire::{Envelope, FRAME_LEN_MAX, parse_addresses};
+use crate::net::transport::inbox::RateLimit;
+use crate::net::transport::{HandleError, Inbox};
+use crate::net::wire::{Envelope, FRAME_LEN_MAX, parse_addresses};
+use crate::observe::observer::HandoverNote;
+use crate::raft::message::{Reason, Reply, Request, RequestKind, Verdict};
+use crate::raft::types::{NodeId, TraceContext};
 
 /// The timeout for the TLS handshake, and again for the bytes that identify the protocol.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);

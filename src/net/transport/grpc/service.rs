@@ -3,7 +3,9 @@
 //! All methods have the same message types and one handler. Generated stubs would compile tonic's
 //! server once for each.
 
-use crate::message::RequestKind::{self, AppendEntries, PreVote, RequestVote, Resign, TimeoutNow};
+use crate::raft::message::RequestKind::{
+    self, AppendEntries, PreVote, RequestVote, Resign, TimeoutNow,
+};
 
 pub(super) const SERVICE_NAME: &str = "hustings.v1.Election";
 /// The path of a ping. No such method exists, so a member answers `UNIMPLEMENTED`.

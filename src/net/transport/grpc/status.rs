@@ -21,9 +21,9 @@ use super::resolver::resolve_once;
 use super::response::{JSON, TEXT};
 use super::security::Security;
 use super::tasks::ConnectionTasks;
-use crate::message::CallError;
-use crate::status::{Order, Status};
-use crate::types::GroupId;
+use crate::observe::status::{Order, Status};
+use crate::raft::message::CallError;
+use crate::raft::types::GroupId;
 
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";

@@ -41,9 +41,9 @@ pub(super) use self::names::CertificateNames;
 use self::names::Member;
 use self::reload::Store;
 use super::net::Stream;
-use crate::observer::DriverGauges;
-use crate::transport::crypto;
-use crate::types::{ClusterId, NodeId};
+use crate::net::transport::crypto;
+use crate::observe::observer::DriverGauges;
+use crate::raft::types::{ClusterId, NodeId};
 
 const AUTHORITIES: &str = "the CA certificates";
 const CERTIFICATE: &str = "the certificate";

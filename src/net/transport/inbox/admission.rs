@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::clock::Clock;
-use crate::message::{Identity, Reason, Reply, ReplyBody, Request, Verdict};
-use crate::observer::{DriverGauges, Traffic};
-use crate::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time};
+use crate::host::clock::Clock;
+use crate::observe::observer::{DriverGauges, Traffic};
+use crate::raft::message::{Identity, Reason, Reply, ReplyBody, Request, Verdict};
+use crate::raft::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time};
 
 /// The foreign senders per second that get one request through to the core, which reports them.
 const FOREIGN_NAMES_MAX: usize = 8;

@@ -3,8 +3,8 @@
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::message::Reply;
-use crate::transport::HandleError;
+use crate::net::transport::HandleError;
+use crate::raft::message::Reply;
 
 /// A call number and the outcome of that call.
 pub(crate) type NumberedReply = (u64, Result<Reply, HandleError>);

@@ -11,14 +11,14 @@ use super::{
     Answered, Asked, Campaign, Decided, ElectionSummary, Establishing, GivenAnswer, Perspective,
     Question, Round,
 };
-use crate::event::{Ballot, CallId, Event, EventKind, PersistCause, WriteId};
-use crate::message::{RequestId, RequestKind};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::event::{Ballot, CallId, Event, EventKind, PersistCause, WriteId};
+use crate::raft::message::{RequestId, RequestKind};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// The rounds kept per campaign. Adopting a newer record from a voter takes an extra round.
 const ROUNDS_MAX: usize = 16;
 /// The requests kept per round: two per member.
-const REQUESTS_MAX: usize = 2 * crate::record::MEMBERS_MAX;
+const REQUESTS_MAX: usize = 2 * crate::raft::record::MEMBERS_MAX;
 /// The answers kept per candidate and term.
 const ANSWERS_MAX: usize = 16;
 

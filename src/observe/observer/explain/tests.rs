@@ -2,12 +2,12 @@
 //! Each test feeds it scripted events, and checks the summary or the tree that it prints.
 
 use super::*;
-use crate::event::{
+use crate::raft::event::{
     CallId, ElectionEvidence, EventKind, LossOfLeader, LostLeader, PersistCause, Role, Vote,
     VoterAnswer, WriteId,
 };
-use crate::message::{Identity, Instance, PROTOCOL_VERSION, Reason};
-use crate::types::{ClusterHash, ClusterId, DiskId, Incarnation, StartId, TraceContext};
+use crate::raft::message::{Identity, Instance, PROTOCOL_VERSION, Reason};
+use crate::raft::types::{ClusterHash, ClusterId, DiskId, Incarnation, StartId, TraceContext};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")

@@ -7,10 +7,10 @@ use super::{
     Answered, Asked, Campaign, ElectionSummary, Establishing, GivenAnswer, Perspective, Question,
     Round,
 };
-use crate::event::notation::Answer;
-use crate::event::{Counted, Outcome, Trigger};
-use crate::message::{RequestKind, Verdict};
-use crate::types::{Millis, NodeId, Time};
+use crate::raft::event::notation::Answer;
+use crate::raft::event::{Counted, Outcome, Trigger};
+use crate::raft::message::{RequestKind, Verdict};
+use crate::raft::types::{Millis, NodeId, Time};
 
 /// Shows a title, a branch for each phase with its duration, and a leaf for each request.
 impl fmt::Display for ElectionSummary {

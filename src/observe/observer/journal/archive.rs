@@ -201,7 +201,7 @@ fn read_start(path: &Path, len_max: u64) -> io::Result<Vec<u8>> {
 
 fn warn(archive: &Path, error: io::Error) {
     let file = archive.display().to_string();
-    crate::logging::defer(move || {
+    crate::host::logging::defer(move || {
         tracing::warn!(
             target: "hustings::journal", %file, %error,
             "the journal's archive has lost older lines: check the file's permissions and its disk"

@@ -146,7 +146,7 @@ impl InDataDir {
             return;
         }
         let file = self.space.files.current.display().to_string();
-        crate::logging::defer(move || match error {
+        crate::host::logging::defer(move || match error {
             Some(error) => tracing::warn!(
                 target: "hustings::journal", %file, %error,
                 "the journal cannot be written: its newest lines stay in memory, where `hustings why HOST:PORT` reads them"

@@ -8,10 +8,12 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::{JOURNAL_VERSION, JournalError, Repeated, version_1};
-use crate::clock::Anchor;
-use crate::event::Event;
-use crate::message::Identity;
-use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, nanos};
+use crate::host::clock::Anchor;
+use crate::raft::event::Event;
+use crate::raft::message::Identity;
+use crate::raft::types::{
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, nanos,
+};
 
 /// The longest line that is read, in bytes: twice an event that names all members at the maximum
 /// name length. Bounds memory, as a parsed list of short names takes up to four times its text.

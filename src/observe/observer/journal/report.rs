@@ -1,5 +1,5 @@
 //! Serializes a member report for the journal. It becomes a `run` line, with extra fields that
-//! earlier releases ignore. `src/reports.rs` declares those fields.
+//! earlier releases ignore. `src/observe/reports.rs` declares those fields.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -15,13 +15,13 @@ use super::files::{Shares, len_of};
 use super::reader::Run;
 use super::status::Status;
 use super::summary::Summary;
-use crate::clock::Anchor;
-use crate::event::Role;
-use crate::message::Identity;
-use crate::observer::MemberReport;
-use crate::observer::report::Target;
-use crate::reports::{Field, Form, Report, Value, Values};
-use crate::types::Time;
+use crate::host::clock::Anchor;
+use crate::observe::observer::MemberReport;
+use crate::observe::observer::report::Target;
+use crate::observe::reports::{Field, Form, Report, Value, Values};
+use crate::raft::event::Role;
+use crate::raft::message::Identity;
+use crate::raft::types::Time;
 
 /// An identical failed start is recorded at most this often, or a restart loop would fill the file.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);

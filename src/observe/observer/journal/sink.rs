@@ -7,7 +7,7 @@ use std::path::Path;
 use super::archive::{self, Archiver};
 use super::files::{Files, Shares};
 use super::snapshot::{Snapshot, not_a_file};
-use crate::storage::file::resolves_to;
+use crate::host::storage::file::resolves_to;
 
 pub(super) trait Sink: Write + Send + 'static {
     fn sync(&mut self) -> io::Result<()>;

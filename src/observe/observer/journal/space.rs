@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::files::{Files, is_disk_full};
 use super::snapshot::{ClosableFile, Snapshot};
-use crate::record::HardState;
-use crate::storage::{Storage, StorageError};
-use crate::types::GroupId;
+use crate::host::storage::{Storage, StorageError};
+use crate::raft::record::HardState;
+use crate::raft::types::GroupId;
 
 /// The name of the file being written, from which the older files' names derive. All may be deleted
 /// without notice, so it must be a name that no other program would use.
@@ -78,7 +78,7 @@ impl Space {
         }
         for path in self.files.all().map(Path::to_owned) {
             if is_full(&outcome) && delete(&path).is_ok() {
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::journal", file = %path.display(),
                         "the disk is full: deleted a journal file to make room for the member's state"
@@ -184,7 +184,7 @@ mod tests {
     use super::super::in_data_dir::InDataDir;
     use super::super::sink::Sink;
     use super::*;
-    use crate::types::DiskId;
+    use crate::raft::types::DiskId;
 
     const ROTATED: &str = "hustings.journal.1";
 

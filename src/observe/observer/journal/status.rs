@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::message::Identity;
-use crate::observer::{Notice, ReportKind};
-use crate::types::{GroupId, Time};
+use crate::observe::observer::{Notice, ReportKind};
+use crate::raft::message::Identity;
+use crate::raft::types::{GroupId, Time};
 
 /// An unchanged status is written again this often. Otherwise one that lasts, as in a deadlock,
 /// would be lost when its line is rotated away.

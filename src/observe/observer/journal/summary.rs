@@ -8,9 +8,9 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::report::Fields;
-use crate::event::{Event, EventKind};
-use crate::message::Identity;
-use crate::types::{Term, Time};
+use crate::raft::event::{Event, EventKind};
+use crate::raft::message::Identity;
+use crate::raft::types::{Term, Time};
 
 /// The content of one line: consecutive routine events, an attempt, or both. They share a line
 /// because most of a line's bytes identify the member.

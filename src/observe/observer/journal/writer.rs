@@ -17,14 +17,14 @@ use super::sink::Sink;
 use super::status::Status;
 use super::summary::Summary;
 use super::{Entry, JOURNAL_VERSION, Shared};
-use crate::clock::Anchor;
-use crate::event::{Event, EventKind, Role};
-use crate::job_table::Outcome;
-use crate::message::Identity;
-use crate::observer::repeats::{Output, RepeatFilter, Repeated};
-use crate::observer::report::Target;
-use crate::observer::{JobAttempt, MemberReport, ReportKind};
-use crate::types::{Term, Time, nanos};
+use crate::host::clock::Anchor;
+use crate::observe::job_table::Outcome;
+use crate::observe::observer::repeats::{Output, RepeatFilter, Repeated};
+use crate::observe::observer::report::Target;
+use crate::observe::observer::{JobAttempt, MemberReport, ReportKind};
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::Identity;
+use crate::raft::types::{Term, Time, nanos};
 
 #[derive(Serialize)]
 struct JournalLine<'a> {
@@ -101,7 +101,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
         if let Err(error) = written {
             if state.error.is_none() {
                 let (file, error) = (shared.file.clone(), error.to_string());
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::error!(target: "hustings::journal", %file, %error, "the journal cannot be written");
                 });
             }
@@ -418,9 +418,9 @@ mod tests {
 
     #[test]
     fn a_new_anchor_repeats_the_run_line() {
-        use crate::config::Config;
-        use crate::record::HardState;
-        use crate::types::{ClusterId, DiskId, NodeId, StartId};
+        use crate::raft::config::Config;
+        use crate::raft::record::HardState;
+        use crate::raft::types::{ClusterId, DiskId, NodeId, StartId};
 
         let name = NodeId::new("n1").expect("a name");
         let config = Config::new(ClusterId::new("test").expect("a name"), name.clone(), vec![name]);

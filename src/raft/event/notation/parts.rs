@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::event::{LastContact, PersistCause, Revocation};
-use crate::record::RecordId;
-use crate::types::{Millis, NodeId, Term, Time, TraceContext};
+use crate::raft::event::{LastContact, PersistCause, Revocation};
+use crate::raft::record::RecordId;
+use crate::raft::types::{Millis, NodeId, Term, Time, TraceContext};
 
 /// Displays `what` with the time since `then`, or with `then` itself if `now` is unknown.
 pub(super) struct Ago {

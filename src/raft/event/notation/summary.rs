@@ -8,11 +8,11 @@ use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
 use super::parts::{OneLine, write_list};
-use crate::event::{
+use crate::raft::event::{
     ElectionEvidence, Event, EventKind, LossOfLeader, LostLeader, Outcome, Role, Trigger, Vote,
     VoterAnswer,
 };
-use crate::types::{Millis, NodeId, Time};
+use crate::raft::types::{Millis, NodeId, Time};
 
 impl Event {
     /// Returns a one-sentence summary if this event ends an election or a leadership of this node,

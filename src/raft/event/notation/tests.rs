@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::event::{
+use crate::raft::event::{
     CallId, ElectionEvidence, LastContact, LostLeader, Revocation, Vote, VoterAnswer, WriteId,
 };
-use crate::message::{CallError, Identity, Instance, PROTOCOL_VERSION, RequestId, RequestKind};
-use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, StartId};
-use crate::types::{NodeId, Term, TraceContext};
+use crate::raft::message::{
+    CallError, Identity, Instance, PROTOCOL_VERSION, RequestId, RequestKind,
+};
+use crate::raft::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, StartId};
+use crate::raft::types::{NodeId, Term, TraceContext};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -109,7 +111,10 @@ fn start_and_stop_events_have_their_lines() {
         "disk admitted, may vote in terms after T3"
     );
     assert_eq!(
-        text(EventKind::Stopped { disk: DiskId(0xd3), cause: crate::event::StopCause::Shutdown }),
+        text(EventKind::Stopped {
+            disk: DiskId(0xd3),
+            cause: crate::raft::event::StopCause::Shutdown
+        }),
         "stopped, disk 000000000000000000000000000000d3"
     );
 }

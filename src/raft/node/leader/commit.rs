@@ -10,12 +10,12 @@ use bytes::Bytes;
 
 use super::Leader;
 use super::state::Phase;
-use crate::event::{EventKind, Outcome, PersistCause, RecordCause};
-use crate::message::Reply;
-use crate::node::common::Common;
-use crate::quorum::quorum;
-use crate::record::{PROCLAIMED_LEN_MAX, Record, RecordId};
-use crate::types::{NodeId, Time};
+use crate::raft::event::{EventKind, Outcome, PersistCause, RecordCause};
+use crate::raft::message::Reply;
+use crate::raft::node::common::Common;
+use crate::raft::quorum::quorum;
+use crate::raft::record::{PROCLAIMED_LEN_MAX, Record, RecordId};
+use crate::raft::types::{NodeId, Time};
 
 impl Leader {
     /// Replaces the record in memory, and sends it to all followers. Its membership takes effect

@@ -10,15 +10,15 @@
 use super::Leader;
 use super::followers::Progress;
 use super::state::{AfterDrain, Phase};
-use crate::event::{
+use crate::raft::event::{
     ChangeOutcome, EventKind, LastContact, LeadershipEnd, Outcome, Revocation, TransferCause,
     TransferOutcome,
 };
-use crate::message::Willingness;
-use crate::node::common::Common;
-use crate::node::next::Next;
-use crate::node::refused::TransferRefused;
-use crate::types::{NodeId, Time};
+use crate::raft::message::Willingness;
+use crate::raft::node::common::Common;
+use crate::raft::node::next::Next;
+use crate::raft::node::refused::TransferRefused;
+use crate::raft::types::{NodeId, Time};
 
 impl Leader {
     /// Checks that a transfer can begin, and returns the successor: `to`, or else the best voter.

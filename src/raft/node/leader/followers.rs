@@ -6,13 +6,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::event::LastContact;
-use crate::message::{Reply, RequestId, Willingness};
-use crate::promise::lease_end;
-use crate::quorum::reached;
-use crate::record::{MEMBERS_MAX, Member, Record, RecordId};
-use crate::types::{DiskId, Incarnation, NodeId, Time};
+use crate::raft::config::Timing;
+use crate::raft::event::LastContact;
+use crate::raft::message::{Reply, RequestId, Willingness};
+use crate::raft::promise::lease_end;
+use crate::raft::quorum::reached;
+use crate::raft::record::{MEMBERS_MAX, Member, Record, RecordId};
+use crate::raft::types::{DiskId, Incarnation, NodeId, Time};
 
 /// One follower, or a node that is about to become a member.
 #[derive(Debug)]
@@ -396,7 +396,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Term;
+    use crate::raft::types::Term;
 
     const NOW: Time = Time(100);
     const LAST: Option<RecordId> = Some(RecordId { term: Term(1), index: 7 });

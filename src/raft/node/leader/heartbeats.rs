@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Leader;
 use super::followers::Progress;
-use crate::message::RequestBody;
-use crate::node::common::Common;
-use crate::record::Record;
-use crate::types::{NodeId, Time, TraceContext};
+use crate::raft::message::RequestBody;
+use crate::raft::node::common::Common;
+use crate::raft::record::Record;
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// The number of heartbeats per interval to a follower that does not reply.
 const REPEATS: u32 = 4;

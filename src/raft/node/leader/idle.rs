@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::Leader;
 use super::state::Phase;
-use crate::config::Timing;
-use crate::event::{EventKind, Revocation, TransferCause};
-use crate::message::Willingness;
-use crate::node::common::Common;
-use crate::node::next::Next;
-use crate::types::Time;
+use crate::raft::config::Timing;
+use crate::raft::event::{EventKind, Revocation, TransferCause};
+use crate::raft::message::Willingness;
+use crate::raft::node::common::Common;
+use crate::raft::node::next::Next;
+use crate::raft::types::Time;
 
 impl Leader {
     /// Updates the idle time after a change of this node's own willingness.

@@ -4,8 +4,8 @@
 
 use super::Leader;
 use super::followers::Leaving;
-use crate::message::{Identity, Reason};
-use crate::node::common::Common;
+use crate::raft::message::{Identity, Reason};
+use crate::raft::node::common::Common;
 
 impl Leader {
     /// Records that the sender is shutting down. Returns why it should stay, if it should.

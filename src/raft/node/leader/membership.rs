@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use super::Leader;
 use super::state::{PendingChange, Phase};
-use crate::event::{Change, ChangeOutcome, EventKind, RecordCause};
-use crate::message::RequestBody;
-use crate::node::common::Common;
-use crate::node::refused::MembershipRefused;
-use crate::record::{MEMBERS_MAX, Member, Record};
-use crate::types::{NodeId, TraceContext};
+use crate::raft::event::{Change, ChangeOutcome, EventKind, RecordCause};
+use crate::raft::message::RequestBody;
+use crate::raft::node::common::Common;
+use crate::raft::node::refused::MembershipRefused;
+use crate::raft::record::{MEMBERS_MAX, Member, Record};
+use crate::raft::types::{NodeId, TraceContext};
 
 /// The number of election timeouts that a new member may take to become a voter.
 const ADD_TIMEOUT_FACTOR: u32 = 10;

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use crate::event::{Change, LeadershipEnd, Revocation};
-use crate::message::{RequestId, Willingness};
-use crate::record::RecordId;
-use crate::types::{NodeId, Time};
+use crate::raft::event::{Change, LeadershipEnd, Revocation};
+use crate::raft::message::{RequestId, Willingness};
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Time};
 
 /// The phases of a leadership, from normal operation to handover.
 #[derive(Debug, Clone, PartialEq, Eq)]

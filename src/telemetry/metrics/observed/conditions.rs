@@ -10,7 +10,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
 use super::{Nodes, register_gauge};
-use crate::observer::{Condition, ConditionKind, Severity};
+use crate::observe::observer::{Condition, ConditionKind, Severity};
 use crate::telemetry::keys;
 
 /// The series that a node has exported so far.

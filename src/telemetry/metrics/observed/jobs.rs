@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use opentelemetry::metrics::Meter;
 
 use super::{Nodes, register_gauge};
-use crate::clock;
-use crate::job_table::{Entry, Reason};
-use crate::observer::{ConditionKind, JobSummary};
+use crate::host::clock;
+use crate::observe::job_table::{Entry, Reason};
+use crate::observe::observer::{ConditionKind, JobSummary};
 use crate::telemetry::keys;
 
 pub(super) fn observe(meter: &Meter, nodes: &Nodes) {

@@ -39,7 +39,7 @@ impl Transport {
         let invalid = |error: &(dyn std::error::Error + 'static)| {
             route.invalid(&format!(
                 "cannot be used: {}",
-                crate::types::error_text::with_causes(error)
+                crate::raft::types::error_text::with_causes(error)
             ))
         };
         if route.protocol == Protocol::Grpc {

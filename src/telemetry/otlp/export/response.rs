@@ -78,7 +78,7 @@ impl Failure {
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
         Failure {
             kind: FailureKind::Retryable(Duration::ZERO),
-            reason: crate::types::error_text::with_causes(error),
+            reason: crate::raft::types::error_text::with_causes(error),
         }
     }
 }

@@ -20,11 +20,11 @@ use super::client::Client;
 use super::queue::{Batch, Queue};
 use super::response::{Failure, FailureKind, backoff};
 use super::{Destination, ExportRuntime};
+use crate::raft::types::GroupId;
 use crate::telemetry::ElectionSampler;
 use crate::telemetry::metrics::Drops;
 use crate::telemetry::otlp::settings::Tracing;
 use crate::telemetry::provider::{self, Priority};
-use crate::types::GroupId;
 
 const QUEUE_FULL: &str = "the export queue is full";
 /// The longest backoff while a flush or the shutdown waits.

@@ -6,10 +6,10 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
+use crate::net::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::{NO_PROVIDER, provider};
+use crate::raft::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
-use crate::transport::crypto::pem::PemFile;
-use crate::transport::crypto::{NO_PROVIDER, provider};
-use crate::types::error_text::with_causes;
 
 pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, InvalidSetting> {
     if !route.is_secure() {

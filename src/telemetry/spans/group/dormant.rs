@@ -3,9 +3,9 @@
 //! installed at any time. `skips` decides for each event, and `follow` takes the skipped ones.
 
 use super::Group;
-use crate::event::{Event, EventKind};
+use crate::raft::event::{Event, EventKind};
+use crate::raft::types::TraceContext;
 use crate::telemetry::spans::trace::Leadership;
-use crate::types::TraceContext;
 
 impl Group {
     /// Whether to build no span for `event`.

@@ -6,9 +6,9 @@
 //! little use.
 
 use super::Group;
-use crate::event::{Event, EventKind, Role};
-use crate::observer::RoutineEvents;
-use crate::types::TraceContext;
+use crate::observe::observer::RoutineEvents;
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::types::TraceContext;
 
 /// The omitted events that matter if anything else happens next.
 #[derive(Debug, Default)]

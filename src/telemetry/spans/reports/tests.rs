@@ -8,15 +8,15 @@ use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::config::Config;
-use crate::event::{Event, EventKind, Role};
-use crate::message::Identity;
-use crate::observer::journal::Journal;
-use crate::observer::*;
-use crate::record::HardState;
+use crate::observe::observer::journal::Journal;
+use crate::observe::observer::*;
+use crate::raft::config::Config;
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::Identity;
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, DiskId, NodeId, StartId, Term, Time, TraceContext};
 use crate::telemetry::Spans;
-use crate::trace::{Fact, Reader};
-use crate::types::{ClusterId, DiskId, NodeId, StartId, Term, Time, TraceContext};
+use crate::tools::trace::{Fact, Reader};
 
 const DUE: &str = "2027-01-15T08:00:00Z";
 const PROGRESS: Progress =

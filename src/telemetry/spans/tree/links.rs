@@ -5,9 +5,9 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::{Key, Plan, Tree};
+use crate::raft::types::TraceContext;
 use crate::telemetry::keys::{self, span};
 use crate::telemetry::registry::SPAN_ATTRIBUTES;
-use crate::types::TraceContext;
 
 impl Tree {
     /// Links an open span to another trace, once.

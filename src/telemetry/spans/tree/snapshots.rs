@@ -10,9 +10,9 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::{Event, SpanKind};
 
 use super::{DURATION_MIN, EarlyEnd, Key, Links, OpenSpan, Plan, Tree, builder};
+use crate::raft::types::Time;
 use crate::telemetry::keys::{self, span};
 use crate::telemetry::spans::recorder::{self, Recorder};
-use crate::types::Time;
 
 /// The longest time that content stays in an open span only. With the exporter's delay of 100 ms,
 /// a killed process loses less than its last 300 ms.

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Adversary;
-use crate::node::Input;
-use crate::sim::Death;
-use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::LinkOptions;
-use crate::types::Time;
+use crate::raft::node::Input;
+use crate::raft::types::Time;
+use crate::tools::sim::Death;
+use crate::tools::sim::check::arithmetic::majority;
+use crate::tools::sim::cluster::options::LinkOptions;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {

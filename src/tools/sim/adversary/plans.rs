@@ -2,7 +2,7 @@
 
 use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;
-use crate::sim::rng::Rng;
+use crate::tools::sim::rng::Rng;
 
 /// When `trigger` occurs on a node, the adversary applies `action` to `target` with this
 /// probability. `Target::Itself` is that node.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::event::{EventKind, Role};
-use crate::message::{ReplyBody, RequestKind};
-use crate::node::Output;
-use crate::types::Time;
+use crate::raft::event::{EventKind, Role};
+use crate::raft::message::{ReplyBody, RequestKind};
+use crate::raft::node::Output;
+use crate::raft::types::Time;
 
 /// A kind of event on a node. The adversary reacts after the messages of that step are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

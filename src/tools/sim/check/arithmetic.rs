@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::types::{Time, nanos};
+use crate::raft::config::Timing;
+use crate::raft::types::{Time, nanos};
 
 const MILLION: u128 = 1_000_000;
 

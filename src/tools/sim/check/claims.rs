@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use super::arithmetic::{lease_end, reached_by_majority};
 use super::{CheckResult, Step, hold};
-use crate::config::Timing;
-use crate::event::Role;
-use crate::message::{ReplyBody, Request, RequestBody, RequestId};
-use crate::node::Input;
-use crate::sim::cluster::host::Host;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::config::Timing;
+use crate::raft::event::Role;
+use crate::raft::message::{ReplyBody, Request, RequestBody, RequestId};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, Term, Time};
+use crate::tools::sim::cluster::host::Host;
 
 /// An interval of true time in which a host may act as the exclusive leader of `term`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

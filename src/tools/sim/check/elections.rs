@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use super::arithmetic::majority;
 use super::promises::Grants;
 use super::{CheckResult, OutgoingReply, Snapshot, Step, hold};
-use crate::event::{Ballot, EventKind, Role};
-use crate::message::{
+use crate::raft::event::{Ballot, EventKind, Role};
+use crate::raft::message::{
     Instance, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
 };
-use crate::node::Input;
-use crate::record::HardState;
-use crate::sim::cluster::disk::Disk;
-use crate::types::{DiskId, NodeId, Term, Time};
+use crate::raft::node::Input;
+use crate::raft::record::HardState;
+use crate::raft::types::{DiskId, NodeId, Term, Time};
+use crate::tools::sim::cluster::disk::Disk;
 
 /// A term that jumps by more than this is implausible.
 const TERM_JUMP_MAX: u64 = 1 << 32;

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::arithmetic::owed;
 use super::{CheckResult, OutgoingReply, Step, hold};
-use crate::config::Timing;
-use crate::event::{CallId, Role};
-use crate::message::{Instance, ReplyBody, Request, RequestBody, RequestKind};
-use crate::node::Input;
-use crate::record::HardState;
-use crate::types::{NodeId, Term, Time};
+use crate::raft::config::Timing;
+use crate::raft::event::{CallId, Role};
+use crate::raft::message::{Instance, ReplyBody, Request, RequestBody, RequestKind};
+use crate::raft::node::Input;
+use crate::raft::record::HardState;
+use crate::raft::types::{NodeId, Term, Time};
 
 #[derive(Debug, Clone)]
 struct Grant {
@@ -349,7 +349,7 @@ fn check_leadership_is_kept(step: &Step<'_>, request: &Request) -> CheckResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{DiskId, Incarnation, StartId};
+    use crate::raft::types::{DiskId, Incarnation, StartId};
 
     /// A volatile voter follows b without a grant while its grant to a is in force.
     #[test]

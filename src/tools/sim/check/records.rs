@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::arithmetic::majority;
 use super::{CheckResult, OutgoingReply, Step, hold, term_of};
-use crate::event::{EventKind, RecordCause, Role};
-use crate::message::{Reply, ReplyBody, Request, RequestBody};
-use crate::node::Input;
-use crate::record::{HardState, Member, Record, RecordId};
-use crate::sim::cluster::disk::Disk;
-use crate::types::{DiskId, NodeId, Term};
+use crate::raft::event::{EventKind, RecordCause, Role};
+use crate::raft::message::{Reply, ReplyBody, Request, RequestBody};
+use crate::raft::node::Input;
+use crate::raft::record::{HardState, Member, Record, RecordId};
+use crate::raft::types::{DiskId, NodeId, Term};
+use crate::tools::sim::cluster::disk::Disk;
 
 /// The first record: committed by definition.
 const FIRST: RecordId = RecordId { term: Term(0), index: 0 };

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{CheckResult, OutgoingReply, Step, hold};
-use crate::event::Role;
-use crate::message::{ReplyBody, RequestBody};
-use crate::node::Input;
-use crate::record::HardState;
-use crate::types::{DiskId, Incarnation, NodeId, Term, Time};
+use crate::raft::event::Role;
+use crate::raft::message::{ReplyBody, RequestBody};
+use crate::raft::node::Input;
+use crate::raft::record::HardState;
+use crate::raft::types::{DiskId, Incarnation, NodeId, Term, Time};
 
 #[derive(Debug)]
 pub(crate) struct Starts {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::Cluster;
 use super::host::{Caller, Death, StartId};
 use super::schedule::{Frame, SimEvent};
-use crate::event::CallId;
-use crate::message::{CallError, Identity, Reply, Request};
-use crate::node::Input;
-use crate::sim::check::OutgoingReply;
-use crate::types::{NodeId, TraceContext};
-use crate::wire::{self, decode_reply, decode_request};
+use crate::net::wire::{self, decode_reply, decode_request};
+use crate::raft::event::CallId;
+use crate::raft::message::{CallError, Identity, Reply, Request};
+use crate::raft::node::Input;
+use crate::raft::types::{NodeId, TraceContext};
+use crate::tools::sim::check::OutgoingReply;
 
 impl Cluster {
     pub(super) fn send_request(&mut self, sender: usize, mut request: Request) {

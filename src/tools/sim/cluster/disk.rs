@@ -6,13 +6,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::options::DiskOptions;
-use crate::config::Config;
-use crate::event::WriteId;
-use crate::node::Persist;
-use crate::record::HardState;
-use crate::sim::rng::Rng;
-use crate::storage::file::slot::{self, Owner};
-use crate::types::{DiskId, Incarnation};
+use crate::host::storage::file::slot::{self, Owner};
+use crate::raft::config::Config;
+use crate::raft::event::WriteId;
+use crate::raft::node::Persist;
+use crate::raft::record::HardState;
+use crate::raft::types::{DiskId, Incarnation};
+use crate::tools::sim::rng::Rng;
 
 /// A backup of a disk.
 #[derive(Debug, Clone)]
@@ -258,7 +258,7 @@ impl Disk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{ClusterId, NodeId, Term};
+    use crate::raft::types::{ClusterId, NodeId, Term};
 
     fn config() -> Config {
         let name = NodeId::new("a").expect("a name");

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::disk::Disk;
 use super::user::User;
-use crate::config::Config;
-use crate::event::CallId;
-use crate::message::RequestId;
-use crate::node::{Input, Node};
-use crate::sim::clock::Clock;
-use crate::types::{NodeId, Time};
+use crate::raft::config::Config;
+use crate::raft::event::CallId;
+use crate::raft::message::RequestId;
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{NodeId, Time};
+use crate::tools::sim::clock::Clock;
 
 /// Identifies a process within a run, so that its events do not reach the next process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::options::LinkOptions;
-use crate::sim::rng::Rng;
-use crate::types::Time;
+use crate::raft::types::Time;
+use crate::tools::sim::rng::Rng;
 
 /// All links, and which outbound connections are open.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::elector::StartWhen;
+use crate::member::elector::StartWhen;
 
 const NO_TIME: (Duration, Duration) = (Duration::ZERO, Duration::ZERO);
 

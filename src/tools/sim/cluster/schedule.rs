@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::host::{Caller, StartId};
-use crate::event::WriteId;
-use crate::message::{CallError, Reply, Request};
-use crate::types::{Term, Time};
+use crate::raft::event::WriteId;
+use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::{Term, Time};
 
 /// A scheduled event. A `usize` is the index of a host. A `StartId` names one process on it, so
 /// that the event does not reach a restarted one. A `Caller` is a process and the id of its

@@ -6,11 +6,11 @@
 use super::Cluster;
 use super::host::{Death, StartId};
 use super::schedule::SimEvent;
-use crate::event::Role;
-use crate::node::{Input, Output};
-use crate::sim::adversary::triggers::{TriggerEvent, TriggerQueue};
-use crate::sim::check::{Snapshot, Step};
-use crate::types::Time;
+use crate::raft::event::Role;
+use crate::raft::node::{Input, Output};
+use crate::raft::types::Time;
+use crate::tools::sim::adversary::triggers::{TriggerEvent, TriggerQueue};
+use crate::tools::sim::check::{Snapshot, Step};
 
 // ---- time ----
 impl Cluster {
@@ -65,7 +65,7 @@ impl Cluster {
         self.step(at, Input::Tick);
     }
 
-    fn end_write(&mut self, at: usize, start_id: StartId, write: crate::event::WriteId) {
+    fn end_write(&mut self, at: usize, start_id: StartId, write: crate::raft::event::WriteId) {
         if !self.hosts[at].is_running(start_id) {
             return;
         }

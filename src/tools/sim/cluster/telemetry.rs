@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::host::Caller;
-use crate::event::Event;
-use crate::message::{Reply, ReplyBody, Request, RequestBody, RequestId};
-use crate::observer::{Observer, Propagator};
-use crate::types::{GroupId, NodeId, TraceContext};
+use crate::observe::observer::{Observer, Propagator};
+use crate::raft::event::Event;
+use crate::raft::message::{Reply, ReplyBody, Request, RequestBody, RequestId};
+use crate::raft::types::{GroupId, NodeId, TraceContext};
 
 trait Tracer: Observer + Propagator {}
 impl<T: Observer + Propagator> Tracer for T {}

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use super::options::UserOptions;
-use crate::elector::StartWhen;
-use crate::promise::Lease;
-use crate::sim::rng::Rng;
-use crate::types::{Term, Time};
+use crate::member::elector::StartWhen;
+use crate::raft::promise::Lease;
+use crate::raft::types::{Term, Time};
+use crate::tools::sim::rng::Rng;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Work {

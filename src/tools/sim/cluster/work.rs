@@ -8,8 +8,8 @@ use super::Cluster;
 use super::host::StartId;
 use super::schedule::SimEvent;
 use super::user::Intent;
-use crate::node::{Input, Node};
-use crate::types::{Term, Time};
+use crate::raft::node::{Input, Node};
+use crate::raft::types::{Term, Time};
 
 impl Cluster {
     /// Shows the node's current lease to its user and to the checker. Schedules the start or the

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::name;
-use crate::quorum::quorum;
+use crate::raft::quorum::quorum;
 
 /// The most nodes a graph can have: its links are the bits of one word.
 const NODES_MAX: usize = 8;

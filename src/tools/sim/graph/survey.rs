@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Case, Graph, HORIZON, Outcome};
-use crate::sim::run_parallel;
+use crate::tools::sim::run_parallel;
 
 /// Returns a scenario for each combination of a graph (the links that survive the partition), an
 /// old leader, and a set of followers that lack that leader's newest membership record.

@@ -1,7 +1,7 @@
 //! Removes one node from a failing simulator script, to try it on a smaller cluster.
 
-use crate::node::Input;
-use crate::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};
+use crate::raft::node::Input;
+use crate::tools::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};
 
 /// The setting and the commands without the node at `at`; the other nodes keep their order. `None`
 /// if no bootstrap member would be left.

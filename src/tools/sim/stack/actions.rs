@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::sim::rng::Rng;
+use crate::tools::sim::rng::Rng;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deployment {

@@ -15,12 +15,12 @@ use super::executor::{Executor, lock};
 use super::history::{History, Work};
 use super::transport::Traffic;
 use super::user::Process;
-use crate::config::Timing;
-use crate::elector::{Elector, RETRY_MAX, Unready, View, WorkState};
-use crate::event::Role;
-use crate::quorum::quorum;
-use crate::transport::Health;
-use crate::types::{NodeId, Term, Time};
+use crate::member::elector::{Elector, RETRY_MAX, Unready, View, WorkState};
+use crate::net::transport::Health;
+use crate::raft::config::Timing;
+use crate::raft::event::Role;
+use crate::raft::quorum::quorum;
+use crate::raft::types::{NodeId, Term, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{Executor, lock, panic_quietly};
-use crate::record::{HardState, Member, Record, RecordId};
-use crate::sim::rng::Rng;
-use crate::storage::file::recovery;
-use crate::storage::file::slot::{Owner, Slot};
-use crate::storage::{Storage, StorageError};
-use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term, Time};
+use crate::host::storage::file::recovery;
+use crate::host::storage::file::slot::{Owner, Slot};
+use crate::host::storage::{Storage, StorageError};
+use crate::raft::record::{HardState, Member, Record, RecordId};
+use crate::raft::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term, Time};
+use crate::tools::sim::rng::Rng;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct DiskOptions {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::simulation::{Plan, Simulation};
-use crate::config::Timing;
-use crate::sim::Detail;
-use crate::sim::check::Violation;
+use crate::raft::config::Timing;
+use crate::tools::sim::Detail;
+use crate::tools::sim::check::Violation;
 
 /// The network and CPU conditions of an [`endure`] run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

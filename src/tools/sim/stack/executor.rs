@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use crate::clock::BoxedTask;
-use crate::sim::rng::Rng;
-use crate::types::Time;
+use crate::host::clock::BoxedTask;
+use crate::raft::types::Time;
+use crate::tools::sim::rng::Rng;
 
 /// A thread of some process, or of the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

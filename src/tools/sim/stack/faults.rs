@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::options::Options;
-use crate::config::Timing;
-use crate::sim::rng::Rng;
+use crate::raft::config::Timing;
+use crate::tools::sim::rng::Rng;
 
 /// The effect of a fault on its node. Stalls, cuts and downtimes last for the fault's `span`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::transport::Traffic;
-use crate::message::{Identity, Request};
-use crate::sim::rng::Rng;
-use crate::types::{ClusterHash, ClusterId, NodeId, Term};
+use crate::raft::message::{Identity, Request};
+use crate::raft::types::{ClusterHash, ClusterId, NodeId, Term};
+use crate::tools::sim::rng::Rng;
 
 /// Returns a request for `to`, made from a random recent one (`traffic.copies`). If `strangers`, it
 /// is forged and unauthenticated. Otherwise it is replayed with its authenticated sender. `None` if
@@ -31,7 +31,7 @@ fn forge(copy: Request, to: &NodeId, rng: &mut Rng) -> Request {
     let mut term = copy.term;
     match rng.below(4) {
         0 => from.cluster = ClusterId::new("other").unwrap_or(from.cluster),
-        // A jump beyond `TERM_JUMP_MAX` in `node/admission.rs`.
+        // A jump beyond `TERM_JUMP_MAX` in `raft/node/admission.rs`.
         1 => term = Term(term.0.saturating_add(1 << 40)),
         // A member with another timing is accepted, for rolling restarts, so change the name too.
         2 => {

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{Executor, LaneId, lock};
-use crate::elector::{CancelToken, Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
-use crate::event::{Event, EventKind};
-use crate::sim::check::Violation;
-use crate::sim::log::{Detail, Log};
-use crate::types::{NodeId, Term, Time};
+use crate::member::elector::{CancelToken, Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
+use crate::raft::event::{Event, EventKind};
+use crate::raft::types::{NodeId, Term, Time};
+use crate::tools::sim::check::Violation;
+use crate::tools::sim::log::{Detail, Log};
 
 #[derive(Debug, Clone)]
 pub(super) struct History {
@@ -184,7 +184,7 @@ impl History {
         lock(&self.entries).has_failed[at] = true;
     }
 
-    /// The longest delay that `driver/policy/short_terms.rs` may put before this member's work: the
+    /// The longest delay that `member/driver/policy/short_terms.rs` may put before this member's work: the
     /// one that applies if the work gave up each leadership of this process at once.
     pub(super) fn short_work_backoff(&self, at: usize) -> Duration {
         let runs = lock(&self.entries).leaderships[at].len();

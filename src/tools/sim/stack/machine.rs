@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{DRIVER, Executor, LaneId, WATCH, WRITER, lock};
-use crate::clock::{BoxedTask, Simulated};
-use crate::sim::clock::Clock;
-use crate::sim::rng::Rng;
-use crate::types::Time;
+use crate::host::clock::{BoxedTask, Simulated};
+use crate::raft::types::Time;
+use crate::tools::sim::clock::Clock;
+use crate::tools::sim::rng::Rng;
 
 #[derive(Debug)]
 pub(super) struct Machine {

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::executor::{Executor, panic_quietly};
-use crate::event::Event;
-use crate::message::RequestId;
-use crate::observer::{Notice, Observer, Propagator};
-use crate::sim::rng::Rng;
-use crate::types::{GroupId, TraceContext};
+use crate::observe::observer::{Notice, Observer, Propagator};
+use crate::raft::event::Event;
+use crate::raft::message::RequestId;
+use crate::raft::types::{GroupId, TraceContext};
+use crate::tools::sim::rng::Rng;
 
 /// Panics after the given number of calls.
 #[derive(Debug)]

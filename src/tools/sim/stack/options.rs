@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::sim::rng::Rng;
+use crate::tools::sim::rng::Rng;
 
 /// The behavior of a user's work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

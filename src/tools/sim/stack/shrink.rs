@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use super::options::Options;
 use super::simulation::{Plan, Simulation};
-use crate::config::Timing;
-use crate::sim::check::Violation;
-use crate::sim::log::Detail;
+use crate::raft::config::Timing;
+use crate::tools::sim::check::Violation;
+use crate::tools::sim::log::Detail;
 
 /// The number of lines at the end of the log that a report includes.
 const LINES_MAX: usize = 400;

@@ -27,16 +27,16 @@ use super::observers::{BlockingObserver, PanickingObserver};
 use super::options::Options;
 use super::transport::{RecordingTransport, Traffic};
 use super::user::Process;
-use crate::clock::Clock as Handle;
-use crate::config::{LATENESS_MAX, Timing};
-use crate::elector::{Elector, ElectorBuilder, StartWhen};
-use crate::event::Event;
-use crate::sim::clock::Clock;
-use crate::sim::log::Detail;
-use crate::sim::rng::Rng;
-use crate::sim::story::require::WRITE_MAX;
-use crate::transport::memory::MemoryNetwork;
-use crate::types::{GroupId, NodeId, Time};
+use crate::host::clock::Clock as Handle;
+use crate::member::elector::{Elector, ElectorBuilder, StartWhen};
+use crate::net::transport::memory::MemoryNetwork;
+use crate::raft::config::{LATENESS_MAX, Timing};
+use crate::raft::event::Event;
+use crate::raft::types::{GroupId, NodeId, Time};
+use crate::tools::sim::clock::Clock;
+use crate::tools::sim::log::Detail;
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::require::WRITE_MAX;
 
 /// The limit on polls in a run, which turns an endless loop into a failure.
 const POLLS_MAX: u64 = 3_000_000;
@@ -559,7 +559,7 @@ impl Simulation {
 /// A span recorder with a fixed wall clock, whose spans are not collected.
 #[cfg(feature = "telemetry")]
 fn spans() -> crate::telemetry::Spans {
-    use crate::clock::Anchor;
+    use crate::host::clock::Anchor;
     use std::time::SystemTime;
     crate::telemetry::Spans::builder()
         .anchor(|| Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO })

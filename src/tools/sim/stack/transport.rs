@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{lock, panic_quietly};
-use crate::message::{CallError, Reply, ReplyBody, Request, RequestBody};
-use crate::record::Record;
-use crate::sim::rng::Rng;
-use crate::transport::memory::MemoryTransport;
-use crate::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::types::{NodeId, TraceContext};
+use crate::net::transport::memory::MemoryTransport;
+use crate::net::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
+use crate::raft::message::{CallError, Reply, ReplyBody, Request, RequestBody};
+use crate::raft::record::Record;
+use crate::raft::types::{NodeId, TraceContext};
+use crate::tools::sim::rng::Rng;
 
 /// The number of recent requests that are kept, to be replayed or forged as a fault.
 const COPIES_MAX: usize = 64;

@@ -17,14 +17,14 @@ use super::history::History;
 use super::machine::Machine;
 use super::options::{Usage, WorkKind};
 use super::transport::Responders;
-use crate::clock::{BoxedTask, Simulated};
-use crate::elector::{
+use crate::host::clock::{BoxedTask, Simulated};
+use crate::member::elector::{
     BoxError, Elector, ElectorBuilder, Health, LeadError, Leadership, MembershipError,
 };
-use crate::event::Change;
-use crate::node::MembershipRefused;
-use crate::sim::rng::Rng;
-use crate::types::{GroupId, NodeId};
+use crate::raft::event::Change;
+use crate::raft::node::MembershipRefused;
+use crate::raft::types::{GroupId, NodeId};
+use crate::tools::sim::rng::Rng;
 
 #[derive(Debug, Clone)]
 pub(super) struct Process {

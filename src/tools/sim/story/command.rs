@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::event::Role;
-use crate::message::{Reason, RequestBody};
-use crate::node::Input;
-use crate::record::RecordId;
-use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
-use crate::types::{NodeId, Term, Time};
+use crate::raft::config::Timing;
+use crate::raft::event::Role;
+use crate::raft::message::{Reason, RequestBody};
+use crate::raft::node::Input;
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Term, Time};
+use crate::tools::sim::Death;
+use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 /// The configuration of the cluster, which precedes a story's commands.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::command::{Command, DiskChange, Inject, LinkChange, Setting};
-use crate::event::Role;
-use crate::message::{Identity, Request, RequestBody, RequestId};
-use crate::node::{Input, Node};
-use crate::record::{HardState, Member, Record, RecordId};
-use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
-use crate::sim::{Cluster, Death, Detail, Figures};
-use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
+use crate::raft::event::Role;
+use crate::raft::message::{Identity, Request, RequestBody, RequestId};
+use crate::raft::node::{Input, Node};
+use crate::raft::record::{HardState, Member, Record, RecordId};
+use crate::raft::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
+use crate::tools::sim::check::arithmetic::majority;
+use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
+use crate::tools::sim::{Cluster, Death, Detail, Figures};
 
 /// The rules that need a stored vote or record, which volatile storage does not guarantee.
 const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
@@ -275,7 +275,7 @@ impl Engine {
         }
         let unknown = HardState::new(DiskId(1), Duration::ZERO);
         let state = self.cluster.durable(host).cloned().unwrap_or(unknown);
-        Identity::of(self.cluster.config(host), &state, crate::types::StartId(0))
+        Identity::of(self.cluster.config(host), &state, crate::raft::types::StartId(0))
     }
 }
 

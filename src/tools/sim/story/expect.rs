@@ -1,9 +1,9 @@
 //! Evaluates the `expect` and `run until` conditions of a simulator script.
 
 use super::command::{Compare, EventText, Expectation, Fact};
-use crate::event::{Event, EventKind, Role};
-use crate::message::Verdict;
-use crate::sim::Cluster;
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::Verdict;
+use crate::tools::sim::Cluster;
 
 /// The formatted events of a run, cached so that each is formatted once.
 #[derive(Debug, Default)]
@@ -193,7 +193,7 @@ impl Evaluator<'_> {
     }
 }
 
-fn name_of(node: Option<&crate::types::NodeId>) -> &str {
+fn name_of(node: Option<&crate::raft::types::NodeId>) -> &str {
     node.map_or("nobody", |node| node.as_str())
 }
 

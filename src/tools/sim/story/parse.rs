@@ -9,14 +9,14 @@ use super::command::{
     Misconfigured, Setting, Show, all_edges,
 };
 use super::{Line, OUTPUT, Story};
-use crate::config::{Config, Timing};
-use crate::event::Role;
-use crate::message::Reason;
-use crate::node::Input;
-use crate::record::MEMBERS_MAX;
-use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
-use crate::types::{ClusterId, NodeId, Time, nanos};
+use crate::raft::config::{Config, Timing};
+use crate::raft::event::Role;
+use crate::raft::message::Reason;
+use crate::raft::node::Input;
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::{ClusterId, NodeId, Time, nanos};
+use crate::tools::sim::Death;
+use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 mod inject;
 mod options;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::engine::Engine;
-use crate::config::Timing;
-use crate::record::Record;
-use crate::sim::check::arithmetic::majority;
-use crate::sim::cluster::options::FaultOptions;
-use crate::types::NodeId;
+use crate::raft::config::Timing;
+use crate::raft::record::Record;
+use crate::raft::types::NodeId;
+use crate::tools::sim::check::arithmetic::majority;
+use crate::tools::sim::cluster::options::FaultOptions;
 
 /// The time for which delayed messages may still arrive after `calm`, in election timeouts.
 const STALE_MESSAGE_TIMEOUTS: u32 = 12;

@@ -7,14 +7,14 @@ use super::command::{
     Command, DiskChange, Edge, Inject, LinkChange, Misconfigured, Require, Setting, Show,
 };
 use super::keys::{Field, Key, Keyed};
-use crate::config::Timing;
-use crate::elector::StartWhen;
-use crate::message::RequestBody;
-use crate::node::Input;
-use crate::record::RecordId;
-use crate::sim::Death;
-use crate::sim::cluster::options::UserOptions;
-use crate::types::Term;
+use crate::member::elector::StartWhen;
+use crate::raft::config::Timing;
+use crate::raft::message::RequestBody;
+use crate::raft::node::Input;
+use crate::raft::record::RecordId;
+use crate::raft::types::Term;
+use crate::tools::sim::Death;
+use crate::tools::sim::cluster::options::UserOptions;
 
 /// A script: its setting and its commands, a line each.
 pub(crate) fn script(setting: &Setting, commands: &[Command]) -> String {

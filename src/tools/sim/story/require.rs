@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::command::Require;
 use super::engine::Engine;
-use crate::node::Node;
-use crate::record::Record;
-use crate::sim::Cluster;
-use crate::types::{NodeId, Term};
+use crate::raft::node::Node;
+use crate::raft::record::Record;
+use crate::raft::types::{NodeId, Term};
+use crate::tools::sim::Cluster;
 
 /// V10: the limit of a process's state, in characters of its `Debug` text. It is many times the
 /// size in an idle cluster of seven.

@@ -11,10 +11,10 @@ use super::command::{Command, Expectation, Setting, Show};
 use super::engine::Engine;
 use super::expect::{Texts, evaluate};
 use super::{Failure, OUTPUT, Outcome, Story, Told};
-use crate::event::notation;
-use crate::event::{Event, EventKind};
-use crate::sim::{Cluster, Detail};
-use crate::types::{NameError, NodeId, Time};
+use crate::raft::event::notation;
+use crate::raft::event::{Event, EventKind};
+use crate::raft::types::{NameError, NodeId, Time};
+use crate::tools::sim::{Cluster, Detail};
 
 /// A command's output of more lines than this is cut to its first `HEAD` and last `TAIL` lines.
 const LINES_MAX: usize = 50;

@@ -10,16 +10,16 @@ use bytes::Bytes;
 
 use super::draw::{edges_of, rate, reading, user};
 use super::{Bias, Swarm, Violated};
-use crate::message::RequestBody;
-use crate::node::Input;
-use crate::record::RecordId;
-use crate::sim::Death;
-use crate::sim::cluster::options::DiskOptions;
-use crate::sim::rng::Rng;
-use crate::sim::story::command::{
+use crate::raft::message::RequestBody;
+use crate::raft::node::Input;
+use crate::raft::record::RecordId;
+use crate::raft::types::{NodeId, Term, Time};
+use crate::tools::sim::Death;
+use crate::tools::sim::cluster::options::DiskOptions;
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::command::{
     Command, DiskChange, Edge, Inject, LinkChange, all_edges, micros,
 };
-use crate::types::{NodeId, Term, Time};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {

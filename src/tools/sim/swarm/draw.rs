@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::Bias;
-use crate::elector::StartWhen;
-use crate::sim::cluster::options::UserOptions;
-use crate::sim::rng::Rng;
-use crate::sim::story::command::{Edge, micros};
-use crate::types::{Time, nanos};
+use crate::member::elector::StartWhen;
+use crate::raft::types::{Time, nanos};
+use crate::tools::sim::cluster::options::UserOptions;
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::command::{Edge, micros};
 
 /// A random application, whose work may start late, outlast its cancellation, finish or never run.
 pub(super) fn user(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {

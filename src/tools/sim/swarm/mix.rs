@@ -9,10 +9,10 @@ use std::time::Duration;
 use super::Bias;
 use super::chaos::{ACTIONS, Action, Chaos};
 use super::draw::{rate, reading, user};
-use crate::config::Timing;
-use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
-use crate::sim::rng::Rng;
-use crate::sim::story::command::{
+use crate::raft::config::Timing;
+use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::command::{
     Command, DiskChange, LinkChange, Misconfigured, Setting, all_edges, micros,
 };
 

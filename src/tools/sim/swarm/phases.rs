@@ -9,16 +9,16 @@ use bytes::Bytes;
 
 use super::draw::edges_of;
 use super::{Swarm, Violated};
-use crate::message::RequestBody;
-use crate::node::Input;
-use crate::sim::Death;
-use crate::sim::cluster::options::{DiskOptions, LinkOptions};
-use crate::sim::rng::Rng;
-use crate::sim::story::command::{
+use crate::raft::message::RequestBody;
+use crate::raft::node::Input;
+use crate::raft::types::Term;
+use crate::tools::sim::Death;
+use crate::tools::sim::cluster::options::{DiskOptions, LinkOptions};
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::command::{
     Command, DiskChange, Inject, LinkChange, Require, all_edges, micros,
 };
-use crate::sim::story::require::WRITE_MAX;
-use crate::types::Term;
+use crate::tools::sim::story::require::WRITE_MAX;
 
 impl Swarm {
     /// Runs one seed: random faults (`chaos.rs`), and then controlled situations in which progress

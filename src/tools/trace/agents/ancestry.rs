@@ -5,9 +5,9 @@ use std::iter::successors;
 use std::ops::Range;
 
 use super::{Act, DEPTH_MAX, Kind, marks};
-use crate::trace::name::{Name, Names};
-use crate::trace::span::{self, Span};
-use crate::trace::value::Fields;
+use crate::tools::trace::name::{Name, Names};
+use crate::tools::trace::span::{self, Span};
+use crate::tools::trace::value::Fields;
 
 /// A trace id and a span id.
 type Key = (u128, u64);

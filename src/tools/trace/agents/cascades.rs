@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Act, Ancestors, Kind, covered};
-use crate::trace::Name;
-use crate::trace::explain::{Moment, spoken};
-use crate::trace::sorting::OrderBy;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::{Moment, spoken};
+use crate::tools::trace::sorting::OrderBy;
 
 const NAMED_MAX: usize = 5;
 /// An agent's own time is slow above this multiple of its usual one, plus `NOISE`.

@@ -11,10 +11,10 @@ use super::ancestry::Ancestry;
 use super::losses::Losses;
 use super::sampling::{Sampling, is_sampled};
 use super::{Act, DEPTH_MAX, Kind, Link, Notes, conventions, lost_steps, marks};
-use crate::trace::explain::Moment;
-use crate::trace::name::Names;
-use crate::trace::span::Span;
-use crate::trace::value::Fields;
+use crate::tools::trace::explain::Moment;
+use crate::tools::trace::name::Names;
+use crate::tools::trace::span::Span;
+use crate::tools::trace::value::Fields;
 
 /// About half a gigabyte of acts. The ancestry of five times as many spans takes 320 MB.
 const ACTS_MAX: usize = 1 << 20;

@@ -3,9 +3,9 @@
 
 use super::losses::is_cancellation;
 use super::{Act, Kind, Link};
-use crate::trace::name::Names;
-use crate::trace::span::{self, Attributes, Span};
-use crate::trace::value::{Fields, Value};
+use crate::tools::trace::name::Names;
+use crate::tools::trace::span::{self, Attributes, Span};
+use crate::tools::trace::value::{Fields, Value};
 
 // In each list, the first attribute present wins.
 const OPERATION: &[&str] =

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Act, Ancestors, Kind};
-use crate::trace::Name;
-use crate::trace::sorting::OrderBy;
+use crate::tools::trace::Name;
+use crate::tools::trace::sorting::OrderBy;
 
 /// The usage and cost of models and tools.
 #[derive(Debug, Clone, Default)]

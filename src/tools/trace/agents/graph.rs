@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
 use super::{Act, Ancestors, Cost, Kind, grouping};
-use crate::trace::explain::{Spread, spoken};
-use crate::trace::{Name, printable};
+use crate::tools::trace::explain::{Spread, spoken};
+use crate::tools::trace::{Name, printable};
 
 const UNKNOWN: &str = "(unknown)";
 

@@ -8,7 +8,7 @@ use std::iter::successors;
 
 use super::lost_steps::lost_awards;
 use super::{Act, DEPTH_MAX, Kind};
-use crate::trace::Name;
+use crate::tools::trace::Name;
 
 /// A task's id and the span of its announcement, or `None` for the rest of a trace.
 type Key<'a> = Option<(&'a Name, u64)>;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{Act, Kind};
-use crate::trace::explain::Moment;
-use crate::trace::legacy;
-use crate::trace::name::{Name, Names};
-use crate::trace::span::Span;
+use crate::tools::trace::explain::Moment;
+use crate::tools::trace::legacy;
+use crate::tools::trace::name::{Name, Names};
+use crate::tools::trace::span::Span;
 
 /// Work that was killed or cancelled, and may have made calls that no span records.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,7 +4,7 @@
 //! the act's links, with the trace id 0, which no span has.
 
 use super::{Act, Link};
-use crate::trace::Name;
+use crate::tools::trace::Name;
 
 /// The prefix of the job's name.
 pub(super) const JOB: &str = "job:";

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Loss;
-use crate::trace::explain::{Moment, WorkerStates, spoken};
-use crate::trace::name::{Name, Names};
-use crate::trace::span::{Attributes, Span};
+use crate::tools::trace::explain::{Moment, WorkerStates, spoken};
+use crate::tools::trace::name::{Name, Names};
+use crate::tools::trace::span::{Attributes, Span};
 
 /// Each span event with its kind in JSON, and the attribute that is its subject.
 const EVENTS: [(&str, &str, &str); 6] = [

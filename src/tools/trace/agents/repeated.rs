@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{Act, Kind, Request};
-use crate::trace::Name;
-use crate::trace::explain::{Moment, spoken};
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::{Moment, spoken};
 
 /// An attempt at one step of an agent's task. It failed or lost its leader, and was then retried.
 #[derive(Debug, Clone, PartialEq, Eq)]

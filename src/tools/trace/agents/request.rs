@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::notes::Note;
 use super::{Act, Cost, Kind, grouping};
-use crate::trace::explain::{Moment, spoken};
-use crate::trace::{Name, printable};
+use crate::tools::trace::explain::{Moment, spoken};
+use crate::tools::trace::{Name, printable};
 
 /// One job that AI agents worked on, with its operations ([`Act`]s). `Display` gives its timeline.
 ///

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use super::{Act, Loss};
-use crate::trace::explain::Moment;
-use crate::trace::name::{Name, Names};
-use crate::trace::span::Span;
-use crate::trace::value::Fields;
+use crate::tools::trace::explain::Moment;
+use crate::tools::trace::name::{Name, Names};
+use crate::tools::trace::span::Span;
+use crate::tools::trace::value::Fields;
 
 /// hustings sets this attribute if the application's sampler may drop spans.
 const PARTIAL: &str = "raft.sampling.partial";

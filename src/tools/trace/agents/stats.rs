@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::request::takeovers;
 use super::{Act, Cost, Kind, Loss, Request};
-use crate::trace::Name;
-use crate::trace::explain::{History, Moment, Spread};
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::{History, Moment, Spread};
 
 /// The time allowed for exporting spans. A leader's last ones may be lost with its process.
 const EXPORT_DELAY: Duration = Duration::from_secs(5);

@@ -6,7 +6,7 @@ use std::fmt;
 use super::findings::Findings;
 use super::group::{Candidacy, Group, Term};
 use super::process::Process;
-use crate::trace::{Name, Source, printable};
+use crate::tools::trace::{Name, Source, printable};
 
 pub(super) fn majority(voters: u64) -> u64 {
     voters / 2 + 1

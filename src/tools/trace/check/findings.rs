@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trace::{Name, Source};
+use crate::tools::trace::{Name, Source};
 
 /// The result of checking one rule of the election protocol against a trace.
 #[derive(Debug, Clone)]

@@ -10,8 +10,8 @@ use super::findings::Findings;
 use super::process::{Process, When};
 use super::thinned::Thinned;
 use super::{Alarm, Report};
-use crate::trace::time::nanos;
-use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
+use crate::tools::trace::time::nanos;
+use crate::tools::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
 const ALARMS_MAX: usize = 20;
 /// The entry that bootstraps a cluster. No leader wrote it, so L4 does not apply to it.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::findings::Findings;
 use super::group::Group;
 use super::process::Process;
-use crate::trace::{LogId, Source, Who};
+use crate::tools::trace::{LogId, Source, Who};
 
 impl Group {
     /// Checks L3 and E8, in the order of the terms.

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Checker, Judgement, Missing, Proof, Report, Verdict};
-use crate::trace::{Each, Flaw, Reader, Source, printable};
+use crate::tools::trace::{Each, Flaw, Reader, Source, printable};
 
 /// Checks recorded elections in a test, and panics with the evidence unless the rules hold. Takes
 /// any [`Evidence`](crate::trace::Evidence): journals, exported traces, or in-memory spans.

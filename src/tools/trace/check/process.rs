@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::findings::Findings;
 use super::ranges::Ranges;
-use crate::trace::{Fact, LogId, Name, Record, Source, Who};
+use crate::tools::trace::{Fact, LogId, Name, Record, Source, Who};
 
 const WRITES_MAX: usize = 64;
 const ADOPTED_MAX: usize = 1024;

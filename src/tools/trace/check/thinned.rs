@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use crate::trace::Name;
+use crate::tools::trace::Name;
 
 /// The first and the last term of each range, by node. A node's ranges do not overlap.
 #[derive(Debug, Default)]

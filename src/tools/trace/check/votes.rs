@@ -7,7 +7,7 @@ use std::iter::repeat;
 use super::findings::Findings;
 use super::group::{Answer, Candidacy, Cast, Elected, Group, Term};
 use super::process::{Process, When};
-use crate::trace::{Name, Source};
+use crate::tools::trace::{Name, Source};
 
 pub(super) struct GrantedVote<'t> {
     pub(super) voter: usize,

@@ -11,8 +11,8 @@ use super::process::Processes;
 use super::steps::Stamp;
 use super::track::Track;
 use super::{AGREEMENT, MILLISECOND, Nanos, SECOND};
-use crate::trace::time::nanos;
-use crate::trace::{Ballot, Fact, LogId, Name, Record, Role};
+use crate::tools::trace::time::nanos;
+use crate::tools::trace::{Ballot, Fact, LogId, Name, Record, Role};
 
 /// A process's terms are pruned when they number twice those kept last time, plus this many.
 const PRUNE_EVERY: usize = 256;

@@ -12,8 +12,8 @@ use super::process::Processes;
 use super::steps::{STEP_MIN, Segment, Stamp};
 use super::track::Track;
 use super::{AGREEMENT, MILLISECOND, Nanos, SECOND};
-use crate::trace::time::nanos;
-use crate::trace::{Fact, Name, Record, Role, SignOfLife};
+use crate::tools::trace::time::nanos;
+use crate::tools::trace::{Fact, Name, Record, Role, SignOfLife};
 
 /// The most hints of one kind per process. Beyond it, every other one is dropped.
 const HINTS_MAX: usize = 1024;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{MILLISECOND, Nanos, distance};
-use crate::trace::{Fact, Record};
+use crate::tools::trace::{Fact, Record};
 
 /// A smaller change is left alone: a journal follows a slewed clock in jumps of about 100 ms.
 pub(super) const STEP_MIN: Nanos = 250 * MILLISECOND;

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::conditions::Severity;
-use crate::trace::Name;
+use crate::observe::conditions::Severity;
+use crate::tools::trace::Name;
 
 /// The term and index of a log entry. A greater value means a more up-to-date log (Raft §5.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

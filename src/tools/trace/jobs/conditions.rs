@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::JobHistory;
-use crate::trace::explain::{Event, History, Moment};
-use crate::trace::fact::ConditionDetails;
-use crate::trace::time::Band;
-use crate::trace::{Fact, Name};
+use crate::tools::trace::explain::{Event, History, Moment};
+use crate::tools::trace::fact::ConditionDetails;
+use crate::tools::trace::time::Band;
+use crate::tools::trace::{Fact, Name};
 
 /// The conditions under which the attempts of the named jobs make no progress.
 const HANGS: [&str; 3] = ["work_silent", "work_stalled", "work_stuck"];

@@ -6,10 +6,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::JobHistory;
-use crate::trace::explain::Event;
-use crate::trace::fact::OmittedAttempts;
-use crate::trace::time::Band;
-use crate::trace::{Fact, JobAttempt, Name, Who};
+use crate::tools::trace::explain::Event;
+use crate::tools::trace::fact::OmittedAttempts;
+use crate::tools::trace::time::Band;
+use crate::tools::trace::{Fact, JobAttempt, Name, Who};
 
 /// The reasons of a loss whose run had started.
 const STARTED_REASONS: [&str; 6] =

@@ -1,6 +1,6 @@
 //! Converts the `kind` object of a line in a member's journal to a `Fact`.
 //!
-//! That object is a serialized `EventKind` (`src/event.rs`). Where two names are tried for one
+//! That object is a serialized `EventKind` (`src/raft/event.rs`). Where two names are tried for one
 //! value, journals of different releases differ.
 
 use std::time::Duration;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::GroupChart;
 use super::downtime::Downtime;
 use super::election::Election;
-use crate::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
-use crate::trace::name::plain;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Ballot, Fact, Name, Role, printable};
+use crate::tools::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
+use crate::tools::trace::name::plain;
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Ballot, Fact, Name, Role, printable};
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
     match ballot {

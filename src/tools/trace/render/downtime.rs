@@ -4,10 +4,12 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::election::Election;
-use crate::trace::Name;
-use crate::trace::explain::{Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken};
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::Band;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::{
+    Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken,
+};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::Band;
 
 /// An election accounts for a gap that extends at most this far beyond it and the former lease.
 const ELECTION_MARGIN: Duration = Duration::from_secs(1);

@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::trace::explain::{
+use crate::tools::trace::explain::{
     Campaign, Cause, Era, History, Incident, IncidentKind, Moment, Reviewer, Round, Status,
 };
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::{Band, length};
-use crate::trace::{Ballot, Fact};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::{Band, length};
+use crate::tools::trace::{Ballot, Fact};
 
 /// Nanoseconds within which a campaign outside any incident joins an election of its term.
 const GAP_MAX: u64 = 1_000_000_000;

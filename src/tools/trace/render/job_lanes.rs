@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 
 use super::lane::{Mark, joined};
-use crate::trace::Name;
-use crate::trace::explain::History;
-use crate::trace::jobs::{JobHistory, Times, jobs};
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::Band;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::History;
+use crate::tools::trace::jobs::{JobHistory, Times, jobs};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::Band;
 
 const LANES_MAX: usize = 16;
 /// The most bands of one mark in a lane: about one for each pixel of a wide screen.

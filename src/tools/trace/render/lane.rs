@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::trace::explain::{Event, History, Work};
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::{Band, nanos};
-use crate::trace::{Fact, Name, Role};
+use crate::tools::trace::explain::{Event, History, Work};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::{Band, nanos};
+use crate::tools::trace::{Fact, Name, Role};
 
 /// The bands of one node, by CSS class.
 pub(super) type Lane = BTreeMap<&'static str, Vec<Band>>;

@@ -4,10 +4,10 @@ use std::fmt::Write;
 
 use super::election::Election;
 use super::{GroupChart, describe};
-use crate::trace::explain::{Round, Vote, spoken};
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::{clock, length};
-use crate::trace::{Name, printable};
+use crate::tools::trace::explain::{Round, Vote, spoken};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::{clock, length};
+use crate::tools::trace::{Name, printable};
 
 pub(super) fn diagram(groups: &[GroupChart]) -> String {
     let mut text = "sequenceDiagram\n".to_owned();

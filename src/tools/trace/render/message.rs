@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use super::election::Election;
 use super::{GroupChart, describe};
-use crate::trace::Fact;
-use crate::trace::explain::{Answer, Moment};
-use crate::trace::sorting::OrderBy;
+use crate::tools::trace::Fact;
+use crate::tools::trace::explain::{Answer, Moment};
+use crate::tools::trace::sorting::OrderBy;
 
 /// An arrow between the lanes with the indexes `from` and `to`.
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::svg::{Svg, width};
-use crate::trace::agents::{Edge, Graph};
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Name, printable};
+use crate::tools::trace::agents::{Edge, Graph};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Name, printable};
 
 mod layout;
 

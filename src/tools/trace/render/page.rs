@@ -19,10 +19,10 @@ use super::message::{Message, messages};
 use super::picture::picture;
 use super::svg::{MARKS, escape};
 use super::{Chart, GroupChart, Part, describe};
-use crate::trace::explain::{Event, Finding, Moment, Review, Reviewer, Round, Vote, phases};
-use crate::trace::sorting::OrderBy;
-use crate::trace::time::{Band, date, nanos};
-use crate::trace::{Fact, printable};
+use crate::tools::trace::explain::{Event, Finding, Moment, Review, Reviewer, Round, Vote, phases};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::time::{Band, date, nanos};
+use crate::tools::trace::{Fact, printable};
 use tasks::TasksData;
 
 mod tasks;

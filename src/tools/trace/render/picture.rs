@@ -7,7 +7,7 @@ use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK};
 use super::message::messages;
 use super::svg::{Axis, LabelSpace, Svg, labels, width};
 use super::{GroupChart, describe};
-use crate::trace::time::clock;
+use crate::tools::trace::time::clock;
 
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;

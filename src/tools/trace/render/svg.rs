@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::trace::time::{Band, clock, date, length};
-use crate::trace::{Name, printable};
+use crate::tools::trace::time::{Band, clock, date, length};
+use crate::tools::trace::{Name, printable};
 
 /// The style sheet of every drawing. A `class` argument names CSS classes, such as those in it.
 pub(super) const MARKS: &str = include_str!("marks.css");

@@ -1,6 +1,6 @@
 """The templates of the fence in PostgreSQL, which docs/internals/fence.md explains.
 
-A test compares them with those of Node, and with the commented ones in src/elector/fence/postgres.
+A test compares them with those of Node, and with the commented ones in src/member/elector/fence/postgres.
 """
 
 # Allows the fence its wait. Returns 'true' if the transaction has locked rows before its fence.

@@ -8,9 +8,9 @@
 //! Two members may be recovered without knowing of each other, and must not issue the same tokens.
 
 use super::super::slot::Slot;
-use crate::config::FENCE_FLOOR_MAX;
-use crate::record::{MEMBERS_MAX, Record};
-use crate::types::{NodeId, Term};
+use crate::raft::config::FENCE_FLOOR_MAX;
+use crate::raft::record::{MEMBERS_MAX, Record};
+use crate::raft::types::{NodeId, Term};
 
 /// The number of terms that lost members may have begun unknown to the survivor: two days of one
 /// election every 150 ms.

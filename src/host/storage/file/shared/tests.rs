@@ -6,8 +6,8 @@ use super::super::faults::{FaultyDisk, Rng, Unsynced};
 use super::super::samples::{cluster, group, largest, node, small};
 use super::super::store::Store;
 use super::*;
-use crate::storage::SEPARATE_GROUPS_MAX;
-use crate::types::DiskId;
+use crate::host::storage::SEPARATE_GROUPS_MAX;
+use crate::raft::types::DiskId;
 
 type States = Vec<(GroupId, HardState)>;
 type Step = fn(&mut Store<FaultyDisk>, &States) -> Result<(), StorageError>;

@@ -15,10 +15,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{OwnedSession, Session};
-use crate::driver::command::{Command, OnStall, WorkEnd};
-use crate::driver::error::LossCause;
-use crate::driver::lease::lease_cell::OnHandover;
-use crate::types::Time;
+use crate::member::driver::command::{Command, OnStall, WorkEnd};
+use crate::member::driver::error::LossCause;
+use crate::member::driver::lease::lease_cell::OnHandover;
+use crate::raft::types::Time;
 
 impl OwnedSession {
     /// Starts a session below `parent`. Returns `None` if that has ended. `timeout` is the longest

@@ -6,8 +6,8 @@
 use std::sync::{MutexGuard, PoisonError};
 
 use super::Session;
-use crate::observer::WorkFailure;
-use crate::types::Time;
+use crate::observe::observer::WorkFailure;
+use crate::raft::types::Time;
 
 /// The current hangs of a session's work, each with its start.
 #[derive(Debug, Default)]

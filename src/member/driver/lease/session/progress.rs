@@ -1,15 +1,15 @@
 //! Records the progress of work, so that a stall is noticed.
 //!
-//! A session's `Liveness` (`observer/work.rs`) keeps two things apart: `renew` restarts its stall
+//! A session's `Liveness` (`observe/observer/work.rs`) keeps two things apart: `renew` restarts its stall
 //! timeout, and `reported` has the times of real progress, for reports.
 
 use std::time::Duration;
 
 use super::Session;
-use crate::driver::command::{Command, WorkEvent};
-use crate::driver::error::LossCause;
-use crate::observer::{HandoverReason, Progress, ReportKind, WorkFailure};
-use crate::types::Time;
+use crate::member::driver::command::{Command, WorkEvent};
+use crate::member::driver::error::LossCause;
+use crate::observe::observer::{HandoverReason, Progress, ReportKind, WorkFailure};
+use crate::raft::types::Time;
 
 impl Session {
     /// Records that work in this process has just made progress.

@@ -5,9 +5,9 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use super::Session;
-use crate::driver::command::Command;
-use crate::driver::lease::lease_cell::Phase;
-use crate::types::Time;
+use crate::member::driver::command::Command;
+use crate::member::driver::lease::lease_cell::Phase;
+use crate::raft::types::Time;
 
 /// Cancelled work that takes longer to end cannot be stopped.
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);

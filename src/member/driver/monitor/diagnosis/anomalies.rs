@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::config::Timing;
-use crate::message::{Identity, Request};
-use crate::node::Node;
-use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
-use crate::types::{NodeId, Time};
+use crate::observe::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
+use crate::raft::config::Timing;
+use crate::raft::message::{Identity, Request};
+use crate::raft::node::Node;
+use crate::raft::types::{NodeId, Time};
 
 /// An anomaly is reported as a condition for this long after it was last seen.
 pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);

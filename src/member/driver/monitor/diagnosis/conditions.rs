@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::message::Identity;
-use crate::observer::condition::{
+use crate::observe::observer::condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerState, Severity,
 };
-use crate::types::Time;
+use crate::raft::message::Identity;
+use crate::raft::types::Time;
 
 pub(super) const REPORT_EVERY: Duration = Duration::from_secs(10);
 

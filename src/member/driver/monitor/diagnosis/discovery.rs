@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use super::readiness::is_listed;
-use crate::driver::peers::Peers;
-use crate::message::{Identity, Reason, Verdict};
-use crate::node::{Input, Node};
-use crate::record::MEMBERS_MAX;
-use crate::types::{ClusterHash, NodeId, Time};
+use crate::member::driver::peers::Peers;
+use crate::raft::message::{Identity, Reason, Verdict};
+use crate::raft::node::{Input, Node};
+use crate::raft::record::MEMBERS_MAX;
+use crate::raft::types::{ClusterHash, NodeId, Time};
 
 /// The interval of probes from a member that is alone in its record, while its configuration lists
 /// others. `hustings disk recover` leaves such a record.

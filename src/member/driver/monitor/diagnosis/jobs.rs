@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use self::overdue::Overdue;
 use super::conditions::Finding;
-use crate::clock::Clock;
-use crate::job_table::{BACKOFF_MAX, Entry, Loss, Outcome, Reason, WallTime, is_table};
-use crate::message::STATUS_LEN_MAX;
-use crate::node::Node;
-use crate::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
-use crate::record::RecordId;
-use crate::types::{Term, Time, truncated};
+use crate::host::clock::Clock;
+use crate::observe::job_table::{BACKOFF_MAX, Entry, Loss, Outcome, Reason, WallTime, is_table};
+use crate::observe::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
+use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::node::Node;
+use crate::raft::record::RecordId;
+use crate::raft::types::{Term, Time, truncated};
 
 /// A scan waits this long after a commit, so that the committed run can start first.
 const SCAN_DELAY: Duration = Duration::from_millis(100);

@@ -5,13 +5,13 @@
 //! that a rolling restart adds may be unable to elect until more members have restarted, so it must
 //! not make this member unready and block their restarts.
 
-use crate::driver::peers::Peers;
-use crate::event::Role;
-use crate::node::Node;
-use crate::observer::PeerCause;
-use crate::quorum::quorum;
-use crate::transport::Unready;
-use crate::types::{NodeId, Time};
+use crate::member::driver::peers::Peers;
+use crate::net::transport::Unready;
+use crate::observe::observer::PeerCause;
+use crate::raft::event::Role;
+use crate::raft::node::Node;
+use crate::raft::quorum::quorum;
+use crate::raft::types::{NodeId, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Readiness {

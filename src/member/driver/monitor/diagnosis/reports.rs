@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use crate::driver::peers::ROUND_TRIPS_MAX;
-use crate::event::{Event, EventKind, Role};
-use crate::message::{Request, Willingness};
-use crate::node::Node;
-use crate::observer::{
+use crate::member::driver::peers::ROUND_TRIPS_MAX;
+use crate::observe::observer::{
     Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, Progress,
     ReportKind, SignOfLife, journal,
 };
-use crate::reports::ALIVE_INTERVAL;
-use crate::types::{Time, whole_millis};
+use crate::observe::reports::ALIVE_INTERVAL;
+use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::{Request, Willingness};
+use crate::raft::node::Node;
+use crate::raft::types::{Time, whole_millis};
 
 /// The delay between a change and the sign of life that shows the resulting state.
 const SETTLE_DELAY: Duration = Duration::from_secs(1);

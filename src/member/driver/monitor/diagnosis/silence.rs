@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::conditions::Finding;
-use crate::observer::{ConditionKind, RunningWork, SilentWork};
-use crate::types::Time;
+use crate::observe::observer::{ConditionKind, RunningWork, SilentWork};
+use crate::raft::types::Time;
 
 /// A progress report does not wake the loop, so silent work is polled at this interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,17 +8,17 @@ use std::time::Duration;
 use super::anomalies::Anomalies;
 use super::conditions::{Finding, REPORT_EVERY};
 use super::readiness::is_listed;
-use crate::config::Timing;
-use crate::driver::disk_check::DiskCheck;
-use crate::driver::monitor::stalls;
-use crate::driver::peers::Peers;
-use crate::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
-use crate::driver::policy::standby::NoWork;
-use crate::event::{Alarm, Event, EventKind, Outcome};
-use crate::node::Node;
-use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
-use crate::observer::{ApplicationFault, WorkFailure};
-use crate::types::{NodeId, Term, Time};
+use crate::member::driver::disk_check::DiskCheck;
+use crate::member::driver::monitor::stalls;
+use crate::member::driver::peers::Peers;
+use crate::member::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
+use crate::member::driver::policy::standby::NoWork;
+use crate::observe::observer::condition::{ConditionKind, PeerCause, PeerState};
+use crate::observe::observer::{ApplicationFault, WorkFailure};
+use crate::raft::config::Timing;
+use crate::raft::event::{Alarm, Event, EventKind, Outcome};
+use crate::raft::node::Node;
+use crate::raft::types::{NodeId, Term, Time};
 
 /// For this long after a stall of this process, late replies are put down to a busy host.
 const STALL_MEMORY: Duration = Duration::from_secs(60);

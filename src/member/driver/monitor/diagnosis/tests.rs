@@ -6,11 +6,11 @@ use std::sync::Arc;
 use super::anomalies::{ANOMALY_TTL, SENDERS_MAX, TIMINGS_MAX};
 use super::conditions::REPORT_EVERY;
 use super::*;
-use crate::config::{Config, Timing};
-use crate::message::{CallError, Identity, Request, RequestBody, RequestId};
-use crate::observer::condition::ConditionStage;
-use crate::record::HardState;
-use crate::types::{ClusterId, DiskId, Incarnation, Term};
+use crate::observe::observer::condition::ConditionStage;
+use crate::raft::config::{Config, Timing};
+use crate::raft::message::{CallError, Identity, Request, RequestBody, RequestId};
+use crate::raft::record::HardState;
+use crate::raft::types::{ClusterId, DiskId, Incarnation, Term};
 
 fn name(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -124,8 +124,9 @@ fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
         let term = Term(1);
         let request =
             Request { from: Arc::new(from), to: name("a"), id, term, body, newer_start: None };
-        let context = crate::types::TraceContext::NONE;
-        let input = Input::Request { call: crate::event::CallId(1), request, context, peer: None };
+        let context = crate::raft::types::TraceContext::NONE;
+        let input =
+            Input::Request { call: crate::raft::event::CallId(1), request, context, peer: None };
 
         peers.record_sender(ms(2), &node, &input);
         assert!(peers.last_state(&name(&format!("x{at}"))).is_none());
@@ -146,7 +147,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
     let peers = Peers::default();
     let me = node.identity();
     let request = |from: Identity, to: &str| Input::Request {
-        call: crate::event::CallId(1),
+        call: crate::raft::event::CallId(1),
         request: Request {
             from: Arc::new(from),
             to: name(to),
@@ -155,7 +156,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
             body: RequestBody::Resign,
             newer_start: None,
         },
-        context: crate::types::TraceContext::NONE,
+        context: crate::raft::types::TraceContext::NONE,
         peer: None,
     };
 
@@ -189,7 +190,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
 /// A refusal by the transport's inbox has 0 for both the start id and the timing's fingerprint.
 #[test]
 fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
-    use crate::message::ReplyBody;
+    use crate::raft::message::ReplyBody;
     let node = first_start(&mut Output::default());
     for (start_id, differs) in [(StartId(0), false), (StartId(7), true)] {
         let from = Identity { node: name("b"), timing: 0, start_id, ..(**node.identity()).clone() };
@@ -197,7 +198,7 @@ fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
             from: Arc::new(from),
             to: node.identity().instance(),
             id: RequestId(1),
-            kind: crate::message::RequestKind::PreVote,
+            kind: crate::raft::message::RequestKind::PreVote,
             term: Term(0),
             verdict: Verdict::Refused(Reason::Overloaded),
             processing_time: Duration::ZERO,

@@ -1,13 +1,13 @@
 //! Lets other threads make calls on the observers' thread, where blocking delays no work.
 //!
-//! `jobs/span.rs` uses it to end the span of a job's attempt, because an exporter may block.
+//! `app/jobs/span.rs` uses it to end the span of a job's attempt, because an exporter may block.
 
 use std::sync::Arc;
 
 use tokio::sync::mpsc::WeakUnboundedSender;
 
 use super::{Item, Observers, SAMPLES_WAITING_MAX};
-use crate::observer::DriverGauges;
+use crate::observe::observer::DriverGauges;
 
 /// A handle that does not keep the observers' thread alive.
 #[derive(Debug, Clone)]

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::event::{Ballot, Event, EventKind};
-use crate::message::{RequestId, RequestKind};
-use crate::observer::{Reservation, Reserver};
-use crate::types::{NodeId, TraceContext};
+use crate::observe::observer::{Reservation, Reserver};
+use crate::raft::event::{Ballot, Event, EventKind};
+use crate::raft::message::{RequestId, RequestKind};
+use crate::raft::types::{NodeId, TraceContext};
 
 /// The ids of a group's newest election.
 #[derive(Clone, Default)]

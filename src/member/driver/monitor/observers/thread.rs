@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 
 use super::{ContextQuery, Contexts, Item};
-use crate::clock::Clock;
-use crate::observer::{DriverGauges, Observer, Propagator};
-use crate::types::{GroupId, Time, TraceContext};
+use crate::host::clock::Clock;
+use crate::observe::observer::{DriverGauges, Observer, Propagator};
+use crate::raft::types::{GroupId, Time, TraceContext};
 
 /// The propagator's last reported state for a group.
 #[derive(Debug, Clone, Copy, Default)]

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::{Addresses, Learned};
-use crate::record::HardState;
-use crate::storage::{Storage, StorageError};
-use crate::types::{GroupId, NodeId};
+use crate::host::storage::{Storage, StorageError};
+use crate::raft::record::HardState;
+use crate::raft::types::{GroupId, NodeId};
 
 /// The version of the format. Readers ignore fields that they do not know.
 const VERSION: u16 = 1;
@@ -95,7 +95,7 @@ impl WithAddresses {
             Err(_) if self.has_warned => {}
             Err(error) => {
                 self.has_warned = true;
-                crate::logging::defer(move || {
+                crate::host::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::storage", %error,
                         "the addresses of added members are not stored: list every member among the peers before this one restarts"

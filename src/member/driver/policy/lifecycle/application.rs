@@ -10,10 +10,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::driver::command::ApplicationEvent;
-use crate::observer::{ApplicationFault, CommandSummary, FailedRun, ReportKind, WorkFailure};
-use crate::transport::Unready;
-use crate::types::{Term, Time, whole_millis};
+use crate::member::driver::command::ApplicationEvent;
+use crate::net::transport::Unready;
+use crate::observe::observer::{
+    ApplicationFault, CommandSummary, FailedRun, ReportKind, WorkFailure,
+};
+use crate::raft::types::{Term, Time, whole_millis};
 
 /// A client has this long to ask for leadership again, before its work counts as absent.
 const RECONNECT_TIME: Duration = Duration::from_secs(2);

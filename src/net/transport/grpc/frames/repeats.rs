@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use super::super::codec::WireMessage;
 use super::{HEADER_LEN, Header, Kind};
-use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
-use crate::types::GroupId;
-use crate::wire::{FRAME_LEN_MAX, WireError};
+use crate::net::wire::{FRAME_LEN_MAX, WireError};
+use crate::raft::message::{Identity, Reply, ReplyBody, Request, RequestId};
+use crate::raft::types::GroupId;
 
 /// The number of cache slots that any client may use. Each costs the other end up to 3 kB.
 const SLOTS_MIN: u16 = 4;
@@ -200,10 +200,10 @@ mod tests {
     use rand::{RngExt, SeedableRng};
 
     use super::*;
-    use crate::config::Config;
-    use crate::message::{ADVERTISED_LEN_MAX, RequestBody};
-    use crate::record::HardState;
-    use crate::types::{ClusterId, DiskId, NodeId, StartId, Term};
+    use crate::raft::config::Config;
+    use crate::raft::message::{ADVERTISED_LEN_MAX, RequestBody};
+    use crate::raft::record::HardState;
+    use crate::raft::types::{ClusterId, DiskId, NodeId, StartId, Term};
 
     /// A request of one of twice as many groups as there are slots, usually a plain heartbeat.
     fn random_request(rng: &mut Xoshiro256PlusPlus) -> Request {

@@ -260,8 +260,8 @@ mod tests {
     async fn under_tls_a_members_address_does_not_make_a_client_a_member() {
         use std::time::Duration;
 
-        use crate::transport::contract::{PATIENCE, inbox};
-        use crate::transport::grpc::{net::Net, server::serve};
+        use crate::net::transport::contract::{PATIENCE, inbox};
+        use crate::net::transport::grpc::{net::Net, server::serve};
 
         let listener = Net::default().listen("127.0.0.1", 0).await.unwrap();
         let address = listener.local_addr().unwrap();

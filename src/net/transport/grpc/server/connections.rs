@@ -111,7 +111,7 @@ impl Connections {
         let allowed = self.non_members_max;
         let from =
             busiest.map_or_else(String::new, |busiest| format!(", most of them from {busiest}"));
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::transport", closed, allowed,
                 "too many unauthenticated connections{from}: closing the oldest"

@@ -20,11 +20,11 @@ use super::super::error::{status_of_handle, status_of_wire};
 use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use super::client::{BytePermit, Client, RequestPermit};
 use super::{KEEPALIVE, REFUSAL_DELAY, Session};
-use crate::message::{Reply, Request};
-use crate::observer::HandoverNote;
-use crate::transport::inbox::{NumberedReply, Responder};
-use crate::types::TraceContext;
-use crate::wire::{Envelope, WireError, parse_addresses};
+use crate::net::transport::inbox::{NumberedReply, Responder};
+use crate::net::wire::{Envelope, WireError, parse_addresses};
+use crate::observe::observer::HandoverNote;
+use crate::raft::message::{Reply, Request};
+use crate::raft::types::TraceContext;
 
 /// The buffered reply bytes above which no more replies are encoded and no requests read.
 const OUTGOING_LEN_MAX: usize = 16 * 1024;

@@ -41,7 +41,7 @@ impl HandshakeLog {
 
         let refused = std::mem::take(count);
         let from = address.map_or_else(String::new, |address| format!(" from {address}"));
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::tls", refused,
                 "a connection{from} was refused: {reason}"

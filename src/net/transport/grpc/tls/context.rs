@@ -28,7 +28,7 @@ use super::chain::{Authorities, Expiry};
 use super::files::Pem;
 use super::names::Member;
 use super::{AUTHORITIES, CERTIFICATE, TlsError, pem_error};
-use crate::transport::crypto;
+use crate::net::transport::crypto;
 
 /// One version of the certificates, with the client and server configurations built from it.
 pub(in crate::net::transport::grpc) struct TlsContext {

@@ -10,7 +10,7 @@ use webpki::EndEntityCert;
 
 use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
-use crate::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::pem::PemFile;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {

@@ -9,7 +9,7 @@ use std::fmt;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 
-use crate::types::{ClusterId, NodeId};
+use crate::raft::types::{ClusterId, NodeId};
 
 /// A member, with the settings by which a certificate names it.
 #[derive(Debug, Clone, PartialEq, Eq)]

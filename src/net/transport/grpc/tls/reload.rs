@@ -13,10 +13,10 @@ use super::TlsError;
 use super::context::TlsContext;
 use super::files::Pem;
 use super::names::Member;
-use crate::clock;
-use crate::observer::DriverGauges;
-use crate::observer::condition::CertificateReport;
-use crate::types::NodeId;
+use crate::host::clock;
+use crate::observe::observer::DriverGauges;
+use crate::observe::observer::condition::CertificateReport;
+use crate::raft::types::NodeId;
 
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
 
@@ -168,7 +168,7 @@ impl Store {
 
         let directory =
             self.directory.as_ref().map(|path| tracing::field::display(path.display().to_string()));
-        crate::logging::defer(move || {
+        crate::host::logging::defer(move || {
             tracing::info!(target: "hustings::tls", directory, "new certificates are in use");
         });
     }
@@ -182,7 +182,7 @@ impl Store {
 
         if is_new {
             let error = error.to_owned();
-            crate::logging::defer(move || {
+            crate::host::logging::defer(move || {
                 tracing::warn!(target: "hustings::tls", %error, "the new certificates cannot be used: keeping the previous ones");
             });
         }

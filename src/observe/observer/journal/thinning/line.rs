@@ -10,7 +10,9 @@ use serde::Deserialize;
 
 use super::super::JOURNAL_VERSION;
 use super::{SECOND, key};
-use crate::reports::{self, ALIVE_INTERVAL, Declaration, Field, Form, Kind, Report, Source, Value};
+use crate::observe::reports::{
+    self, ALIVE_INTERVAL, Declaration, Field, Form, Kind, Report, Source, Value,
+};
 
 /// The steps of an election or a commit. When elections repeat, chance decides which of them occur
 /// each time, so they count as one kind.

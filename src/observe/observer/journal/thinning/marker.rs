@@ -9,7 +9,7 @@ use super::super::JOURNAL_VERSION;
 use super::super::report::Fields;
 use super::line::Who;
 use super::stream::Item;
-use crate::reports::{JobLost, Report};
+use crate::observe::reports::{JobLost, Report};
 
 /// `docs/internals/formats.md` describes the fields.
 #[derive(Serialize)]

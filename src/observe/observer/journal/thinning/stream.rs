@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::line::{Body, Line, Sign};
 use super::streaks::{EDGE, StreakId, Streaks};
 use super::{CONTEXT, SECOND, key};
-use crate::reports::Report;
+use crate::observe::reports::Report;
 
 /// The smallest clock step; less is drift. The writer rereads the clocks after twice as much.
 const CLOCK_STEP_MIN: u128 = 50_000_000;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{Process, Snapshot, Status};
-use crate::event::Role;
-use crate::observer::ConditionKind;
-use crate::quorum::quorum;
-use crate::record::{Record, RecordId};
-use crate::sim::stack::executor::lock;
-use crate::transport::{Health, Unready};
-use crate::types::{NodeId, Term};
+use crate::net::transport::{Health, Unready};
+use crate::observe::observer::ConditionKind;
+use crate::raft::event::Role;
+use crate::raft::quorum::quorum;
+use crate::raft::record::{Record, RecordId};
+use crate::raft::types::{NodeId, Term};
+use crate::tools::sim::stack::executor::lock;
 
 /// Conditions that must clear when the faults end. The others concern unknown senders or users.
 const TRANSIENT: &[ConditionKind] = &[

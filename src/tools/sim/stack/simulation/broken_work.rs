@@ -3,8 +3,8 @@
 //! Only these simulations set `options.work_timeout`, so both methods do nothing in the others.
 
 use super::Simulation;
-use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};
-use crate::sim::stack::options::WorkKind;
+use crate::member::elector::{ElectorBuilder, OnStall, RETRY_MAX};
+use crate::tools::sim::stack::options::WorkKind;
 
 impl Simulation {
     /// Makes the member hand over when its work hangs, and makes it a witness if it has no work.

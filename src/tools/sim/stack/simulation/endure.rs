@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Simulation;
-use crate::sim::rng::Rng;
-use crate::sim::stack::endurance::Surroundings;
-use crate::sim::stack::executor::lock;
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::stack::endurance::Surroundings;
+use crate::tools::sim::stack::executor::lock;
 
 /// The period of CPU throttling, as in a cgroup's quota.
 const PERIOD: Duration = Duration::from_millis(100);

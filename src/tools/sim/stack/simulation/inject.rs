@@ -6,13 +6,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::Simulation;
-use crate::event::Role;
-use crate::sim::rng::Rng;
-use crate::sim::stack::executor::{DRIVER, LaneId, WRITER, lock};
-use crate::sim::stack::faults::{Fault, FaultKind};
-use crate::sim::stack::flood;
-use crate::sim::stack::user::Process;
-use crate::types::{Time, TraceContext};
+use crate::raft::event::Role;
+use crate::raft::types::{Time, TraceContext};
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::stack::executor::{DRIVER, LaneId, WRITER, lock};
+use crate::tools::sim::stack::faults::{Fault, FaultKind};
+use crate::tools::sim::stack::flood;
+use crate::tools::sim::stack::user::Process;
 
 impl Simulation {
     /// Runs until `until` or a violation, and restarts hosts and heals links when they are due.

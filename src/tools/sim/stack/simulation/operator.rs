@@ -12,17 +12,17 @@ use std::time::Duration;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::Simulation;
-use crate::elector::{ElectorBuilder, MembershipError};
-use crate::event::{Change, Role};
-use crate::node::MembershipRefused;
-use crate::sim::rng::Rng;
-use crate::sim::stack::actions::{Action, Actions, Deployment, Schedule};
-use crate::sim::stack::executor::lock;
-use crate::sim::stack::faults::{Fault, FaultKind};
-use crate::sim::stack::history::History;
-use crate::sim::stack::transport::{AddressBook, Directory};
-use crate::sim::stack::user::Process;
-use crate::types::{GroupId, NodeId, Time};
+use crate::member::elector::{ElectorBuilder, MembershipError};
+use crate::raft::event::{Change, Role};
+use crate::raft::node::MembershipRefused;
+use crate::raft::types::{GroupId, NodeId, Time};
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::stack::actions::{Action, Actions, Deployment, Schedule};
+use crate::tools::sim::stack::executor::lock;
+use crate::tools::sim::stack::faults::{Fault, FaultKind};
+use crate::tools::sim::stack::history::History;
+use crate::tools::sim::stack::transport::{AddressBook, Directory};
+use crate::tools::sim::stack::user::Process;
 
 /// The interval at which the operator polls the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::Simulation;
-use crate::config::Timing;
-use crate::sim::rng::Rng;
-use crate::sim::stack::user::Process;
-use crate::types::Time;
+use crate::raft::config::Timing;
+use crate::raft::types::Time;
+use crate::tools::sim::rng::Rng;
+use crate::tools::sim::stack::user::Process;
 
 /// The ratio of the long timing to the default one.
 const LONG: u32 = 6;

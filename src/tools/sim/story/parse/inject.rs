@@ -2,10 +2,10 @@
 
 use super::tokens::Tokens;
 use super::{Parsed, Parser};
-use crate::message::RequestBody;
-use crate::record::RecordId;
-use crate::sim::story::command::Inject;
-use crate::types::{ClusterId, NodeId, Term};
+use crate::raft::message::RequestBody;
+use crate::raft::record::RecordId;
+use crate::raft::types::{ClusterId, NodeId, Term};
+use crate::tools::sim::story::command::Inject;
 
 impl Parser {
     /// Parses the words after `inject`. `FROM -> TO` is the link that carries the request, and

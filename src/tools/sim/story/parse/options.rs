@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::Parsed;
 use super::tokens::{Tokens, duration, probability};
-use crate::elector::StartWhen;
-use crate::sim::cluster::options::UserOptions;
-use crate::sim::story::command::Require;
-use crate::sim::story::keys::{Field, Key, Keyed};
+use crate::member::elector::StartWhen;
+use crate::tools::sim::cluster::options::UserOptions;
+use crate::tools::sim::story::command::Require;
+use crate::tools::sim::story::keys::{Field, Key, Keyed};
 
 /// Parses the rest of the line as `key=value` pairs, and applies them to `options`. `T::KEYS`
 /// (`story/keys.rs`) lists the valid keys, each with an accessor for its field.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::legacy::CommandStatus;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::legacy::CommandStatus;
+use crate::tools::trace::{Fact, Name};
 
 /// Longer than the time between two exits of a crash loop.
 const LOOKBACK: Duration = Duration::from_secs(600);

@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::cause::Cause;
 use super::fault::Fault;
 use super::sign::Sign;
-use crate::trace::explain::timeline::codes::{ElectionOutcome, Problem};
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
-use crate::trace::explain::timeline::members::{CLOCK_ERROR, Members};
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::{Fact, Name};
+use crate::tools::trace::explain::timeline::codes::{ElectionOutcome, Problem};
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::event::Event;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::incident::{Incident, IncidentKind};
+use crate::tools::trace::explain::timeline::members::{CLOCK_ERROR, Members};
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::{Fact, Name};
 
 /// Records of an incident may come this long after its end.
 const MARGIN: Duration = Duration::from_millis(100);

@@ -9,16 +9,16 @@ use super::fault::Fault;
 use super::ranking::{NEAR, Severity};
 use super::sign::Sign;
 use super::work_causes::PASSING;
-use crate::conditions::ConditionKind::{CommandFailing, WorkAbsent};
-use crate::trace::explain::timeline::codes::JobOutcome;
-use crate::trace::explain::timeline::gaps::Gap;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::Incident;
-use crate::trace::explain::timeline::lost_runs::LostRuns;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::series::STREAK_WITHIN;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::ConditionKind::{CommandFailing, WorkAbsent};
+use crate::tools::trace::explain::timeline::codes::JobOutcome;
+use crate::tools::trace::explain::timeline::gaps::Gap;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::incident::Incident;
+use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::series::STREAK_WITHIN;
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Fact, Name};
 
 /// A gap of this length is an outage, even if it was planned.
 pub(crate) const OUTAGE_MIN: Duration = Duration::from_secs(1);

@@ -3,10 +3,10 @@
 use super::cause::Cause;
 use super::lost_steps::LostStep;
 use super::sign::Sign;
-use crate::conditions::ConditionKind;
-use crate::trace::Name;
-use crate::trace::explain::timeline::gaps::Loss;
-use crate::trace::explain::timeline::moment::Moment;
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::timeline::gaps::Loss;
+use crate::tools::trace::explain::timeline::moment::Moment;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {

@@ -6,16 +6,16 @@ use std::time::Duration;
 use super::applications::DownApplications;
 use super::jobs::JobProblems;
 use super::work_status::WorkStatus;
-use crate::conditions::ConditionKind::StorageSlow;
-use crate::conditions::Severity;
-use crate::trace::explain::timeline::conditions::Reported;
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::intervals::IntervalKind;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::process::SILENCE_MAX;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::ConditionKind::StorageSlow;
+use crate::observe::conditions::Severity;
+use crate::tools::trace::explain::timeline::conditions::Reported;
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::event::Event;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::intervals::IntervalKind;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::process::SILENCE_MAX;
+use crate::tools::trace::{Fact, Name};
 
 /// The health of a group at the time of its last record. Its `Display` is one sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::trace::explain::timeline::agent_state::AgentState;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::state::states;
-use crate::trace::{Fact, Name};
+use crate::tools::trace::explain::timeline::agent_state::AgentState;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::state::states;
+use crate::tools::trace::{Fact, Name};
 
 /// A status may be a second old. Waits that last longer than this did hold at the same time.
 const SETTLED: Duration = Duration::from_secs(2);

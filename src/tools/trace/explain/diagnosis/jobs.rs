@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::conditions::ConditionKind;
-use crate::trace::explain::timeline::codes::JobOutcome;
-use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::lost_runs::LostRuns;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::work::Work;
-use crate::trace::{Fact, JobAttempt, Name};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::explain::timeline::codes::JobOutcome;
+use crate::tools::trace::explain::timeline::event::Event;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::work::Work;
+use crate::tools::trace::{Fact, JobAttempt, Name};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JobProblems {

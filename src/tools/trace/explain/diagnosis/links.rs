@@ -7,11 +7,11 @@ use super::cause::Cause;
 use super::context::{ContactFailure, IncidentContext};
 use super::fault::{Check, Fault, Remedy, owned};
 use super::sign::Sign;
-use crate::conditions::ConditionKind;
-use crate::trace::explain::timeline::codes::Problem;
-use crate::trace::explain::timeline::members::CLOCK_ERROR;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::explain::timeline::codes::Problem;
+use crate::tools::trace::explain::timeline::members::CLOCK_ERROR;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::{Fact, Name};
 
 /// Call errors that only misconfiguration produces.
 const MISMATCHES: [Problem; 7] = [

@@ -9,13 +9,13 @@ use super::context::IncidentContext;
 use super::fault::{Check, Fault, Remedy};
 use super::sign::{Disk, OwnRecords, Sign, Silence};
 use super::work_causes::fault_of_runs;
-use crate::conditions::ConditionKind;
-use crate::trace::explain::timeline::codes::{Problem, Reason, Trigger};
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::members::{CLOCK_ERROR, Standby};
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::process::Process;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::explain::timeline::codes::{Problem, Reason, Trigger};
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::members::{CLOCK_ERROR, Standby};
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::process::Process;
+use crate::tools::trace::{Fact, Name};
 
 /// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
 pub(crate) const REPEATED: usize = 3;

@@ -1,16 +1,16 @@
 //! Measures the stalls that cost a leader its lease. They give the advice on `tolerate_pauses`.
 //!
-//! The leader's log gives the same advice from the same events, in `driver/monitor/stalls.rs`.
+//! The leader's log gives the same advice from the same events, in `member/driver/monitor/stalls.rs`.
 //! `trace` imports no other module, so `tests/testing/advice.rs` keeps the two equal.
 
 use std::time::Duration;
 
-use crate::trace::Fact;
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::members::TIMEOUT_DEFAULT;
-use crate::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::Fact;
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::event::Event;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::members::TIMEOUT_DEFAULT;
+use crate::tools::trace::explain::timeline::moment::Moment;
 
 pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
 

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use super::applications::DownApplications;
 use super::lost_steps::LostStep;
-use crate::trace::Name;
-use crate::trace::explain::timeline::codes::{Problem, Reason};
-use crate::trace::explain::timeline::conditions::Reported;
-use crate::trace::explain::timeline::gaps::Loss;
-use crate::trace::explain::timeline::lost_runs::LostRuns;
-use crate::trace::explain::timeline::members::Standby;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::process::Process;
-use crate::trace::explain::timeline::runs::Run;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::timeline::codes::{Problem, Reason};
+use crate::tools::trace::explain::timeline::conditions::Reported;
+use crate::tools::trace::explain::timeline::gaps::Loss;
+use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
+use crate::tools::trace::explain::timeline::members::Standby;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::process::Process;
+use crate::tools::trace::explain::timeline::runs::Run;
 
 /// One observation. `back` is the time of the member's restart, and `is_partial` says that a count
 /// may be too low.

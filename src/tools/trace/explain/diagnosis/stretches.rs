@@ -14,14 +14,14 @@ use super::fault::{Fault, Remedy};
 use super::quorum::shortages;
 use super::sign::Sign;
 use super::work_causes::{PASSING, failures_of, idleness, last_run, reported_fault};
-use crate::conditions::ConditionKind::WorkStalled;
-use crate::trace::explain::timeline::gaps::Gap;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::Incident;
-use crate::trace::explain::timeline::job_failures::BACKOFF_MAX;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::runs::{End, Run};
-use crate::trace::explain::timeline::work::Work;
+use crate::observe::conditions::ConditionKind::WorkStalled;
+use crate::tools::trace::explain::timeline::gaps::Gap;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::incident::Incident;
+use crate::tools::trace::explain::timeline::job_failures::BACKOFF_MAX;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::runs::{End, Run};
+use crate::tools::trace::explain::timeline::work::Work;
 
 /// The first thing that the work lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

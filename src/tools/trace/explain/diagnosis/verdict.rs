@@ -11,10 +11,10 @@ use super::lost_steps::{LostStep, lost_steps};
 use super::ranking::Severity;
 use super::sign::Sign;
 use super::stretches::{Blocked, Stretches};
-use crate::trace::Name;
-use crate::trace::explain::timeline::gaps::{Gap, Loss};
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::Incident;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::timeline::gaps::{Gap, Loss};
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::incident::Incident;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Verdict {
@@ -197,8 +197,8 @@ fn is_trigger(first: &Fault, cause: &Fault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::explain::diagnosis::stretches::Blocker;
-    use crate::trace::explain::timeline::moment::Moment;
+    use crate::tools::trace::explain::diagnosis::stretches::Blocker;
+    use crate::tools::trace::explain::timeline::moment::Moment;
 
     #[test]
     fn the_cause_is_what_blocks_now_or_else_what_blocked_longest() {

@@ -7,15 +7,15 @@ use super::applications::DownApplications;
 use super::cause::Cause;
 use super::fault::{Check, Fault, Remedy, owned};
 use super::sign::{Failures, Sign};
-use crate::conditions::ConditionKind;
-use crate::trace::Name;
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::gaps::Gap;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::job_failures::BACKOFF_MAX;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::runs::{End, Run};
-use crate::trace::explain::timeline::work::Work;
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::gaps::Gap;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::job_failures::BACKOFF_MAX;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::explain::timeline::runs::{End, Run};
+use crate::tools::trace::explain::timeline::work::Work;
 
 /// A drained or witness leader that hands over within this time is not the cause of a gap.
 pub(crate) const PASSING: Duration = Duration::from_secs(2);

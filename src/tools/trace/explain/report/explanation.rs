@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 
 use super::finding::Diagnosis;
 use super::words::list;
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::context::IncidentContext;
-use crate::trace::explain::timeline::campaign::{Campaign, campaigns};
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::intervals::Outage;
-use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
-use crate::trace::explain::timeline::phases::{FORMER_LEASE, phases};
-use crate::trace::name::plain;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Fact, Name};
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::context::IncidentContext;
+use crate::tools::trace::explain::timeline::campaign::{Campaign, campaigns};
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::intervals::Outage;
+use crate::tools::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::tools::trace::explain::timeline::phases::{FORMER_LEASE, phases};
+use crate::tools::trace::name::plain;
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Fact, Name};
 
 /// Of more failed campaigns than this, the timeline shows the first and a summary.
 const LISTED_MAX: usize = 3;

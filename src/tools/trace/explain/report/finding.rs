@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::words::list;
-use crate::trace::Name;
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::fault::{Doubt, Fault};
-use crate::trace::explain::diagnosis::sign::Sign;
-use crate::trace::explain::timeline::moment::{Moment, iso};
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::fault::{Doubt, Fault};
+use crate::tools::trace::explain::diagnosis::sign::Sign;
+use crate::tools::trace::explain::timeline::moment::{Moment, iso};
 
 /// A cause with its evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::remedies::table_advice;
 use super::words::list;
-use crate::conditions::{ConditionKind, Severity};
-use crate::trace::explain::diagnosis::applications::DownApplications;
-use crate::trace::explain::diagnosis::health::{Health, Status};
-use crate::trace::explain::timeline::conditions::Reported;
-use crate::trace::explain::timeline::moment::{iso, spoken};
-use crate::trace::name::plain;
-use crate::trace::{Name, printable};
+use crate::observe::conditions::{ConditionKind, Severity};
+use crate::tools::trace::explain::diagnosis::applications::DownApplications;
+use crate::tools::trace::explain::diagnosis::health::{Health, Status};
+use crate::tools::trace::explain::timeline::conditions::Reported;
+use crate::tools::trace::explain::timeline::moment::{iso, spoken};
+use crate::tools::trace::name::plain;
+use crate::tools::trace::{Name, printable};
 
 impl Health {
     /// Returns the step for missing members or missing records, if one is needed.

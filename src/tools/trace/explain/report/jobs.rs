@@ -6,14 +6,14 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::remedies::table_advice;
-use crate::conditions::ConditionKind;
-use crate::trace::explain::diagnosis::jobs::{Failure, JobProblems};
-use crate::trace::explain::timeline::codes::JobOutcome;
-use crate::trace::explain::timeline::lost_runs::LostRuns;
-use crate::trace::explain::timeline::moment::iso;
-use crate::trace::name::plain;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{JobAttempt, printable};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::explain::diagnosis::jobs::{Failure, JobProblems};
+use crate::tools::trace::explain::timeline::codes::JobOutcome;
+use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
+use crate::tools::trace::explain::timeline::moment::iso;
+use crate::tools::trace::name::plain;
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{JobAttempt, printable};
 
 const LINES_MAX: usize = 8;
 

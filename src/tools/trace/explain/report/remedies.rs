@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use super::words::list;
-use crate::conditions::ConditionKind;
-use crate::trace::Name;
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::fault::{Fault, Remedy};
-use crate::trace::explain::diagnosis::lost_steps::LostStep;
-use crate::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
-use crate::trace::explain::timeline::gaps::Loss;
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::Name;
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::fault::{Fault, Remedy};
+use crate::tools::trace::explain::diagnosis::lost_steps::LostStep;
+use crate::tools::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
+use crate::tools::trace::explain::timeline::gaps::Loss;
 
 /// The upper limit of the setting `tolerate_pauses`.
 const TOLERANCE_MAX: Duration = Duration::from_secs(300);

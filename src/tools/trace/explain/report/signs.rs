@@ -2,19 +2,19 @@
 
 use super::jobs::describe_losses;
 use super::words::list;
-use crate::conditions::ConditionKind;
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::fault::{Check, Doubt};
-use crate::trace::explain::diagnosis::lost_steps::LostStep;
-use crate::trace::explain::diagnosis::sign::{Disk, Failures, OwnRecords, Sign, Silence};
-use crate::trace::explain::timeline::codes::{Problem, Reason};
-use crate::trace::explain::timeline::conditions::Reported;
-use crate::trace::explain::timeline::gaps::Loss;
-use crate::trace::explain::timeline::members::Standby;
-use crate::trace::explain::timeline::moment::{Moment, spoken};
-use crate::trace::explain::timeline::runs::End;
-use crate::trace::name::plain;
-use crate::trace::{Name, printable};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::fault::{Check, Doubt};
+use crate::tools::trace::explain::diagnosis::lost_steps::LostStep;
+use crate::tools::trace::explain::diagnosis::sign::{Disk, Failures, OwnRecords, Sign, Silence};
+use crate::tools::trace::explain::timeline::codes::{Problem, Reason};
+use crate::tools::trace::explain::timeline::conditions::Reported;
+use crate::tools::trace::explain::timeline::gaps::Loss;
+use crate::tools::trace::explain::timeline::members::Standby;
+use crate::tools::trace::explain::timeline::moment::{Moment, spoken};
+use crate::tools::trace::explain::timeline::runs::End;
+use crate::tools::trace::name::plain;
+use crate::tools::trace::{Name, printable};
 
 impl Sign {
     // tidy: a table, one arm each

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::stats::Stats;
-use crate::trace::agents::{TaskStats, is_same_currency};
-use crate::trace::explain::timeline::moment::spoken;
-use crate::trace::explain::timeline::spread::Spread;
-use crate::trace::printable;
-use crate::trace::time::duration;
+use crate::tools::trace::agents::{TaskStats, is_same_currency};
+use crate::tools::trace::explain::timeline::moment::spoken;
+use crate::tools::trace::explain::timeline::spread::Spread;
+use crate::tools::trace::printable;
+use crate::tools::trace::time::duration;
 
 /// A service level objective.
 #[derive(Debug, Clone)]

@@ -6,19 +6,21 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::remedies::pause_advice;
-use crate::trace::agents::{Request, TaskStats};
-use crate::trace::explain::diagnosis::pauses;
-use crate::trace::explain::timeline::codes::{Reason, Trigger};
-use crate::trace::explain::timeline::contact::PendingRequests;
-use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::event::Event;
-use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::IncidentKind;
-use crate::trace::explain::timeline::intervals::{AvailabilityBounds, Interval, IntervalKind};
-use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
-use crate::trace::explain::timeline::spread::Spread;
-use crate::trace::explain::timeline::work::{Stretch, Work};
-use crate::trace::{Ballot, Fact, Name};
+use crate::tools::trace::agents::{Request, TaskStats};
+use crate::tools::trace::explain::diagnosis::pauses;
+use crate::tools::trace::explain::timeline::codes::{Reason, Trigger};
+use crate::tools::trace::explain::timeline::contact::PendingRequests;
+use crate::tools::trace::explain::timeline::eras::Era;
+use crate::tools::trace::explain::timeline::event::Event;
+use crate::tools::trace::explain::timeline::history::History;
+use crate::tools::trace::explain::timeline::incident::IncidentKind;
+use crate::tools::trace::explain::timeline::intervals::{
+    AvailabilityBounds, Interval, IntervalKind,
+};
+use crate::tools::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::tools::trace::explain::timeline::spread::Spread;
+use crate::tools::trace::explain::timeline::work::{Stretch, Work};
+use crate::tools::trace::{Ballot, Fact, Name};
 
 /// The statistics of one group.
 #[derive(Debug, Clone)]

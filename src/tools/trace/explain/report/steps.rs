@@ -5,15 +5,15 @@ use std::collections::HashSet;
 
 use super::finding::Finding;
 use super::remedies::{pause_advice, table_advice};
-use crate::conditions::{ConditionKind, Severity};
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::fault::Fault;
-use crate::trace::explain::diagnosis::health::{Health, Status};
-use crate::trace::explain::diagnosis::sign::Sign;
-use crate::trace::explain::diagnosis::surroundings::Surroundings;
-use crate::trace::explain::diagnosis::verdict::Verdict;
-use crate::trace::explain::timeline::lost_runs::LostRuns;
-use crate::trace::sorting::OrderBy;
+use crate::observe::conditions::{ConditionKind, Severity};
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::fault::Fault;
+use crate::tools::trace::explain::diagnosis::health::{Health, Status};
+use crate::tools::trace::explain::diagnosis::sign::Sign;
+use crate::tools::trace::explain::diagnosis::surroundings::Surroundings;
+use crate::tools::trace::explain::diagnosis::verdict::Verdict;
+use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
+use crate::tools::trace::sorting::OrderBy;
 
 const STEPS_MAX: usize = 3;
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::finding::Diagnosis;
-use crate::trace::explain::diagnosis::cause::Cause;
-use crate::trace::explain::diagnosis::episode::OUTAGE_MIN;
-use crate::trace::explain::diagnosis::sign::Sign;
-use crate::trace::explain::diagnosis::stretches::{Blocked, Blocker};
-use crate::trace::explain::diagnosis::verdict::Verdict;
-use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
-use crate::trace::sorting::OrderBy;
+use crate::tools::trace::explain::diagnosis::cause::Cause;
+use crate::tools::trace::explain::diagnosis::episode::OUTAGE_MIN;
+use crate::tools::trace::explain::diagnosis::sign::Sign;
+use crate::tools::trace::explain::diagnosis::stretches::{Blocked, Blocker};
+use crate::tools::trace::explain::diagnosis::verdict::Verdict;
+use crate::tools::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::tools::trace::sorting::OrderBy;
 
 /// The most stretches in the JSON. A series of failures has several for each attempt.
 const JSON_MAX: usize = 1000;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::trace::Name;
+use crate::tools::trace::Name;
 
 /// The state that an AI agent on a member reports about itself, such as its activity and goal.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Parses the codes in journals and spans on which the diagnosis depends.
 
-use crate::conditions::ConditionKind;
-use crate::trace::{Name, SignOfLife};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::{Name, SignOfLife};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
 macro_rules! codes {
@@ -142,7 +142,7 @@ impl SignOfLife {
     }
 }
 
-impl crate::trace::JobAttempt {
+impl crate::tools::trace::JobAttempt {
     pub(crate) fn has_succeeded(&self) -> bool {
         self.outcome == JobOutcome::Succeeded.code()
     }

@@ -6,9 +6,9 @@ use super::event::Event;
 use super::members::Members;
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
-use crate::conditions::{ConditionKind, Severity};
-use crate::trace::fact::ConditionDetails;
-use crate::trace::{Fact, Name};
+use crate::observe::conditions::{ConditionKind, Severity};
+use crate::tools::trace::fact::ConditionDetails;
+use crate::tools::trace::{Fact, Name};
 
 /// One condition of one process. A change of its details begins another.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::codes::{Problem, Reason, Trigger};
 use super::event::Event;
 use super::moment::Moment;
-use crate::trace::{Ballot, Fact, Name};
+use crate::tools::trace::{Ballot, Fact, Name};
 
 impl Fact {
     /// Calls `each` with every peer that this fact reports as not reached or heard, and why.

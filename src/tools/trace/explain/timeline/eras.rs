@@ -10,8 +10,8 @@ use super::moment::Moment;
 use super::process::Process;
 use super::runs::{End, Run, Runs};
 use super::thinned::ThinnedLoop;
-use crate::trace::legacy::{CommandStatus, is_death};
-use crate::trace::{Ballot, Fact, Name, Role};
+use crate::tools::trace::legacy::{CommandStatus, is_death};
+use crate::tools::trace::{Ballot, Fact, Name, Role};
 
 /// One leadership: a term that had a leader.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::moment::Moment;
-use crate::trace::{Fact, Name, Record};
+use crate::tools::trace::{Fact, Name, Record};
 
 /// A record with its time, corrected for clock offsets.
 #[derive(Debug, Clone)]

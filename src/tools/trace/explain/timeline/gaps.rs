@@ -13,9 +13,9 @@ use super::process::SILENCE_MAX;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
-use crate::conditions::ConditionKind::{JobUndeclared, WorkSilent};
-use crate::trace::Name;
-use crate::trace::sorting::OrderBy;
+use crate::observe::conditions::ConditionKind::{JobUndeclared, WorkSilent};
+use crate::tools::trace::Name;
+use crate::tools::trace::sorting::OrderBy;
 
 /// A time without work. A series of failures is one gap, with the runs between them.
 #[derive(Debug, Clone)]

@@ -10,8 +10,8 @@ use super::history::History;
 use super::moment::Moment;
 use super::order::{arrange, correct_times, corrected};
 use super::thinned::cut_ranges;
-use crate::trace::clocks::Stamp;
-use crate::trace::{
+use crate::tools::trace::clocks::Stamp;
+use crate::tools::trace::{
     Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who,
 };
 use window::{Margin, Window};

@@ -19,9 +19,9 @@ use super::moment::Moment;
 use super::process::Process;
 use super::series::PAIR_WITHIN;
 use super::work::{self, Stretch};
-use crate::conditions::ConditionKind;
-use crate::trace::clocks::Stamp;
-use crate::trace::{Clocks, Name, Offsets, Who};
+use crate::observe::conditions::ConditionKind;
+use crate::tools::trace::clocks::Stamp;
+use crate::tools::trace::{Clocks, Name, Offsets, Who};
 
 /// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]

@@ -6,9 +6,9 @@ use super::codes::Trigger;
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
-use crate::conditions::ConditionKind::StorageFailed;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Fact, Name, Role};
+use crate::observe::conditions::ConditionKind::StorageFailed;
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Fact, Name, Role};
 
 /// A leader change or a member fault in a group.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::incident::{Incident, IncidentKind};
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use crate::trace::Fact;
+use crate::tools::trace::Fact;
 
 /// A stretch of time in which a group was led, leaderless or unobserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

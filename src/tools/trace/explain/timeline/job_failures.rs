@@ -14,9 +14,11 @@ use super::members::CLOCK_ERROR;
 use super::moment::Moment;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
-use crate::conditions::ConditionKind::{self, JobFailing, JobGaveUp, JobOverdue, WorkStuck};
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
+use crate::observe::conditions::ConditionKind::{
+    self, JobFailing, JobGaveUp, JobOverdue, WorkStuck,
+};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
 /// The longest delay that is expected before failed work restarts.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);

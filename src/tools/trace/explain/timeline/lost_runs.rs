@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::codes::JobOutcome;
 use super::event::Event;
 use super::moment::Moment;
-use crate::trace::sorting::OrderBy;
-use crate::trace::{Fact, Name};
+use crate::tools::trace::sorting::OrderBy;
+use crate::tools::trace::{Fact, Name};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LostRuns {

@@ -9,7 +9,7 @@ use super::event::Event;
 use super::moment::Moment;
 use super::process::{Process, SILENCE_MAX};
 use super::thinned::ThinnedLoop;
-use crate::trace::{Fact, LogId, Name, Role, SignOfLife};
+use crate::tools::trace::{Fact, LogId, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.
 pub(crate) const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::trace::time::{When, clock, date, length, nanos};
+use crate::tools::trace::time::{When, clock, date, length, nanos};
 
 /// A moment by the wall clock, in nanoseconds since 1970.
 ///

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::event::Event;
 use super::moment::Moment;
-use crate::trace::clocks::Stamp;
-use crate::trace::{Clocks, Fact, Name, Record};
+use crate::tools::trace::clocks::Stamp;
+use crate::tools::trace::{Clocks, Fact, Name, Record};
 
 /// Returns the corrected time of a record, if it has a time.
 pub(super) fn corrected(record: &Record, clocks: &Clocks) -> Option<Moment> {

@@ -7,7 +7,7 @@ use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::intervals::IntervalKind;
 use super::moment::Moment;
-use crate::trace::{Ballot, Fact, Name};
+use crate::tools::trace::{Ballot, Fact, Name};
 
 pub(crate) const VOTES_ON_DISK: &str = "votes on disk";
 pub(crate) const ESTABLISHMENT: &str = "establishment";

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::codes::{JobOutcome, Reason};
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use crate::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
-use crate::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
+use crate::observe::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
+use crate::tools::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
 const SAME_END: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use super::event::Event;
 use super::history::History;
 use super::moment::{Moment, iso};
 use super::runs::End;
-use crate::trace::{Ballot, Fact, Name, Role};
+use crate::tools::trace::{Ballot, Fact, Name, Role};
 
 /// A member's state at a given time, as far as its records show.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use super::event::Event;
 use super::moment::Moment;
-use crate::trace::{Fact, Progress};
+use crate::tools::trace::{Fact, Progress};
 
 /// The omitted part of a loop of failures, elections or restarts in one member's journal.
 #[derive(Debug, Clone, Copy)]

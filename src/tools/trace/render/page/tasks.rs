@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::super::GroupChart;
 use super::super::tasks::time_range;
 use super::{Texts, Viewport};
-use crate::trace::Name;
-use crate::trace::agents::{Act, Ancestors, Kind, Request};
-use crate::trace::time::Band;
+use crate::tools::trace::Name;
+use crate::tools::trace::agents::{Act, Ancestors, Kind, Request};
+use crate::tools::trace::time::Band;
 
 const ACTS_MAX: usize = 200;
 /// Above this many bands, a lane shows the average concurrency in `BUCKETS` buckets.
@@ -216,7 +216,7 @@ impl Lanes<'_> {
 
     /// Converts an act's span links to arrows, if they point into a listed task.
     fn span_links(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
-        let link = |link: &crate::trace::agents::Link| {
+        let link = |link: &crate::tools::trace::agents::Link| {
             let task_index = *self.task_of_span.get(&(link.trace, link.id))?;
             let other = self.group.tasks.listed.get(task_index)?;
             let ancestors = Ancestors::of(&other.acts);

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use super::Affected;
-use crate::event::Role;
-use crate::job_table::{
+use crate::observe::job_table::{
     BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, MOVE_WAIT_MAX, Outcome, Reason, VICTIM_WAIT_MAX,
     WallTime,
 };
-use crate::observer::{JobSummary, RunningWork};
-use crate::types::{Term, Time};
+use crate::observe::observer::{JobSummary, RunningWork};
+use crate::raft::event::Role;
+use crate::raft::types::{Term, Time};
 
 /// The bounds of the *grace*: the time by which a run may be late before it is overdue.
 const GRACE_MIN: Duration = Duration::from_secs(10);

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{Outcome, Session};
-use crate::event::Change;
-use crate::quorum::quorum;
-use crate::sim::stack::actions::{Action, Deployment};
-use crate::types::{ClusterHash, GroupId};
+use crate::raft::event::Change;
+use crate::raft::quorum::quorum;
+use crate::raft::types::{ClusterHash, GroupId};
+use crate::tools::sim::stack::actions::{Action, Deployment};
 
 /// The maximum size of a cluster that is configured by lists, except during a replacement.
 const MEMBERS_MAX: usize = 5;

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::trace::clocks::Stamp;
-use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::{Clocks, Record, Who};
+use crate::tools::trace::clocks::Stamp;
+use crate::tools::trace::explain::timeline::moment::Moment;
+use crate::tools::trace::{Clocks, Record, Who};
 
 /// The most records in the margin: more than a day's of three idle members.
 const MARGIN_RECORDS_MAX: usize = 80_000;
