@@ -63,6 +63,25 @@ fn the_transport_in_the_manual_is_the_tested_example() {
 }
 
 #[test]
+fn the_readme_shows_the_required_methods_of_the_transport() {
+    let without_spaces = |text: &str| text.replace(char::is_whitespace, "").replace(",)", ")");
+    let source = include_str!("../../src/net/transport.rs");
+    let (_, rest) = source.split_once("pub trait Transport").expect("the trait");
+    let (methods, _) = rest.split_once("\n}\n").expect("its end");
+
+    // A required method ends in a semicolon, where the others have a body.
+    let signatures = methods.split("    fn ").skip(1).filter_map(|method| {
+        let end = method.find([';', '{'])?;
+        method[end..].starts_with(';').then(|| without_spaces(&method[..end]))
+    });
+    let required = signatures.map(|it| it.replace("implFuture<Output=", "").replace(">+Send", ""));
+    let required: Vec<String> = required.map(|it| it.replace("->()", "")).collect();
+
+    let shown = README.lines().filter_map(|line| line.strip_prefix("async fn ")?.strip_suffix(';'));
+    assert_eq!(Vec::from_iter(shown.map(without_spaces)), required);
+}
+
+#[test]
 fn every_default_feature_is_listed_as_one() {
     let features = MANIFEST
         .split("[features]")

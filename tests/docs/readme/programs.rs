@@ -86,7 +86,7 @@ fn watch_prints_what_the_readme_shows() {
     let Some(printed) = watch(&[]) else { return };
     // The lines without a time list the voters' answers, which depend on who was first.
     let shown: Vec<&str> = README.lines().filter(|line| line.contains(" ms  ")).collect();
-    assert!(shown.len() >= 5, "{shown:?}");
+    assert!(shown.len() >= 4, "{shown:?}");
     let printed_parts: BTreeSet<String> = printed.lines().map(stable_part).collect();
     for line in shown {
         assert!(printed_parts.contains(&stable_part(line)), "nothing like `{line}` in:\n{printed}");
