@@ -438,7 +438,7 @@ print(json.dumps([statements, [str(claim.group_key("planner", it)) for it in sys
   assert.deepEqual({ ...templates }, python);
 
   for (const name of ["prepare", "open", "blocker"]) {
-    const original = readFileSync(`${ROOT}src/elector/fence/postgres/${name}.sql`, "utf8");
+    const original = readFileSync(`${ROOT}src/member/elector/fence/postgres/${name}.sql`, "utf8");
     assert.equal(templates[name.toUpperCase()], original.replace(/^ *--.*\n/gm, "").trim());
   }
 });
