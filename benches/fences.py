@@ -52,7 +52,8 @@ async def converse(new_saver: Callable[[], AsyncPostgresSaver]) -> float:
 
 
 async def measure_round(pool: Any, token: int) -> tuple[float, float]:
-    lead = Leadership(Lease({"fence": token, "cluster": "bench", "group": "main"}))
+    grant = {"fence": token, "cluster": "bench", "group": "main", "bootstrap": "0123456789abcdef"}
+    lead = Leadership(Lease(grant))
     plain = await converse(lambda: AsyncPostgresSaver(pool))
     return plain, await converse(lambda: AsyncFencedPostgresSaver(pool, "chat", lead))
 

@@ -6,7 +6,8 @@ use hustings::agent::{Retry, Task};
 use hustings::elector::FenceRefusal;
 use hustings::jobs::{Job, Jobs};
 use hustings::testing::TestCluster;
-use hustings::{Elector, FenceError, FencedResource, Leadership};
+use hustings::transport::memory::MemoryNetwork;
+use hustings::{BoxError, Elector, FenceError, FencedResource, Leadership, NodeId};
 use rusqlite::{Connection, OptionalExtension};
 use tokio::sync::mpsc;
 
@@ -62,6 +63,75 @@ async fn a_refusal_has_its_reason_and_costs_a_step_no_retry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn dropped_tables_are_not_created_again_by_the_same_attempt() {
+    for table in ["raft_fence", "raft_fence_group"] {
+        let (_elector, lead) = lead_alone().await;
+        let folder = tempfile::tempdir().unwrap();
+        let [db, other] =
+            ["a.db", "b.db"].map(|name| with_orders(Connection::open(folder.path().join(name))));
+
+        // A creation that was rolled back is no loss.
+        let transaction = db.unchecked_transaction().unwrap();
+        drop(ORDERS.fence_blocking(&lead, transaction, |db, sql| fetch(db, &sql)).unwrap());
+        write(&db, &lead).unwrap();
+
+        db.execute(&format!("DROP TABLE {table}"), ()).unwrap();
+        assert_eq!(refusal(write(&db, &lead)), FenceRefusal::TablesMissing);
+        assert_eq!(count_orders(&db), 1);
+
+        write(&other, &lead).unwrap();
+        let (_successor, next) = lead_alone().await;
+        write(&db, &next).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn two_clusters_do_not_write_with_one_token() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = async |name: &str| {
+        let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
+        let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
+        builder.transport(transport).data_dir(folder.path().join(name)).start().await.unwrap()
+    };
+    let (blue, green) = (start("blue").await, start("green").await);
+    let (first, second) = (blue.campaign().await.unwrap(), green.campaign().await.unwrap());
+    assert_eq!(first.fence(), second.fence());
+
+    let db = database();
+    write(&db, &first).unwrap();
+    assert_eq!(refusal(write(&db, &second)), FenceRefusal::OtherCluster);
+    write(&db, &first).unwrap();
+
+    second.resign();
+    drop(second);
+    write(&db, &green.campaign().await.unwrap()).unwrap();
+    assert_eq!(refusal(write(&db, &first)), FenceRefusal::Outdated);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_times_out_names_the_session_that_its_fence_has_seen() {
+    const FACTS: &str = r#"{"is_first_fence": true, "has_row_locks": false, "has_tables": true,
+        "database": "shop", "schema": "public", "server_started": 1, "now": 2}"#;
+    let answer = |(): &mut (), sql: String| {
+        let is_search = sql.contains("may block writes");
+        Ok::<_, BoxError>(Some(if is_search { "\"orders\"\tsession 77" } else { FACTS }.to_owned()))
+    };
+    let job = Job::scheduled("order", "10s", move |lead, _| async move {
+        FencedResource::postgres("orders").fence_blocking(&lead, (), answer)?;
+        std::future::pending().await
+    });
+    let jobs = Jobs::new([job.timeout(Duration::from_secs(1))]).unwrap();
+    let elector = crate::support::virtual_time::single(|builder| builder).await;
+    let member = elector.clone();
+    tokio::spawn(async move { member.while_leader(move |lead| jobs.run(lead)).await });
+
+    tokio::time::sleep(Duration::from_secs(30)).await;
+
+    let status = serde_json::to_string(&elector.status().await).unwrap();
+    assert!(status.contains("session 77"), "{status}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wrong_call_names_its_remedy() {
     let (_elector, lead) = lead_alone().await;
     let db = database();
@@ -83,7 +153,11 @@ async fn lead_alone() -> (Elector, Leadership) {
 }
 
 fn database() -> Connection {
-    let db = Connection::open_in_memory().unwrap();
+    with_orders(Connection::open_in_memory())
+}
+
+fn with_orders(db: rusqlite::Result<Connection>) -> Connection {
+    let db = db.unwrap();
     db.execute("CREATE TABLE orders (number)", ()).unwrap();
     db
 }
@@ -94,6 +168,13 @@ fn write(db: &Connection, lead: &Leadership) -> Result<(), FenceError> {
     transaction.execute("INSERT INTO orders VALUES (1)", ()).unwrap();
     ORDERS.fence_blocking(lead, transaction, |db, sql| fetch(db, &sql))?.commit().unwrap();
     Ok(())
+}
+
+fn refusal(result: Result<(), FenceError>) -> FenceRefusal {
+    match result {
+        Err(FenceError::Refused { reason, .. }) => reason,
+        other => panic!("no refusal: {other:?}"),
+    }
 }
 
 fn fetch(db: &Connection, sql: &str) -> rusqlite::Result<Option<String>> {

@@ -2,6 +2,7 @@
 
 import type { Link } from "./connection.js";
 import { describe, isCausedByAbort, logFailure } from "./errors.js";
+import { nameBlocker } from "./fence/limits.js";
 import type { Job } from "./job.js";
 import { leadershipOf } from "./leadership.js";
 import type { Attempt, Lease } from "./lease.js";
@@ -24,6 +25,8 @@ export function runAttempts(jobs: Job[], connection: Link, lease: Lease): Promis
 
     async function runAndReport(attempt: Attempt): Promise<void> {
       const ending = await run(jobs, attempt);
+      if (ending.error === undefined && !attempt.signal.aborted) lease.succeededJobs.add(attempt.start.job);
+      else lease.succeededJobs.delete(attempt.start.job);
 
       // Whatever the job has left running must find its leadership invalid before a retry starts.
       attempt.lose("its work has returned");
@@ -49,6 +52,7 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
     await warningIfOverdue(attempt, () => traced(attempt, () => job.work(lead)));
   } catch (error) {
     if (isCausedByAbort(error, attempt.signal)) return { id, interrupted: true };
+    nameBlocker(error, attempt.blockers);
     logFailure(attempt.description, error);
     return { id, error: describe(error) };
   }

@@ -151,6 +151,8 @@ export class Connection {
       if (this.#mustSendStop) news.stop = true;
       const sleep = lease.takeSleep();
       if (sleep) news.sleep = sleep;
+      const blocker = lease.takeBlocker();
+      if (blocker) news.blocker = blocker;
 
       this.#mustSendStop = false;
       this.#send(protocol.renewLine(news, this.#endings));

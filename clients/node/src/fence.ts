@@ -39,6 +39,9 @@ export interface FenceOptions {
  *
  * Call it before the work's first read, outside any transaction. Until then a former leader can
  * still write, and so complete a job that you have just read as open.
+ *
+ * Afterwards this attempt's transactions never create the tables in this database. If a migration
+ * drops them, those transactions are refused.
  */
 export async function enter(
   db: Pool | Client,
@@ -70,6 +73,9 @@ export async function enter(
  *
  * It commits when `body` resolves, and rolls back when it rejects. If the client is already in a
  * transaction, it joins that, and the fence holds until you commit.
+ *
+ * Inside another block of the same resource, pass that block's client to join it. A call on the pool
+ * waits for the block, and commits by itself. It joins, with a warning, only if the block stays idle.
  *
  * After `FENCE_REFUSED`, nothing of the transaction commits, and the work must end. A job's attempt
  * that was cancelled or has ended is refused too, also after `body`.

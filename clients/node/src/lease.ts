@@ -16,6 +16,8 @@ export interface Grant {
   cluster: string;
   group: string;
   node: string;
+  /** The hash of the cluster's bootstrap, unless the member is volatile or older than 0.1.4. */
+  bootstrap?: string | undefined;
   traceparent: string | undefined;
   drainLimit: number;
   workTimeout: number | undefined;
@@ -31,6 +33,13 @@ export interface Start {
   attempt: number;
   traceparent: string | undefined;
   workTimeout: number | undefined;
+}
+
+/** A database session with old row locks, which the fence has seen. */
+export interface Blocker {
+  /** The quoted name of a table or an index, as in the context of an error. */
+  table: string;
+  description: string;
 }
 
 /** Why work was cancelled, as its spans report it. */
@@ -72,6 +81,8 @@ export class Lease {
   hasJobs = false;
   /** The attempts that the member has ordered, until they have ended. */
   readonly attempts = new Map<number, Attempt>();
+  /** The jobs whose last attempt in this leadership has succeeded. */
+  readonly succeededJobs = new Set<string>();
   /** No more orders will come. */
   isDone = false;
   onOrders: (() => void) | undefined;
@@ -139,6 +150,18 @@ export class Lease {
     return undefined;
   }
 
+  /** Returns the likeliest blocker of one attempt, unless the member knows it. */
+  takeBlocker(): { id: number; text: string } | undefined {
+    for (const attempt of this.attempts.values()) {
+      const [blocker] = attempt.blockers;
+      if (blocker && !attempt.isBlockerReported && this.grant.features.includes("blocker")) {
+        attempt.isBlockerReported = true;
+        return { id: attempt.start.id, text: blocker.description };
+      }
+    }
+    return undefined;
+  }
+
   leave(): void {
     this.isLeaving = true;
     this.#expectDrainLimit(this.grant.drainLimit);
@@ -202,6 +225,9 @@ export class Lease {
 /** The lease of one attempt of a job. It ends with the attempt, or with the parent's lease. */
 export class Attempt extends Lease {
   hasStarted = false;
+  readonly followsSuccess: boolean;
+  blockers: Blocker[] = [];
+  isBlockerReported = false;
 
   constructor(
     readonly parent: Lease,
@@ -209,6 +235,7 @@ export class Attempt extends Lease {
   ) {
     super({ ...parent.grant, workTimeout: start.workTimeout }, parent.testClock);
     this.isStopping = start.due === undefined && parent.isStopping;
+    this.followsSuccess = parent.succeededJobs.has(start.job);
   }
 
   override get description(): string {

@@ -27,6 +27,7 @@ export interface News {
   progress?: true;
   alive?: number[];
   sleep?: { ms: number; id?: number };
+  blocker?: { id: number; text: string };
   stop?: true;
 }
 
@@ -73,6 +74,7 @@ export function grantOf(answer: Answer): Grant {
     cluster: text(answer, "cluster"),
     group: text(answer, "group"),
     node: text(answer, "node"),
+    bootstrap: typeof answer.bootstrap === "string" ? answer.bootstrap : undefined,
     traceparent: typeof answer.traceparent === "string" ? answer.traceparent : undefined,
     // A limit may be longer than a safe integer, and need not be exact.
     drainLimit: Number(answer.drain_limit_ms),

@@ -20,7 +20,7 @@ import knex from "knex";
 import pg from "pg";
 
 import { describe, logFailure } from "../dist/errors.js";
-import { groupKey } from "../dist/fence/claim.js";
+import { groupKey } from "../dist/fence/identity.js";
 import templates from "../dist/fence/postgres.js";
 import { leadershipOf } from "../dist/leadership.js";
 import { Attempt, Lease } from "../dist/lease.js";
@@ -271,18 +271,12 @@ test("mistakes get an error that names the remedy", async (t) => {
   await assert.rejects(transaction(pool, "orders", addAndFail), /fourth argument/);
 });
 
-test("a nested block on a pool joins only a block of its own resource", async (t) => {
+test("a nested block of another resource commits alone", async (t) => {
   const { pool, committed } = await database(t);
-  const nest = (resource) =>
-    fenced(pool, leader(1), async (client) => {
-      await transaction(pool, resource, leader(1), (inner) => add(inner, 1));
-      await addAndFail(client);
-    });
 
-  await assert.rejects(nest("orders"), RangeError);
-  assert.deepEqual(await committed(), []);
+  const outer = fenced(pool, leader(1), (client) => writeOther(pool).then(() => addAndFail(client)));
 
-  await assert.rejects(nest("other"), RangeError);
+  await assert.rejects(outer, RangeError);
   assert.deepEqual(await committed(), [1]);
 });
 
@@ -369,7 +363,7 @@ test("a failed nested block fails the outer one if it has undone that one's writ
   async function outer(client) {
     let inside;
     const written = new Promise((resolve) => (inside = resolve)).then(() => add(client, 1));
-    const nested = fenced(pool, leader(1), (inner) => {
+    const nested = fenced(client, leader(1), (inner) => {
       inside();
       return written.then(() => addAndFail(inner));
     });
@@ -396,12 +390,12 @@ test("enter tries again after a pool has lost its connection", async (t) => {
 test("the documented calls of Drizzle and Knex write in the fenced transaction", async (t) => {
   const { pool, committed } = await database(t);
   const { withDrizzle, withKnex } = await documented(1);
-  async function writeBoth() {
-    await withDrizzle(pool, leader(1), ORDERS);
-    await withKnex(pool, leader(1), knex({ client: "pg" }));
+  async function writeBoth(db = pool) {
+    await withDrizzle(db, leader(1), ORDERS);
+    await withKnex(db, leader(1), knex({ client: "pg" }));
   }
 
-  await assert.rejects(fenced(pool, leader(1), (db) => writeBoth().then(() => addAndFail(db))), RangeError);
+  await assert.rejects(fenced(pool, leader(1), (db) => writeBoth(db).then(() => addAndFail(db))), RangeError);
   await writeBoth();
 
   assert.deepEqual(await committed(), [1, 2]);
@@ -428,9 +422,9 @@ test("an ORM's error is reported with its cause and its limit, and without its v
 test("Node, Python and Rust agree on statements and group keys", () => {
   const groups = ["main", "search", "a", "b", "größe"];
   const script = `import json, sys
-from hustings._fence import claim, postgres
+from hustings._fence import identity, postgres
 statements = {name: text for name, text in vars(postgres).items() if name.isupper()}
-print(json.dumps([statements, [str(claim.group_key("planner", it)) for it in sys.argv[1:]]]))`;
+print(json.dumps([statements, [str(identity.group_key("planner", it)) for it in sys.argv[1:]]]))`;
   const cwd = `${ROOT}clients/python/src`;
   const printed = execFileSync("python3", ["-B", "-c", script, ...groups], { cwd });
   const [python, keys] = JSON.parse(printed);

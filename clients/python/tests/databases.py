@@ -34,8 +34,9 @@ if os.environ.get("FENCE_DRIVERS") == "all":
 
 # A leadership remembers that it has entered.
 @functools.cache
-def leader(token, group="main"):
-    return hustings.Leadership(Lease({"fence": token, "cluster": "planner", "group": group}))
+def leader(token, group="main", bootstrap=None):
+    grant = {"fence": token, "cluster": "planner", "group": group, "bootstrap": bootstrap}
+    return hustings.Leadership(Lease(grant))
 
 
 def in_loop(test):

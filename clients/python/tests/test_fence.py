@@ -49,10 +49,48 @@ async def test_only_the_newest_leader_of_the_group_writes(store, db):
     assert store.committed("SELECT group_key FROM raft_fence_group") == [GROUP_KEY]
 
 
+@each_driver
+async def test_only_enter_creates_tables_that_were_dropped(store, db):
+    store.run("DROP TABLE raft_fence")
+
+    with pytest.raises(Exception, match="missing.*migrations"):
+        await db.write(leader(1))
+    assert store.committed() == []
+
+    await db.enter(leader(2))
+    await db.write(leader(2))
+    assert store.committed() == [2]
+
+
+@each_driver
+async def test_two_clusters_do_not_write_with_one_token(store, db):
+    blue, green = (leader(2, bootstrap=16 * digit) for digit in "ab")
+    await db.enter(blue)
+
+    with pytest.raises(fence.FenceRefused, match="cluster of the same name"):
+        await db.write(green)
+
+    for lead in (blue, leader(2), leader(3, bootstrap=16 * "b")):
+        await db.write(lead)
+    assert store.committed() == [2, 2, 3]
+
+
+@each_postgres_driver
+async def test_a_block_commits_under_another_search_path(store, db):
+    for shared in (False, True):
+        async with db.fenced(leader(1), shared=shared):
+            await db.run("INSERT INTO orders VALUES (1)")
+            await db.run("SET LOCAL search_path = ''")
+
+    assert store.committed() == [1, 1]
+
+
 @pytest.mark.parametrize("driver", ["sqlite3", "psycopg"])
 def test_the_tables_of_a_release_keep_their_token_and_group(driver, request):
     store = Store(driver, request)
-    for statement in (ROOT / "tests/storage/formats/fence-tables/tables.sql").read_text().split(";"):
+    for statement in (
+        (ROOT / "tests/storage/formats/fence-tables/tables.sql").read_text().split(";")
+    ):
         if "raft_fence" in statement:
             store.run(statement)
 

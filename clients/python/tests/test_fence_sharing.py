@@ -40,8 +40,9 @@ async def test_a_shared_transaction_cannot_become_exclusive(store, db):
 
 
 @each_postgres_driver
-async def test_a_shared_block_enters_a_database_that_lacks_the_tables(store, db):
+async def test_a_first_block_without_enter_creates_the_tables(store, db):
     store.run("DROP TABLE raft_fence, raft_fence_group")
+    leader.cache_clear()
 
     async with db.fenced(leader(1), shared=True):
         await db.add(1)

@@ -259,9 +259,7 @@ fn refused<A: From<String>>(error: OutdatedFence) -> Response<A> {
             response
         }
         FenceRefusal::Busy => unavailable(text),
-        FenceRefusal::Implausible | FenceRefusal::WrongGroup => {
-            text_response(StatusCode::BAD_REQUEST, text)
-        }
+        _ => text_response(StatusCode::BAD_REQUEST, text),
     }
 }
 

@@ -112,6 +112,14 @@ impl Attempt {
         self.due.map(|due| due.to_string())
     }
 
+    /// Records a client's description of a database session that may block the attempt. Its
+    /// failure then names that session, if it times out.
+    pub fn record_blocker(&self, description: &str) {
+        // The table, which stands before the tab, is not known.
+        let session = &self.lead.session;
+        session.fences.record_blockers(session.lease.now(), format!("\t{description}"));
+    }
+
     /// Reports that the code has ended. Dropping the attempt reports [`Ending::Interrupted`].
     pub fn end(mut self, ending: Ending) {
         self.ending = ending;
@@ -365,7 +373,12 @@ impl Running {
             None => "it was cancelled".to_owned(),
         };
         let stuck = if self.stuck_since().is_some() { ", and cannot be stopped" } else { "" };
-        WorkFailure::of_error(cause + stuck)
+        match self.session.fences.likeliest_blocker() {
+            Some(blocker) => {
+                WorkFailure::of_error(format!("{cause}{stuck}. Seen at the fence: {blocker}"))
+            }
+            None => WorkFailure::of_error(cause + stuck),
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! `guard`, whose drop tells the driver that the work has ended. A `session` is one run of the
 //! work. `takeover` and `open_spans` serve telemetry.
 
+pub(super) mod fenced_databases;
 pub(super) mod fences;
 pub(super) mod guard;
 pub(super) mod lease_cell;

@@ -1,5 +1,6 @@
 //! The fencing token, and the limits shared by every resource that checks one.
 
+mod bootstrap;
 mod error;
 mod postgres;
 mod resource;

@@ -6,6 +6,7 @@ from writer import DRIVERS, Writer
 
 RESET = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app';
 ALTER ROLE app RESET ALL;
+DROP SCHEMA IF EXISTS tenant CASCADE;
 DROP TABLE IF EXISTS writes, counter, raft_fence, raft_fence_group;
 SET ROLE app;
 CREATE TABLE writes (token int, attempt int);
@@ -15,6 +16,7 @@ CREATE TABLE counter AS SELECT 0 AS number"""
 @pytest.fixture(scope="session")
 def server():
     with start_database() as database:
+        database.query("CREATE ROLE guest; GRANT guest TO app", "admin")
         yield database
 
 
@@ -35,10 +37,10 @@ def start(request, db):
     writers = []
     with contextlib.ExitStack() as stack:
 
-        def start(driver, token):
+        def start(driver, token, **cluster):
             if request.param == POOLED and not writers:
                 stack.enter_context(db.pooler())
-            writers.append(Writer(driver, db.url(request.param), token))
+            writers.append(Writer(driver, db.url(request.param), token, **cluster))
             stack.callback(writers[-1].close)
             return writers[-1]
 

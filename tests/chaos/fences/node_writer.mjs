@@ -10,8 +10,8 @@ const { leadershipOf } = require("./dist/leadership.js");
 const { Attempt, Lease } = require("./dist/lease.js");
 const { Client } = require("pg");
 
-const [url, token] = process.argv.slice(3);
-const lease = new Lease({ fence: Number(token), cluster: "planner", group: "main" });
+const [url, token, bootstrap] = process.argv.slice(3);
+const lease = new Lease({ fence: Number(token), cluster: "planner", group: "main", bootstrap });
 const attempts = [];
 let go;
 const going = new Promise((resolve) => (go = resolve));
@@ -41,12 +41,13 @@ async function use(db, request) {
 }
 
 async function serve(request) {
-  const db = new Client(url).on("error", () => undefined);
+  const db = new Client(request.url ?? url).on("error", () => undefined);
   await db.connect();
   try {
     await use(db, request);
     answer(request, "done");
   } catch (error) {
+    console.error(error.message);
     answer(request, error.code === "FENCE_REFUSED" ? "refused" : String(error));
   }
   await db.end();

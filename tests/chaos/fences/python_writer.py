@@ -4,14 +4,16 @@ import asyncio
 import contextlib
 import importlib
 import json
+import logging
 import sys
 
 from hustings import Leadership, fence
 from hustings._leadership import Attempt, Lease
 
-DRIVER, URL, TOKEN = sys.argv[1:]
+DRIVER, URL, TOKEN, BOOTSTRAP = sys.argv[1:]
+logging.basicConfig(level=logging.INFO)
 library = importlib.import_module("asyncpg" if DRIVER == "asyncpg" else "psycopg")
-lease = Lease({"fence": int(TOKEN), "cluster": "planner", "group": "main"})
+lease = Lease({"fence": int(TOKEN), "cluster": "planner", "group": "main", "bootstrap": BOOTSTRAP})
 attempts = []
 going = asyncio.Event()
 
@@ -20,10 +22,10 @@ def answer(request, state):
     print(json.dumps([request["id"], state]), flush=True)
 
 
-async def connect():
+async def connect(url):
     if DRIVER == "asyncpg":
-        return await library.connect(URL, statement_cache_size=0)
-    return await library.AsyncConnection.connect(URL, autocommit=True, prepare_threshold=None)
+        return await library.connect(url, statement_cache_size=0)
+    return await library.AsyncConnection.connect(url, autocommit=True, prepare_threshold=None)
 
 
 async def run_step(db, step):
@@ -58,12 +60,15 @@ async def use(db, request):
 
 
 async def serve(request):
-    db = await connect()
+    db = await connect(request.get("url", URL))
     try:
         await use(db, request)
         answer(request, "done")
+    except fence.FenceRefused as error:
+        print(error, file=sys.stderr, flush=True)
+        answer(request, "refused")
     except Exception as error:  # noqa: BLE001 - the test judges it
-        answer(request, "refused" if isinstance(error, fence.FenceRefused) else repr(error))
+        answer(request, repr(error))
     with contextlib.suppress(Exception):
         await db.close()
 

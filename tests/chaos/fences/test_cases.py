@@ -213,7 +213,7 @@ def test_row_locks_before_the_fence_are_warned_of(start, driver):
         assert writer.log().count("already holds row locks") == warnings
 
 
-def test_a_shared_transaction_adds_at_most_two_round_trips(db, driver):
+def test_a_transaction_adds_few_round_trips(db, driver):
     def count(**options):
         before = proxy.round_trips
         assert writer.write(**options).result() == "done"
@@ -224,7 +224,9 @@ def test_a_shared_transaction_adds_at_most_two_round_trips(db, driver):
         contextlib.closing(Writer(driver, db.url(PROXIED), 1)) as writer,
     ):
         entered(writer)
-        assert count(shared=True) - count(resource=None) in (1, 2)
+        unfenced = count(resource=None)
+        assert count(shared=True) - unfenced in (1, 2)
+        assert count(shared=False) - unfenced in (2, 3, 4)
 
 
 def test_the_manual_shows_the_rust_functions_that_run_here():

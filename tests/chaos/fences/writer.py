@@ -1,7 +1,8 @@
 """Drives a process that writes under one token, in any language.
 
-The process gets its driver, a URL and its token as arguments, and one JSON request on each line of
-its input. It serves them concurrently, each on a new connection, and prints `[id, state]`.
+The process gets its driver, a URL, its token and the hash of its cluster's bootstrap as arguments.
+The hash is empty for a volatile member, and Rust draws its own. Each line of its input is a JSON
+request. It serves them concurrently, each on a new connection, and prints `[id, state]`.
 
 | op | meaning | states |
 |---|---|---|
@@ -10,6 +11,7 @@ its input. It serves them concurrently, each on a new connection, and prints `[i
 | `retry` | Ends the newest attempt, and begins the next. The first is 0. | `done` |
 | `go` | Ends every step `hold`. | `done` |
 
+A request may name another `url`. The text of a refusal goes to the log.
 A step is SQL, a sleep in seconds, or `hold`. With asyncpg, `stall` leaves an exchange unfinished.
 With `fails_attempt`, Rust returns the error from its work, and prints what the member has recorded.
 """
@@ -52,18 +54,25 @@ class Call:
 
 
 class Writer:
-    def __init__(self, driver: str, url: str, token: int) -> None:
+    """Each is a cluster of its own, unless it is given another's `bootstrap`."""
+
+    def __init__(
+        self, driver: str, url: str, token: int, is_volatile: bool = False, bootstrap: str = ""
+    ) -> None:
         self.driver = driver
         self.token = token
         self.attempt = -1
         self._ids = itertools.count()
         self._calls: dict[int, Call] = {}
         self._log = tempfile.TemporaryFile("a+")  # noqa: SIM115 - `close` closes it
+        self._folder = tempfile.TemporaryDirectory()
+        bootstrap = "" if is_volatile else bootstrap or os.urandom(8).hex()
 
         is_released = driver in RELEASES
         root = Path(os.environ["RELEASED_CHECKOUTS"], driver) if is_released else HERE.parents[2]
         self._process: Any = subprocess.Popen(
-            [*_program(driver), driver, url, str(token)],
+            [*_program(driver), driver, url, str(token), bootstrap],
+            cwd=self._folder.name,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._log,
@@ -103,6 +112,7 @@ class Writer:
         self._process.wait()
         print(self.log())
         self._log.close()
+        self._folder.cleanup()
 
     def _send(self, op: str, **fields: object) -> Call:
         number = next(self._ids)

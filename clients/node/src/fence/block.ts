@@ -1,6 +1,6 @@
 // The course of a fenced block: who commits it, what is retried, and what a failure undoes.
 
-import { type Claim, WAITS } from "./claim.js";
+import { type Claim, FirstUse, WAITS } from "./claim.js";
 import { codeOf } from "./limits.js";
 import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
@@ -33,7 +33,7 @@ export async function transaction<T>(session: Session, claim: Claim, body: Body<
     // A shared block's last statement notices a lost fence without a savepoint.
     const hasMark = !claim.isShared;
     if (hasMark) await session.run(sql.MARK);
-    const result = await session.lend(body);
+    const result = await session.lend(body, claim.idleMax);
     await verify(session, claim, hasMark);
     return result;
   });
@@ -62,7 +62,8 @@ async function retrying(session: Session, claim: Claim, open: (isEarly: boolean)
       return;
     } catch (error) {
       if (!isEarly) triesLeft -= 1;
-      if (triesLeft === 0 || !CONFLICTS.includes(codeOf(error))) throw error;
+      const isConflict = triesLeft > 0 && CONFLICTS.includes(codeOf(error));
+      if (!isConflict && !(error instanceof FirstUse)) throw error;
       await session.rollBack();
     }
   }
@@ -80,7 +81,7 @@ async function join<T>(session: Session, claim: Claim, body: Body<T>): Promise<T
   await session.run(sql.MARK);
   let result: T;
   try {
-    result = await session.lend(body);
+    result = await session.lend(body, claim.idleMax);
   } catch (error) {
     if (codeOf(error) !== "FENCE_REFUSED" && (await undo(session, claim))) throw error;
     return fail(error);

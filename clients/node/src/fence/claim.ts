@@ -2,34 +2,39 @@
 
 import { inspect } from "../builtins.js";
 import { HustingsError } from "../errors.js";
-import { type Leadership, leases } from "../leadership.js";
-import type { Attempt, Lease } from "../lease.js";
+import type { Leadership } from "../leadership.js";
+import type { Attempt, Blocker, Lease } from "../lease.js";
 import { entriesOf } from "./entries.js";
+import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
 import * as postgres from "./postgres.js";
 import { brokenError, type Session } from "./session.js";
+import { type Facts, logCreation } from "./tables.js";
 
 /** A transaction waits for the resource this many times as long as a statement may take. */
 export const WAITS = 3;
 const WAIT_MAX_DEFAULT = 2000;
 const TOLERANCE_DEFAULT = 2000;
 const OUTDATED = "a newer leader has written, or the token is implausible. If this cluster is new, reset the table raft_fence";
+const NO_TABLES =
+  "the table raft_fence or raft_fence_group is missing, although this attempt has entered this " +
+  "database. Keep migrations away from both, and on the search path";
 const REFUSALS: Record<string, string | undefined> = {
   outdated: OUTDATED,
   implausible: OUTDATED,
   wrong_group:
     "it belongs to another cluster or group. Use another resource name, or after a " +
     "renaming delete its row in the table raft_fence_group",
+  other_cluster:
+    "another cluster of the same name has written with the same token, as in a blue/green " +
+    "deploy. Stop one of the two clusters",
+  no_tables: NO_TABLES,
 };
 
 /** The jobs that have been warned of their row locks. Undefined stands for plain work. */
 const warnedOfRowLocks = new Set<string | undefined>();
 
-interface Identity {
-  token: string;
-  /** The keys to accept. A new resource is bound to the first. */
-  groupKeys: string[];
-  lease?: Lease;
-}
+/** The tables are missing. In a new transaction, the claim decides whether to create them. */
+export class FirstUse extends Error {}
 
 export class Claim {
   readonly isShared: boolean;
@@ -39,6 +44,9 @@ export class Claim {
   readonly #grace: number;
   readonly #identity: Identity;
   readonly #attempt: Attempt | undefined;
+  /** An `enter` that runs beside this call may create the tables after this call has missed them. */
+  readonly #earlierEntries: number;
+  #missesTables = false;
 
   constructor(
     readonly resource: string,
@@ -59,6 +67,7 @@ export class Claim {
     // The lease may come from another copy of this package, with classes of its own.
     const { lease } = this.#identity;
     this.#attempt = lease && "parent" in lease ? (lease as Attempt) : undefined;
+    this.#earlierEntries = entriesOf(lease).databases.length;
 
     this.hasDefaultLimits = options.waitMax === undefined;
     const pause = this.hasDefaultLimits ? toleratedPause(this.#attempt?.parent ?? lease) : 0;
@@ -69,46 +78,56 @@ export class Claim {
 
   /** Commits an empty fenced transaction. It is one query, so no pause can leave it idle. */
   async enter(session: Session): Promise<void> {
-    const isFirst = !entriesOf(this.#identity.lease).hasEntered(this.resource);
-    await this.#open(session, [this.#fill(postgres.PREPARE)]);
+    const entries = entriesOf(this.#identity.lease);
+    const isFirst = !entries.hasEntered(this.resource);
+    const facts = await this.#open(session, [this.#fill(postgres.PREPARE)], { mayCreate: true });
 
-    // A statement outside a block can wait without a limit, and so without an error to explain.
-    const mayFollowHang = this.#attempt?.start.attempt !== 1;
-    const blocker = isFirst && mayFollowHang ? await this.findBlocker(session) : undefined;
-    if (blocker !== undefined) console.warn(`hustings: ${blocker}`);
+    if (facts !== undefined) {
+      const isRepeated = this.#enteredSchemas(facts).includes(facts.schema);
+      if (!facts.has_tables) logCreation(this.resource, { isExpected: !isRepeated });
+      entries.databases.record(facts);
+    }
+    if (isFirst) await this.#reportBlockers(session);
   }
 
   /** With `rewrites`, it fails with 40001 if its snapshot misses a block that it has waited for. */
-  begin(session: Session, rewrites: boolean): Promise<void> {
-    return this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], rewrites);
+  async begin(session: Session, rewrites: boolean): Promise<void> {
+    if (this.#missesTables) {
+      await session.run("BEGIN");
+      await this.join(session, rewrites);
+    } else {
+      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites });
+    }
   }
 
-  async join(session: Session): Promise<void> {
-    if ((await session.fetch(this.#fill(postgres.PREPARE))) === "true") this.#warnOfRowLocks();
-    await this.#open(session, []);
+  async join(session: Session, rewrites = false): Promise<void> {
+    const facts = JSON.parse((await session.fetch(this.#fill(postgres.PREPARE))) ?? "") as Facts;
+    if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks();
+
+    const mayCreate = !facts.has_tables;
+    if (mayCreate && this.#enteredSchemas(facts).length > 0) throw this.#refusal(NO_TABLES);
+
+    await this.#open(session, [], { rewrites, mayCreate });
+    if (mayCreate) logCreation(this.resource, { isExpected: false });
   }
 
   /** Checks a shared block's token again, and holds it until the commit. */
-  async close(session: Session): Promise<void> {
-    const state = await session.fetch(this.#fill(postgres.CLOSE));
-    if (state !== "held") throw state === "outdated" ? this.#refusal(OUTDATED) : brokenError();
+  close(session: Session): Promise<void> {
+    return this.#checkAfterBlock(session, postgres.CLOSE);
   }
 
   /** Call it once the token's row is locked. */
   async verifyNoSavepoint(session: Session): Promise<void> {
-    if ((await session.fetch(this.#fill(postgres.IS_OUTSIDE_SAVEPOINT))) === "true") return;
-    throw new Error(
-      "the fenced block is inside a savepoint, whose rollback would drop the fence. " +
-        "Open the block outside the savepoint",
-    );
+    if (this.isShared) return this.#checkAfterBlock(session, postgres.IS_OUTSIDE_SAVEPOINT);
+    if ((await session.fetch(this.#fill(postgres.IS_OUTSIDE_SAVEPOINT))) !== "held") throw savepointError();
   }
 
-  /** Describes a session with old row locks: on a table of an error's `context`, or on any. */
-  async findBlocker(session: Session, context?: string): Promise<string | undefined> {
+  /** Lists the sessions with old row locks, the likeliest first. */
+  async findBlockers(session: Session): Promise<Blocker[]> {
     // It only adds to a message, and the connection may be lost.
     const lines = await session.fetch(this.#fill(postgres.BLOCKER)).catch(() => undefined);
-    const found = lines?.split("\n").map((line) => line.split("\t"));
-    return found?.find(([table = ""]) => context?.includes(table) ?? true)?.[1];
+    const parts = lines?.split("\n").map((line) => line.split("\t")) ?? [];
+    return parts.map(([table = "", description = ""]) => ({ table, description }));
   }
 
   /** The attempts of a leadership share its token, so the database cannot tell them apart. */
@@ -118,9 +137,26 @@ export class Claim {
     }
   }
 
-  /** Locks the resource until the transaction ends, and stores the token or refuses it. */
-  async #open(session: Session, before: string[], rewrites = false): Promise<void> {
+  #enteredSchemas(facts: Facts): string[] {
+    return entriesOf(this.#identity.lease).databases.schemas(facts, this.#earlierEntries);
+  }
+
+  /** A statement outside a block can wait without a limit, and so without an error to explain. */
+  async #reportBlockers(session: Session): Promise<void> {
+    if (this.#attempt?.followsSuccess) return;
+
+    const blockers = await this.findBlockers(session);
+    if (blockers[0] !== undefined) console.warn(`hustings: ${blockers[0].description}`);
+    if (this.#attempt !== undefined && blockers.length > 0) this.#attempt.blockers = blockers;
+  }
+
+  /**
+   * Locks the resource until the transaction ends, and stores the token or refuses it. Resolves to
+   * the facts, if `before` has the statement that returns them.
+   */
+  async #open(session: Session, before: string[], { rewrites = false, mayCreate = false }): Promise<Facts | undefined> {
     const entries = entriesOf(this.#identity.lease);
+    let facts: string | undefined;
     await entries.entering(this.resource, this.isShared, async () => {
       const sharesLock = this.isShared && entries.hasEntered(this.resource);
       const open = this.#fill(postgres.OPEN, {
@@ -130,22 +166,34 @@ export class Claim {
         is_deferred: sharesLock,
         rewrites: rewrites && !this.isShared,
         is_prepared: false,
+        may_create: mayCreate,
         wait_max_name: "waitMax",
       });
 
       try {
-        await session.run([...before, open].join("; "));
+        facts = await session.fetch([...before, open].join("; "));
       } catch (error) {
-        throw this.#convert(error);
+        throw this.#convert(error, { mayRetry: before.length > 0 });
       }
     });
+
     this.refuseEndedAttempt();
+    return facts === undefined ? undefined : (JSON.parse(facts) as Facts);
+  }
+
+  async #checkAfterBlock(session: Session, check: string): Promise<void> {
+    try {
+      await session.run(this.#fill(postgres.AFTER_BLOCK, { check: this.#fill(check) }));
+    } catch (error) {
+      throw this.#convert(error, { mayRetry: false });
+    }
   }
 
   #fill(template: string, more: Record<string, string | boolean> = {}): string {
     const values: Record<string, string | number | boolean> = {
       resource_hex: Buffer.from(this.resource).toString("hex"),
       token: this.#identity.token,
+      stamp: this.#identity.stamp ?? "NULL",
       group_keys: this.#identity.groupKeys.join(", "),
       statement_ms: this.statementMax,
       idle_ms: this.idleMax,
@@ -155,9 +203,16 @@ export class Claim {
     return template.replace(/\{(\w+)\}/g, (_, name: string) => String(values[name]));
   }
 
-  /** Reads the codes that the opening statement raises. */
-  #convert(error: unknown): unknown {
+  /** Reads the codes that the fence's statements raise. */
+  #convert(error: unknown, { mayRetry }: { mayRetry: boolean }): unknown {
     const [, code = ""] = /hustings\.fence=(\w+)/.exec(String(error)) ?? [];
+    if (code === "no_tables" && mayRetry) {
+      this.#missesTables = true;
+      return new FirstUse();
+    }
+
+    if (code === "broken") return brokenError();
+    if (code === "savepoint") return savepointError();
     if (code === "upgrade") {
       const problem = `this transaction shares the fence of ${inspect(this.resource)}, and cannot become exclusive`;
       return new Error(`${problem}. Leave out \`shared\` in its first block`);
@@ -185,40 +240,14 @@ export class Claim {
   }
 }
 
+function savepointError(): Error {
+  return new Error(
+    "the fenced block is inside a savepoint, whose rollback would drop the fence. " +
+      "Open the block outside the savepoint",
+  );
+}
+
 function toleratedPause(lease: Lease | undefined): number {
   const { RAFT_TOLERATE_PAUSES_MS: ms = "" } = process.env;
   return Math.max(TOLERANCE_DEFAULT, lease?.toleratedPause ?? (/^\d+$/.test(ms) ? Number(ms) : 0));
-}
-
-function identityOf(lead: Leadership): Identity {
-  const lease = leases.get(lead);
-  if (lease === undefined) {
-    throw new TypeError(`lead is ${inspect(lead)}: pass the work's argument itself`);
-  }
-
-  const { fence, cluster, group } = lease.grant;
-  return { token: String(fence), groupKeys: [groupKey(cluster, group)], lease };
-}
-
-function identityFromEnvironment(): Identity {
-  const { HUSTINGS_FENCE: token = "", HUSTINGS_CLUSTER: cluster } = process.env;
-  if (!/^\d+$/.test(token) || BigInt(token) >= 2n ** 63n) {
-    const cause = token ? `${inspect(token)}, which is no fencing token` : "not set";
-    const remedy = "Pass the work's argument as `lead`, or start this program with `hustings run`";
-    throw new TypeError(`HUSTINGS_FENCE is ${cause}. ${remedy}`);
-  }
-
-  // Version 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another name.
-  const groups = [process.env.RAFT_FENCE_GROUP, process.env.HUSTINGS_GROUP];
-  const groupKeys = groups.flatMap((group) => (cluster && group ? groupKey(cluster, group) : []));
-  return { token, groupKeys };
-}
-
-/** The Rust library's `Fence::group_key`: FNV-1a, as a signed number. */
-export function groupKey(cluster: string, group: string): string {
-  let key = 0xcbf29ce484222325n;
-  for (const byte of [...Buffer.from(cluster), 0xff, ...Buffer.from(group)]) {
-    key = BigInt.asIntN(64, (key ^ BigInt(byte)) * 0x100000001b3n);
-  }
-  return String(key);
 }

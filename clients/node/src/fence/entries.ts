@@ -1,11 +1,13 @@
 // Lets each attempt enter a resource exclusively once, before any of its blocks shares the lock.
 
 import type { Lease } from "../lease.js";
+import { EnteredDatabases } from "./tables.js";
 
 /** Forgetting a resource only costs another entry. */
 const ENTERED_MAX = 10_000;
 
 export class Entries {
+  readonly databases = new EnteredDatabases();
   readonly #entered = new Set<string>();
   readonly #entering = new Map<string, Promise<unknown>>();
 

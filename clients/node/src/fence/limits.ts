@@ -2,10 +2,12 @@
 
 import { inspect } from "../builtins.js";
 import { chainOf } from "../errors.js";
+import type { Blocker } from "../lease.js";
 import type { Claim } from "./claim.js";
 import type { Session } from "./session.js";
 
 const TIMED_OUT = "57014";
+const LOCK_TIMED_OUT = "55P03";
 const IDLE_TIMED_OUT = "25P03";
 
 /** An error passes through each block around the one that has explained it. */
@@ -23,12 +25,22 @@ export async function explainingTimeouts<T>(
     if (!(error instanceof Error) || explained.has(error)) throw error;
 
     // An ORM wraps pg's error. A query on the caller's own client learns only that it has failed.
-    const root = chainOf(error).findLast((cause) => cause instanceof Error) ?? error;
+    const root = rootOf(error);
     const reason = root.message.includes("not queryable") ? (session.lostBy ?? root) : root;
     const cause = await causeOf(reason, session, claim, performance.now() - started);
     if (cause !== undefined) explain(error, cause);
     throw error;
   }
+}
+
+/** Explains the timeout of a statement outside a block, if `enter` saw locks on its table. */
+export function nameBlocker(error: unknown, blockers: Blocker[]): void {
+  if (!(error instanceof Error) || explained.has(error)) return;
+
+  const root = rootOf(error);
+  const hasTimedOut = codeOf(root) === TIMED_OUT || codeOf(root) === LOCK_TIMED_OUT;
+  const blocker = hasTimedOut ? blockerOf(root, blockers) : undefined;
+  if (blocker !== undefined) explain(error, `seen at the fence: ${blocker}`);
 }
 
 export function codeOf(error: unknown): unknown {
@@ -52,9 +64,19 @@ async function causeOf(error: Error, session: Session, claim: Claim, elapsed: nu
   const isExplained = /^the fence of|user request/.test(error.message);
   if (code !== TIMED_OUT || elapsed < claim.statementMax || isExplained) return undefined;
 
-  const blocker = await claim.findBlocker(session, (error as { where?: string }).where ?? "");
+  const blocker = blockerOf(error, await claim.findBlockers(session));
   if (blocker !== undefined) return `a statement outlasted waitMax, and ${blocker}`;
   return blame(claim, "a statement ran or waited for a lock too long. Shorten it or the transaction that blocks it");
+}
+
+function rootOf(error: Error): Error {
+  return chainOf(error).findLast((cause) => cause instanceof Error) ?? error;
+}
+
+/** The error's context names the table of a row that the statement has waited for. */
+function blockerOf(error: Error, blockers: Blocker[]): string | undefined {
+  const { where = "" } = error as { where?: string };
+  return blockers.find(({ table }) => where.includes(table))?.description;
 }
 
 function blame(claim: Claim, advice: string): string {

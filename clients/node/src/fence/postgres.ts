@@ -1,8 +1,13 @@
 // The templates of the fence, which docs/internals/fence.md explains. A test compares them with
 // those of Python, and with the commented ones in src/member/elector/fence/postgres.
 
-/** Allows the fence its wait. Returns 'true' if the transaction has locked rows before its fence. */
-export const PREPARE = `SELECT (txid_current_if_assigned() IS NOT NULL AND coalesce(current_setting('hustings.fences', true), '') = '')::text,
+/** Allows the fence its wait. Returns the facts about the transaction and its database. */
+export const PREPARE = `SELECT json_build_object('is_first_fence', coalesce(current_setting('hustings.fences', true), '') = '',
+    'has_row_locks', txid_current_if_assigned() IS NOT NULL,
+    'has_tables', to_regclass('raft_fence') IS NOT NULL AND to_regclass('raft_fence_group') IS NOT NULL,
+    'database', current_database(), 'schema', coalesce(current_schema(), ''),
+    'server_started', extract(epoch FROM pg_postmaster_start_time()),
+    'now', extract(epoch FROM statement_timestamp()))::text,
   set_config('statement_timeout', (3 * {statement_ms} + 500)::text, true) AS timeout,
   set_config('hustings.prepared', 'on', true) AS prepared`;
 
@@ -10,6 +15,8 @@ export const PREPARE = `SELECT (txid_current_if_assigned() IS NOT NULL AND coale
 export const OPEN = `DO $$ DECLARE
   fenced text := convert_from(decode('{resource_hex}', 'hex'), 'UTF8');
   groups bigint[] := ARRAY[{group_keys}]::bigint[];
+  stamp bigint := {stamp};
+  stamp_row text := 'hustings.bootstrap/' || fenced;
   fences text := coalesce(current_setting('hustings.fences', true), '');
   lock_timeout text := current_setting('lock_timeout');
   key bigint;
@@ -26,6 +33,9 @@ BEGIN
     set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
 
   IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
+    IF NOT {may_create} THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'no_tables';
+    END IF;
     PERFORM pg_advisory_xact_lock(7527049296041895795);
     SELECT relnamespace::regnamespace || '.' INTO home FROM pg_class
       WHERE oid IN (to_regclass('raft_fence'), to_regclass('raft_fence_group'));
@@ -89,6 +99,17 @@ BEGIN
     END IF;
   END IF;
 
+  PERFORM FROM raft_fence_group WHERE resource = stamp_row AND group_key = stamp;
+  IF stamp IS NOT NULL AND NOT FOUND THEN
+    INSERT INTO raft_fence_group AS bound (resource, group_key) VALUES (stamp_row, stamp)
+    ON CONFLICT (resource) DO UPDATE SET group_key = stamp
+    WHERE bound.group_key = stamp OR (bound.group_key >> 32) <> (stamp >> 32)
+      OR NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced AND newest = {token});
+    IF NOT FOUND THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'other_cluster';
+    END IF;
+  END IF;
+
   PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
   IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
     IF {token} - coalesce((SELECT newest FROM raft_fence WHERE resource = fenced), 0) > 274877906944 THEN
@@ -101,8 +122,36 @@ BEGIN
     END IF;
   END IF;
 
+  IF '{mode}' = 'shared' THEN
+    PERFORM set_config('hustings.scopes', (
+      coalesce(nullif(current_setting('hustings.scopes', true), '')::jsonb, jsonb_build_object()) || jsonb_build_object('{resource_hex}',
+        ARRAY[current_setting('session_authorization'), current_setting('role'), current_setting('search_path')]::text))::text, true);
+  END IF;
+
   PERFORM set_config('lock_timeout', lock_timeout, true), pg_stat_clear_snapshot(),
     set_config('hustings.fences', concat(fences, CASE WHEN strpos(fences, key::text) = 0 THEN ' ' || key || '={mode}' END), true);
+END $$`;
+
+/** Runs `check` with the role and the search path that opened a shared block. Raises unless it is 'held'. */
+export const AFTER_BLOCK = `DO $$ DECLARE
+  names text[] := ARRAY['session_authorization', 'role', 'search_path'];
+  opened text[] := (nullif(current_setting('hustings.scopes', true), '')::jsonb ->> '{resource_hex}')::text[];
+  own text[] := ARRAY[current_setting('session_authorization'), current_setting('role'), current_setting('search_path')];
+  state text := 'broken';
+BEGIN
+  IF opened <> own THEN
+    PERFORM set_config(name, value, true) FROM unnest(names, opened) AS it (name, value) WHERE current_setting(name) <> value;
+  END IF;
+  IF opened IS NOT NULL THEN
+    state := ({check});
+  END IF;
+  IF opened <> own THEN
+    PERFORM set_config(name, value, true) FROM unnest(names, own) AS it (name, value) WHERE current_setting(name) <> value;
+  END IF;
+
+  IF state <> 'held' THEN
+    RAISE USING MESSAGE = 'hustings.fence=' || state;
+  END IF;
 END $$`;
 
 /** Ends a shared block. From here to the commit, a successor of release 0.1.2 waits too. */
@@ -127,7 +176,8 @@ WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_xid I
 HAVING count(*) > 0`;
 
 /** A savepoint writes and locks rows under a transaction id of its own. */
-export const IS_OUTSIDE_SAVEPOINT = `SELECT (
+export const IS_OUTSIDE_SAVEPOINT = `SELECT CASE WHEN
   EXISTS (SELECT FROM raft_fence WHERE resource = convert_from(decode('{resource_hex}', 'hex'), 'UTF8') COLLATE "default"
     AND (txid_current() & 4294967295)::text IN (xmin::text, xmax::text))
-  OR (SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'transactionid') = 1)::text`;
+  OR (SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'transactionid') = 1
+  THEN 'held' ELSE 'savepoint' END`;

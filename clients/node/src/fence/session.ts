@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage, inspect } from "../builtins.js";
 import { warningOnce } from "../warnings.js";
+import { Activity } from "./activity.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -54,6 +55,11 @@ export class Session {
   isInterleaved = false;
   /** The call that is nested in this block now. */
   nested: Session | undefined;
+  /** The nested calls that have resolved, and share this block's rollback without having asked to. */
+  implicitJoins = 0;
+  /** Only the outermost block of a connection has these two. */
+  #activity: Activity | undefined;
+  #joining: Promise<boolean> | undefined;
 
   constructor(
     readonly client: Client,
@@ -63,6 +69,10 @@ export class Session {
     readonly outer: Session | undefined,
   ) {}
 
+  get outermost(): Session {
+    return this.outer?.outermost ?? this;
+  }
+
   /** Resolves to whether the statement has changed or selected one row. */
   async run(statement: string): Promise<boolean> {
     if (this.lostBy !== undefined) throw this.lostBy;
@@ -70,11 +80,12 @@ export class Session {
     return rowCount === 1;
   }
 
-  /** Resolves to the first column of the first row. */
-  async fetch(statement: string): Promise<string | undefined> {
+  /** Resolves to the first column of the first row, of one statement or of several. */
+  async fetch(statements: string): Promise<string | undefined> {
     if (this.lostBy !== undefined) throw this.lostBy;
-    const { rows } = await this.client.query(statement);
-    return Object.values(rows[0] ?? {})[0] as string | undefined;
+    const results = [await this.client.query(statements)].flat();
+    const [row = {}] = results.flatMap(({ rows }) => rows);
+    return Object.values(row)[0] as string | undefined;
   }
 
   async isInCallersTransaction(): Promise<boolean> {
@@ -96,21 +107,39 @@ export class Session {
   }
 
   /** Calls the user's function with a client that refuses queries outside the transaction. */
-  async lend<T>(body: (client: Client) => T | PromiseLike<T>): Promise<T> {
+  async lend<T>(body: (client: Client) => T | PromiseLike<T>, idleMax: number): Promise<T> {
     const query = this.#guardedQuery.bind(this);
     const guarded = new Proxy(this.client, {
       get: (client, name): unknown => (name === "query" ? query : Reflect.get(client, name)),
     });
     lenders.set(guarded, this);
 
+    // The server applies the idle limit of the newest fence in the transaction.
+    const activity = (this.outermost.#activity ??= new Activity(this.client));
+    activity.idleMax = idleMax;
+
     this.isInBlock = true;
     try {
       return await enclosing.run([this, ...openBlocks()], body, guarded);
     } finally {
       this.isInBlock = false;
+      this.#activity?.end();
       // A nested call may outlive a rejected `Promise.all`. It must end inside the transaction.
       await turns.get(this);
     }
+  }
+
+  /**
+   * Resolves to whether nested calls on the pool must join this block. It is false once the block
+   * has ended. Only its silence shows that the block awaits such a call, which would deadlock.
+   */
+  mustBeJoined(resource: string): Promise<boolean> {
+    this.#joining ??= (async () => {
+      const isIdle = (await this.#activity?.goesIdle()) ?? false;
+      if (isIdle) warnOfJoin(resource);
+      return isIdle;
+    })();
+    return this.#joining;
   }
 
   #guardedQuery(...query: Parameters<Client["query"]>): unknown {
@@ -149,13 +178,26 @@ export async function withSession<T>(
     );
   }
 
-  if ("totalCount" in db) {
-    // On another connection, the call would wait in vain for the enclosing block's lock.
-    const lockHolder = openBlocks().find((block) => block.pool === db && block.resource === resource);
-    if (lockHolder !== undefined) return withSession(lockHolder.client, resource, use);
-    return borrowing(db as ObservablePool, resource, use);
-  }
+  if ("totalCount" in db) return withPool(db as ObservablePool, resource, use);
+  return withClient(db, resource, use, { isExplicit: lenders.has(db) });
+}
 
+async function withPool<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+  // On another connection, the call would wait for this block's lock.
+  const holder = openBlocks().find((block) => block.pool === pool && block.resource === resource)?.outermost;
+  if (holder !== undefined && (await holder.mustBeJoined(resource)) && holder.isInBlock) {
+    return withClient(holder.client, resource, use, { isExplicit: false });
+  }
+  return borrowing(pool, resource, use);
+}
+
+/** `isExplicit`: the caller has passed the client that a block was given, if it is inside one. */
+async function withClient<T>(
+  db: Client,
+  resource: string,
+  use: (session: Session) => Promise<T>,
+  { isExplicit }: { isExplicit: boolean },
+): Promise<T> {
   const lender = lenders.get(db);
   if (lender?.isInBlock === false) throw endedError();
   const client = lender?.client ?? db;
@@ -163,11 +205,32 @@ export async function withSession<T>(
 
   if (outer === undefined) warnIfNested(resource);
 
+  async function takeTurn(): Promise<T> {
+    const result = await listening(new Session(client, resource, outer?.pool, outer), use);
+    if (outer !== undefined && !isExplicit) outer.implicitJoins += 1;
+    return result;
+  }
+
   // Without turns, a concurrent job would join this one's transaction, and share its rollback.
-  const previous = turns.get(outer ?? client) ?? Promise.resolve();
-  const result = previous.then(() => listening(new Session(client, resource, outer?.pool, outer), use));
+  const result = (turns.get(outer ?? client) ?? Promise.resolve()).then(takeTurn);
   turns.set(outer ?? client, Promise.allSettled([result]));
   return result;
+}
+
+function warnOfJoin(resource: string): void {
+  console.warn(
+    `hustings: a call on the pool has waited for the fenced block of ${inspect(resource)} around it, ` +
+      "which is idle. The call now joins that block, and shares its rollback. To join at once, pass " +
+      "the block's client: transaction(client, …). To commit alone, start the call after the block",
+  );
+}
+
+function logLostJoins({ resource, implicitJoins }: Session): void {
+  console.error(
+    `hustings: the fenced block of ${inspect(resource)} has failed, and with it the writes of ` +
+      `${implicitJoins} nested call(s) that had resolved. Start a call that must commit alone after ` +
+      "the block. Pass the block's client to one that belongs to it",
+  );
 }
 
 /** Refusing it would be wrong if the connections lead to different databases. */
@@ -248,8 +311,12 @@ async function listening<T>(session: Session, use: (session: Session) => Promise
   if (session.outer) session.outer.nested = session;
   session.client.on("error", onError);
   try {
-    return await use(session);
+    const result = await use(session);
+    if (session.outer) session.outer.implicitJoins += session.implicitJoins;
+    return result;
   } catch (error) {
+    if (session.implicitJoins > 0) logLostJoins(session);
+
     // A fatal error rejects its query before the socket closes. One more query waits for that.
     await session.run("").catch(onError);
     throw error;

@@ -13,6 +13,7 @@ from . import _django
 from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
 from ._execution import Execution
+from ._fence.limits import name_blocker
 from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
 from ._leadership import Attempt, Leadership, Lease
@@ -115,7 +116,14 @@ class JobRunner(Holder):
             self._end(attempt, task.exception() or task.result())
 
     def _end(self, attempt: Attempt, error: BaseException | None) -> None:
+        if isinstance(error, Exception):
+            name_blocker(error, attempt.blockers)
         ending = _judge(attempt, error)
+
+        if error is None and not attempt.is_lost:
+            self.lease.succeeded_jobs.add(attempt.job)
+        else:
+            self.lease.succeeded_jobs.discard(attempt.job)
 
         # Whatever the job has left running must find its leadership invalid before a retry starts.
         attempt.end()

@@ -394,6 +394,7 @@ class Connection(asyncio.Protocol):
                 alive=alive,
                 stop=self._must_send_stop,
                 sleep=lease.take_sleep(),
+                blocker=lease.take_blocker(),
             )
             self._must_send_stop = False
             self._send(line)

@@ -8,7 +8,7 @@ import math
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._errors import LeadershipLost, log
 
@@ -37,6 +37,14 @@ def now() -> float:
 def stop_margin(drain_limit: float) -> float:
     """Returns the last seconds of a handover, which continuous jobs get for stopping."""
     return max(drain_limit / 10, min(drain_limit / 2, STOP_TIME))
+
+
+class Blocker(NamedTuple):
+    """A database session with old row locks, which the fence has seen."""
+
+    # The quoted name of a table or an index, as in the context of an error.
+    table: str
+    description: str
 
 
 class Lease:
@@ -77,6 +85,8 @@ class Lease:
         self.has_jobs = False
         # The attempts that the member has ordered, until they have ended.
         self.attempts: dict[int, Attempt] = {}
+        # The jobs whose last attempt in this leadership has succeeded.
+        self.succeeded_jobs: set[str] = set()
         # No more orders will come.
         self.is_done = False
         self.on_orders: Callable[[], object] = lambda: None
@@ -129,6 +139,18 @@ class Lease:
         for attempt in self.attempts.values():
             if sleep := attempt.take_sleep():
                 return {**sleep, "id": attempt.id}
+        return None
+
+    def take_blocker(self) -> dict[str, object] | None:
+        """Returns the likeliest blocker of one attempt, unless the member knows it."""
+        for attempt in self.attempts.values():
+            if (
+                attempt.blockers
+                and not attempt.is_blocker_reported
+                and self.member_supports("blocker")
+            ):
+                attempt.is_blocker_reported = True
+                return {"id": attempt.id, "text": attempt.blockers[0].description}
         return None
 
     def leave(self) -> None:
@@ -235,6 +257,9 @@ class Attempt(Lease):
         self.number = order["attempt"]
         self.traceparent: str | None = order.get("traceparent")
         self.work_timeout_ms = order.get("work_timeout_ms")
+        self.follows_success = self.job in parent.succeeded_jobs
+        self.blockers: list[Blocker] = []
+        self.is_blocker_reported = False
 
         if order.get("due_ms") is None:
             self.is_stopping = parent.is_stopping

@@ -44,11 +44,14 @@ def enter(
     Call it before the work's first read. Until then a former leader can still write, and so
     complete a job that you have just read as open. It expires the objects of a session.
 
+    Afterwards this attempt's transactions never create the tables in this database. If a migration
+    drops them, those transactions are refused.
+
     Raises:
         FenceRefused: Nothing was written, and the work must end.
         HustingsError: You have begun a transaction, so this call could not commit.
     """
-    finish(block.enter(lookup.blocking_driver(db), Claim(resource, lead, wait_max)))
+    finish(block.enter(lookup.blocking_driver(db), Claim(resource, lead, wait_max, is_enter=True)))
 
 
 @contextlib.contextmanager
@@ -96,7 +99,7 @@ async def enter_async(
     if (proxy := lookup.async_sqlalchemy(db)) is not None:
         await proxy.run_sync(enter, resource, lead, wait_max=wait_max)
     else:
-        await block.enter(lookup.async_driver(db), Claim(resource, lead, wait_max))
+        await block.enter(lookup.async_driver(db), Claim(resource, lead, wait_max, is_enter=True))
 
 
 @contextlib.asynccontextmanager

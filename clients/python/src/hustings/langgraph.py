@@ -69,7 +69,9 @@ class _Fence:
 
     async def enter(self, driver: Driver) -> None:
         """Unlike `fence.enter`, this is exclusive only for the attempt's first saver."""
-        await enter(driver, Claim(self.resource, self.lead, self.wait_max, shared=True))
+        await enter(
+            driver, Claim(self.resource, self.lead, self.wait_max, shared=True, is_enter=True)
+        )
         self.has_entered = True
 
     def block(self, transaction: Callable[..., _Block], db: object, access: _Access) -> _Block:

@@ -7,6 +7,7 @@ use std::iter::successors;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use super::fenced_databases::FencedDatabases;
 use crate::observe::observer::WorkFailure;
 use crate::raft::types::Time;
 
@@ -19,7 +20,10 @@ const ERROR_CHAIN_MAX: usize = 16;
 const TIMED_OUT: &str = "57014";
 
 #[derive(Debug, Default)]
-pub(crate) struct Fences(Mutex<State>);
+pub(crate) struct Fences {
+    state: Mutex<State>,
+    databases: Mutex<FencedDatabases>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -54,6 +58,18 @@ impl Fences {
         }
     }
 
+    pub(crate) fn databases(&self) -> MutexGuard<'_, FencedDatabases> {
+        self.databases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Describes the session that was the likeliest to block the work when it entered a fence.
+    #[cfg(feature = "jobs")]
+    pub(crate) fn likeliest_blocker(&self) -> Option<String> {
+        let state = self.state();
+        let (_, lines) = state.blockers.as_ref()?;
+        lines.split(['\t', '\n']).nth(1).map(str::to_owned)
+    }
+
     /// Stores lines of a table name, a tab and its blocker. Returns `true` on the first call.
     pub(crate) fn record_blockers(&self, now: Time, lines: String) -> bool {
         self.state().blockers.replace((now, lines)).is_none()
@@ -80,7 +96,7 @@ impl Fences {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) const NO_RESULT: FenceError = FenceError::Misuse(
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum FenceError {
-    /// The database refused the token. A retry under this leadership cannot succeed.
+    /// The database refused the token. End the work: a retry in this attempt cannot succeed.
     #[error("fence {fence} was refused for {resource:?}: {}", explain(*reason))]
     #[non_exhaustive]
     Refused {
@@ -46,6 +46,14 @@ fn explain(reason: FenceRefusal) -> &'static str {
         FenceRefusal::WrongGroup => {
             "it belongs to another cluster or group. Use another resource name, or after a \
              renaming delete its row in the table raft_fence_group"
+        }
+        FenceRefusal::OtherCluster => {
+            "another cluster of the same name has written with the same token, as in a blue/green \
+             deploy. Stop one of the two clusters"
+        }
+        FenceRefusal::TablesMissing => {
+            "the table raft_fence or raft_fence_group is missing, although this attempt has entered \
+             this database. Keep migrations away from both, and on the search path"
         }
         FenceRefusal::Implausible => "it is too far above the token in the table raft_fence",
         FenceRefusal::Outdated | FenceRefusal::Busy => {

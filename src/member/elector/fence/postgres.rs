@@ -3,16 +3,28 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use serde::Deserialize;
+
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
-use crate::member::driver::{FenceEntry, Session};
+use crate::member::driver::{FenceEntry, Place, Session};
 use crate::member::elector::{BoxError, FenceRefusal, Leadership};
 use crate::raft::config::TOLERANCE_RECOMMENDED;
 
 /// Waits on the server, so that a blocking driver needs no runtime.
 const NAP: &str = "SELECT pg_sleep(0.02)::text";
 const NAP_MS: u128 = 20;
+
+/// The result of `prepare.sql`.
+#[derive(Deserialize)]
+struct Facts {
+    is_first_fence: bool,
+    has_row_locks: bool,
+    has_tables: bool,
+    #[serde(flatten)]
+    place: Place,
+}
 
 struct Limits {
     statement_ms: u128,
@@ -30,12 +42,15 @@ pub(super) async fn fence(
     let failed = |error| classify(error, resource, lead);
 
     let prepare = format!(include_str!("postgres/prepare.sql"), statement_ms = limits.statement_ms);
-    if db.fetch(prepare).await.map_err(failed)?.ok_or(NO_RESULT)? == "true" {
+    let facts = db.fetch(prepare).await.map_err(failed)?.ok_or(NO_RESULT)?;
+    let facts: Facts = serde_json::from_str(&facts).or(Err(NO_RESULT))?;
+    if facts.has_row_locks && facts.is_first_fence {
         warn_of_row_locks(resource);
     }
 
     // One transaction enters for the attempt. The shared ones that start with it wait for its lock.
     let fences = &lead.session.fences;
+    let is_first_call = fences.databases().is_empty();
     let mut entry = fences.begin_entry(&resource.name);
     for _ in 0..limits.statement_ms / NAP_MS {
         if !resource.is_shared || !matches!(entry, FenceEntry::InProgress) {
@@ -45,8 +60,27 @@ pub(super) async fn fence(
         entry = fences.begin_entry(&resource.name);
     }
 
-    let shares_lock = resource.is_shared && matches!(entry, FenceEntry::Done);
-    db.fetch(open_statement(resource, lead, &limits, shares_lock)).await.map_err(failed)?;
+    let creates = !facts.has_tables;
+    let has_entered = matches!(entry, FenceEntry::Done);
+    if creates && were_tables_lost(lead, &facts.place, has_entered, db).await.map_err(failed)? {
+        return Err(resource.refused(lead, FenceRefusal::TablesMissing));
+    }
+
+    let shares_lock = resource.is_shared && has_entered;
+    let open = open_statement(resource, lead, &limits, shares_lock, creates);
+    db.fetch(open).await.map_err(failed)?;
+
+    if creates {
+        let creator =
+            db.fetch(include_str!("postgres/creator.sql").into()).await.map_err(failed)?;
+        if let Some(creator) = creator {
+            fences.databases().record(facts.place, Some(creator.parse().or(Err(NO_RESULT))?));
+            resource.log_creation(is_first_call);
+        }
+    } else if facts.is_first_fence {
+        // A later fence may see tables that its own transaction has created.
+        fences.databases().record(facts.place, None);
+    }
 
     if let FenceEntry::Begun(entering) = entry {
         entering.complete();
@@ -58,6 +92,30 @@ pub(super) async fn fence(
         }
     }
     Ok(())
+}
+
+/// Whether this attempt has used committed tables in the database, which now lacks them.
+///
+/// Rust has no `enter`, so the first call for a resource may create tables in a new schema.
+async fn were_tables_lost(
+    lead: &Leadership,
+    here: &Place,
+    has_entered_resource: bool,
+    db: &mut impl Fetch,
+) -> Result<bool, BoxError> {
+    let mut visits = lead.session.fences.databases().visits(here);
+    visits.retain(|visit| has_entered_resource || visit.place.schema == here.schema);
+    if visits.is_empty() {
+        return Ok(false);
+    }
+
+    // The caller commits out of this call's sight, so only the server knows a creator's outcome.
+    let lost = format!(
+        include_str!("postgres/lost.sql"),
+        was_seen = visits.iter().any(|visit| visit.creators.is_empty()),
+        creators = Vec::from_iter(visits.iter().flat_map(|visit| &visit.creators)),
+    );
+    Ok(db.fetch(lost).await?.is_some())
 }
 
 /// Also logs the likeliest, once in each leadership, since a job may time out before its statement.
@@ -76,12 +134,15 @@ fn open_statement(
     lead: &Leadership,
     limits: &Limits,
     shares_lock: bool,
+    may_create: bool,
 ) -> String {
     format!(
         include_str!("postgres/open.sql"),
         resource_hex = resource.hex_name(),
         group_keys = lead.fence().group_key(),
         token = lead.fence().as_i64(),
+        stamp = lead.stamp().map_or_else(|| "NULL".to_owned(), |stamp| stamp.to_string()),
+        may_create = may_create,
         mode = if resource.is_shared { "shared" } else { "exclusive" },
         lock_suffix = if shares_lock { "_shared" } else { "" },
         row_lock = if shares_lock { "FOR SHARE" } else { "FOR NO KEY UPDATE" },
@@ -102,6 +163,8 @@ fn classify(error: BoxError, resource: &FencedResource, lead: &Leadership) -> Fe
         ("outdated", resource.refused(lead, FenceRefusal::Outdated)),
         ("implausible", resource.refused(lead, FenceRefusal::Implausible)),
         ("wrong_group", resource.refused(lead, FenceRefusal::WrongGroup)),
+        ("other_cluster", resource.refused(lead, FenceRefusal::OtherCluster)),
+        ("no_tables", resource.refused(lead, FenceRefusal::TablesMissing)),
         ("no_transaction", NO_TRANSACTION),
         (
             "upgrade",

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::{FenceError, postgres, sqlite};
+use crate::host::logging;
 use crate::member::elector::{BoxError, FenceRefusal, Leadership};
 
 /// Data in PostgreSQL or SQLite that only the newest leader may write.
@@ -84,7 +85,11 @@ impl FencedResource {
     }
 
     /// Locks the resource in `transaction`, checks the token and the lease, and returns the
-    /// transaction for your writes. It creates the fence's tables if they are missing.
+    /// transaction for your writes.
+    ///
+    /// An attempt's first call in a database creates the fence's tables if they are missing. So does
+    /// its first call for a resource in another schema. If they are missing later, as after a
+    /// migration has dropped them, the call is refused.
     ///
     /// `fetch` runs a statement without parameters, and returns the first column of its first row,
     /// which is text. Return the driver's error as it is.
@@ -133,6 +138,23 @@ impl FencedResource {
     /// The name in a form that no statement can take for SQL.
     pub(super) fn hex_name(&self) -> String {
         self.name.bytes().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// Logs that this call has created the tables, which only an attempt's first call should.
+    pub(super) fn log_creation(&self, is_first_call: bool) {
+        let created = format!(
+            "the tables raft_fence and raft_fence_group were missing, and have been created for {:?}",
+            self.name
+        );
+
+        if is_first_call {
+            logging::log_and_wait(
+                move || tracing::info!(target: "hustings::election", "{created}"),
+            );
+        } else {
+            let advice = "If a migration dropped them, a former leader may write";
+            logging::warn_at_start(&format!("{created}. {advice}"));
+        }
     }
 
     pub(super) fn refused(&self, lead: &Leadership, reason: FenceRefusal) -> FenceError {

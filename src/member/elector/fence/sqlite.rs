@@ -5,6 +5,17 @@ use super::resource::Fetch;
 use super::{Fence, FenceError, FencedResource};
 use crate::member::elector::{FenceRefusal, Leadership};
 
+/// Stores the token's stamp, unless another cluster has stored the same token. `$2` is the stamp.
+const STAMP_SQL: &str = "INSERT INTO raft_fence_group (resource, group_key) \
+    VALUES ('hustings.bootstrap/' || $1, $2) \
+    ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key \
+    WHERE raft_fence_group.group_key = excluded.group_key \
+    OR (raft_fence_group.group_key >> 32) <> (excluded.group_key >> 32) \
+    OR NOT EXISTS (SELECT 1 FROM raft_fence WHERE resource = $1 AND newest = $3)";
+/// Returns the number of changes to the schema, a space, and the database's file if it has one.
+const SCHEMA_SQL: &str = "SELECT schema_version || ' ' || file \
+    FROM pragma_schema_version, pragma_database_list WHERE name = 'main'";
+
 pub(super) async fn fence(
     resource: &FencedResource,
     lead: &Leadership,
@@ -24,42 +35,94 @@ pub(super) async fn fence(
         return Err(NO_TRANSACTION);
     }
 
+    // The tables are looked for only after an error: looking first would begin a read, after which
+    // SQLite does not wait for the write lock.
+    match store_token(resource, lead, db).await {
+        Err(Database(error)) if mentions(&error, "no such table") => {
+            create_tables(resource, lead, db).await?;
+            store_token(resource, lead, db).await
+        }
+        Ok(()) => {
+            let (file, version) = schema(db).await?;
+            lead.session.fences.databases().sqlite.entry(file).or_insert(version);
+            Ok(())
+        }
+        refused => refused,
+    }
+}
+
+async fn store_token(
+    resource: &FencedResource,
+    lead: &Leadership,
+    db: &mut impl Fetch,
+) -> Result<(), FenceError> {
     let name = format!("CAST(x'{}' AS TEXT)", resource.hex_name());
+    let token = lead.fence().as_i64();
     let fill = |statement: &str, number: i64| {
-        statement.replace("$1", &name).replace("$2", &number.to_string()) + " RETURNING resource"
+        let statement = statement.replace("$1", &name).replace("$2", &number.to_string());
+        statement.replace("$3", &token.to_string()) + " RETURNING resource"
     };
 
     let bind = fill(Fence::BIND_SQL, lead.fence().group_key());
-    if !changes_row(db, bind, Fence::GROUP_TABLE_SQL).await? {
+    if !returns_row(db, bind).await? {
         return Err(resource.refused(lead, FenceRefusal::WrongGroup));
     }
 
-    let token = lead.fence().as_i64();
-    if changes_row(db, fill(Fence::ENTER_SQL, token), Fence::TABLE_SQL).await? {
+    if let Some(stamp) = lead.stamp().map(|stamp| fill(STAMP_SQL, stamp))
+        && !returns_row(db, stamp).await?
+    {
+        return Err(resource.refused(lead, FenceRefusal::OtherCluster));
+    }
+
+    let enter = fill(Fence::ENTER_SQL, token);
+    if returns_row(db, enter).await? {
         return Ok(());
     }
 
     // The token was refused: it is either below the stored one, or too far above it.
     let newer =
         format!("SELECT resource FROM raft_fence WHERE resource = {name} AND newest > {token}");
-    let reason = match db.fetch(newer).await.map_err(Database)? {
-        Some(_) => FenceRefusal::Outdated,
-        None => FenceRefusal::Implausible,
-    };
+    let is_outdated = returns_row(db, newer).await?;
+    let reason = if is_outdated { FenceRefusal::Outdated } else { FenceRefusal::Implausible };
     Err(resource.refused(lead, reason))
 }
 
-/// Runs `statement`, and returns whether it changed a row. A missing table is created only after
-/// the error: looking first would begin a read, after which SQLite does not wait for the write lock.
-async fn changes_row(
+/// Creates the tables, unless this attempt has used them in the same file.
+async fn create_tables(
+    resource: &FencedResource,
+    lead: &Leadership,
     db: &mut impl Fetch,
-    statement: String,
-    create_table: &str,
-) -> Result<bool, FenceError> {
-    let mut result = db.fetch(statement.clone()).await;
-    if result.as_ref().is_err_and(|error| mentions(error, "no such table")) {
-        db.fetch(create_table.into()).await.map_err(FenceError::Database)?;
-        result = db.fetch(statement).await;
+) -> Result<(), FenceError> {
+    for table in [Fence::GROUP_TABLE_SQL, Fence::TABLE_SQL] {
+        db.fetch(table.into()).await.map_err(FenceError::Database)?;
     }
-    Ok(result.map_err(FenceError::Database)?.is_some())
+
+    // A rolled-back creation ends at the same version again, and a drop at a higher one. The
+    // refusal rolls this creation back.
+    let (file, version) = schema(db).await?;
+    let is_first_call = {
+        let mut databases = lead.session.fences.databases();
+        let has_changed = databases.sqlite.get(&file).is_some_and(|earlier| version > *earlier);
+        if has_changed && !file.is_empty() {
+            return Err(resource.refused(lead, FenceRefusal::TablesMissing));
+        }
+
+        let is_first_call = databases.is_empty();
+        databases.sqlite.insert(file, version);
+        is_first_call
+    };
+
+    resource.log_creation(is_first_call);
+    Ok(())
+}
+
+/// Returns the database's file, which is empty in memory, and the version of its schema.
+async fn schema(db: &mut impl Fetch) -> Result<(String, u64), FenceError> {
+    let text = db.fetch(SCHEMA_SQL.into()).await.map_err(FenceError::Database)?.ok_or(NO_RESULT)?;
+    let (version, file) = text.split_once(' ').ok_or(NO_RESULT)?;
+    Ok((file.to_owned(), version.parse().or(Err(NO_RESULT))?))
+}
+
+async fn returns_row(db: &mut impl Fetch, statement: String) -> Result<bool, FenceError> {
+    Ok(db.fetch(statement).await.map_err(FenceError::Database)?.is_some())
 }

@@ -29,6 +29,10 @@ pub enum FenceRefusal {
     Implausible,
     /// The resource belongs to another cluster or group.
     WrongGroup,
+    /// Another cluster of the same name has used the same token. Only a database reports this.
+    OtherCluster,
+    /// The fence's tables are gone, although this attempt has used them. Only a database reports this.
+    TablesMissing,
 }
 
 impl OutdatedFence {
@@ -75,7 +79,7 @@ impl fmt::Display for OutdatedFence {
                 "is implausible: it is more than {FENCE_JUMP_MAX} above the newest, {newest}. \
                  Send the number from `Leadership::fence`"
             ),
-            FenceRefusal::WrongGroup => f.write_str(
+            _ => f.write_str(
                 "is from another cluster or group than this resource: use one gate for each group",
             ),
         }

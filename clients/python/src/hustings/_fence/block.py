@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, log
 from . import sql
-from .claim import NO_TABLE, WAITS, Claim, FenceRefused
+from .claim import WAITS, Claim, FenceRefused, FirstUse
 from .driver import Driver, State, broken_error, sqlstate
 from .limits import TIMED_OUT, explaining_disconnects, explaining_timeouts, is_disconnect
 
@@ -47,11 +47,11 @@ async def enter(driver: Driver, claim: Claim) -> None:
 
         if not driver.has_advisory_locks():
             async with driver.transaction():
-                await driver.execute(sql.TABLE)
-                await driver.execute(sql.GROUP_TABLE)
+                await claim.create_tables(driver)
                 await claim.open(driver, is_new=False)
         elif state is State.IDLE or not await _commit_implicit(driver, claim):
             await _enter_with_retries(driver, claim)
+        claim.record_entry()
         driver.forget_reads()
 
 
@@ -130,6 +130,9 @@ class _Retries:
         return time.monotonic() < self._deadline
 
     def allows(self, error: Exception) -> bool:
+        if isinstance(error, FirstUse):
+            return True
+
         # An early timeout is the session's own.
         code = sqlstate(error)
         if self.is_early() and code in (TIMED_OUT, *_CONFLICTS):
@@ -137,7 +140,7 @@ class _Retries:
 
         self._tries_left -= 1
         may_reconnect = self._after_disconnect and is_disconnect(error)
-        return (code in (NO_TABLE, *_CONFLICTS) or may_reconnect) and self._tries_left > 0
+        return (code in _CONFLICTS or may_reconnect) and self._tries_left > 0
 
 
 @contextlib.asynccontextmanager

@@ -7,15 +7,17 @@ import os
 import re
 from collections.abc import Iterator
 
-from .._errors import HustingsError, log
-from .._leadership import Attempt, BaseLeadership, Lease
+from .._errors import HustingsError, explain, log
+from .._leadership import Attempt, BaseLeadership, Blocker, Lease
 from . import postgres, sql
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
+from .identity import identity_of
+from .tables import Facts
 
 # A transaction waits for the resource this many times as long as a statement may take.
 WAITS = 3
-NO_TABLE = "42P01"
+_NO_TABLE = "42P01"
 _TOLERANCE_DEFAULT = 2
 _OUTDATED = (
     "a newer leader has written, or the token is implausible. If this cluster is new, reset the "
@@ -26,7 +28,16 @@ _REFUSALS = {
     "implausible": _OUTDATED,
     "wrong_group": "it belongs to another cluster or group. Use another resource name, or after a "
     "renaming delete its row in the table raft_fence_group",
+    "other_cluster": "another cluster of the same name has written with the same token, as in a "
+    "blue/green deploy. Stop one of the two clusters",
+    "no_tables": "the table raft_fence or raft_fence_group is missing, although this attempt has "
+    "entered this database. Keep migrations away from both, and on the search path",
 }
+_CREATED = "the tables raft_fence and raft_fence_group were missing, and have been created for %r"
+_CREATION_ADVICE = (
+    "If a migration dropped them, a former leader may write. On a first use, call `enter` before "
+    "the first transaction"
+)
 # The jobs that have been warned of their row locks. None stands for plain work.
 _warned_of_row_locks: set[str | None] = set()
 
@@ -42,15 +53,30 @@ class FenceRefused(HustingsError):
     """A newer leader or another group has the resource. Let it propagate out of the work."""
 
 
+class FirstUse(Exception):
+    """The tables are missing. In a new transaction, the claim decides whether to create them."""
+
+
 class Claim:
     def __init__(
-        self, resource: str, lead: BaseLeadership | None, wait_max: float, shared: bool = False
+        self,
+        resource: str,
+        lead: BaseLeadership | None,
+        wait_max: float,
+        shared: bool = False,
+        *,
+        is_enter: bool = False,
     ) -> None:
         self.resource = resource
         self.is_shared = shared
-        self._token, self._group_keys = _identity(lead)
+        self._is_enter = is_enter
+        self._misses_tables = False
+        self._facts: Facts | None = None
+        self._token, self._group_keys, self._stamp = identity_of(lead)
         self._lease = None if lead is None else lead._lease
         self._entries = entries_of(self._lease)
+        # An `enter` that runs beside this call may create the tables after this call has missed them.
+        self._earlier_entries = len(self._entries.databases)
 
         self.wait_max = wait_max
         self.has_default_limits = isinstance(wait_max, _DefaultWait)
@@ -66,17 +92,32 @@ class Claim:
 
     async def enter(self, driver: Driver) -> None:
         """Commits an empty fenced transaction in PostgreSQL."""
-        async with self._entering(driver):
-            is_first = not self._entries.has_entered(self.resource)
-            with self._refusing():
-                await driver.commit_at_once(self._fill(postgres.PREPARE), self._opening())
-        self.refuse_ended_attempt()
+        is_first = not self._entries.has_entered(self.resource)
+        if self._misses_tables:
+            async with driver.transaction():
+                await self.open(driver, is_new=True)
+        else:
+            async with self._entering(driver):
+                with self._refusing():
+                    prepare = self._fill(postgres.PREPARE)
+                    self._facts = Facts.parse(await driver.commit_at_once(prepare, self._opening()))
+            self.refuse_ended_attempt()
 
-        # A statement outside a block can wait without a limit, and so without an error to explain.
-        may_follow_hang = not isinstance(self._lease, Attempt) or self._lease.number > 1
-        is_suspicious = is_first and may_follow_hang
-        if is_suspicious and (blocker := await self.find_blocker(driver, in_transaction=False)):
-            log.warning("%s", blocker)
+        if is_first:
+            await self._report_blockers(driver)
+
+    def record_entry(self) -> None:
+        """Call it once `enter` has committed."""
+        if self._facts is not None:
+            self._entries.databases.record(self._facts)
+
+    async def create_tables(self, driver: Driver) -> None:
+        """Serves `enter` in SQLite and in a test case, whose transactions never create them."""
+        count = sql.COUNT_TABLES_POSTGRES if driver.is_postgres else sql.COUNT_TABLES_SQLITE
+        if await driver.fetch(count) != "2":
+            await driver.execute(sql.TABLE)
+            await driver.execute(sql.GROUP_TABLE)
+            log.info(_CREATED, self.resource)
 
     async def open(self, driver: Driver, *, is_new: bool, rewrites: bool = False) -> None:
         """Locks the resource until the transaction ends, and stores the token or refuses it.
@@ -89,9 +130,9 @@ class Claim:
             self.refuse_ended_attempt()
             return
 
-        if not is_new:
-            if await driver.fetch(self._fill(postgres.PREPARE)) == "true":
-                self._warn_of_row_locks()
+        creates = False
+        if not is_new or self._misses_tables:
+            creates = await self._prepare(driver)
         elif not self.is_shared:
             await driver.execute(self._fill(postgres.PREPARE))
         elif await self._share_at_once(driver):
@@ -99,50 +140,88 @@ class Claim:
             return
 
         async with self._entering(driver):
-            statement = self._opening(rewrites)
+            statement = self._opening(rewrites, creates)
             if is_new and self.is_shared and driver.undoes_blocks:
                 statement += f"; {sql.MARK}"
             with self._refusing():
                 await driver.execute(statement)
+
+        if creates:
+            self._log_creation()
         self.refuse_ended_attempt()
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
-        if not await self._returns(driver, postgres.CLOSE, "held"):
-            is_broken = await self._returns(driver, postgres.CLOSE, "broken")
-            raise broken_error() if is_broken else self._refusal(_OUTDATED)
+        await self._check_after_block(driver, postgres.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
         if driver.knows_savepoints:
             return
-        if not await self._returns(driver, postgres.IS_OUTSIDE_SAVEPOINT, "true"):
+        if self.is_shared:
+            await self._check_after_block(driver, postgres.IS_OUTSIDE_SAVEPOINT)
+            return
+
+        # This counts rows: to fetch one, asyncpg takes two steps, and no timeout applies between them.
+        check = self._fill(postgres.IS_OUTSIDE_SAVEPOINT)
+        if await driver.execute(f"SELECT 1 WHERE ({check}) = 'held'") != 1:
             raise savepoint_error()
 
-    async def find_blocker(
-        self, driver: Driver, *, in_transaction: bool, context: str | None = None
-    ) -> str | None:
-        """Describes a session with old row locks: on a table of an error's `context`, or on any."""
+    async def find_blockers(self, driver: Driver, *, in_transaction: bool) -> list[Blocker]:
+        """Lists the sessions with old row locks, the likeliest first."""
         lines = ""
         # It only adds to a message, and the connection may be lost.
         with contextlib.suppress(Exception):
             async with contextlib.AsyncExitStack() if in_transaction else driver.transaction():
                 lines = await driver.fetch(self._fill(postgres.BLOCKER)) or ""
 
-        for line in lines.splitlines():
-            table, _, description = line.partition("\t")
-            if context is None or table in context:
-                return description
-        return None
+        parts = [line.partition("\t") for line in lines.splitlines()]
+        return [Blocker(table, description) for table, _, description in parts]
 
     def refuse_ended_attempt(self) -> None:
         """The attempts of a leadership share its token, so the database cannot tell them apart."""
         if isinstance(self._lease, Attempt) and self._lease.is_lost:
             raise self._refusal(f"{self._lease} was cancelled or has ended")
 
-    async def _returns(self, driver: Driver, template: str, text: str) -> bool:
-        """Counts rows: to fetch one, asyncpg takes two steps, and no timeout applies between them."""
-        return await driver.execute(f"SELECT 1 WHERE ({self._fill(template)}) = '{text}'") == 1
+    async def _prepare(self, driver: Driver) -> bool:
+        """Returns whether the opening statement is to create the tables, or refuses that."""
+        facts = self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
+        if facts.has_row_locks and facts.is_first_fence:
+            self._warn_of_row_locks()
+        if facts.has_tables:
+            return False
+
+        # The user's `enter` may always create them. A saver's, which is shared, only in a new schema.
+        schemas = self._entered_schemas(facts)
+        if (schemas and not self._is_enter) or (self.is_shared and facts.schema in schemas):
+            raise self._refusal(_REFUSALS["no_tables"])
+        return True
+
+    def _entered_schemas(self, facts: Facts) -> set[str]:
+        return self._entries.databases.schemas(facts, self._earlier_entries)
+
+    def _log_creation(self) -> None:
+        facts = self._facts
+        is_repeated = facts is not None and facts.schema in self._entered_schemas(facts)
+        if self._is_enter and not is_repeated:
+            log.info(_CREATED, self.resource)
+        else:
+            log.warning(f"{_CREATED}. {_CREATION_ADVICE}", self.resource)
+
+    async def _report_blockers(self, driver: Driver) -> None:
+        """A statement outside a block can wait without a limit, and so without an error to explain."""
+        attempt = self._lease if isinstance(self._lease, Attempt) else None
+        if attempt is not None and attempt.follows_success:
+            return
+
+        if blockers := await self.find_blockers(driver, in_transaction=False):
+            log.warning("%s", blockers[0].description)
+            if attempt is not None:
+                attempt.blockers = blockers
+
+    async def _check_after_block(self, driver: Driver, check: str) -> None:
+        with self._refusing():
+            await driver.execute(self._fill(postgres.AFTER_BLOCK, check=self._fill(check)))
 
     async def _share_at_once(self, driver: Driver) -> bool:
         if driver.undoes_blocks or not self._entries.has_entered(self.resource):
@@ -151,16 +230,19 @@ class Claim:
         try:
             return await driver.execute(self._fill(sql.SHARE)) == 1
         except Exception as error:
-            # The attempt has entered a resource of this name in another database.
-            if sqlstate(error) == NO_TABLE:
-                self._entries.forget(self.resource)
-            raise
+            if sqlstate(error) != _NO_TABLE:
+                raise
+
+        # The attempt may have entered a resource of this name in another database.
+        self._entries.forget(self.resource)
+        self._misses_tables = True
+        raise FirstUse
 
     def _entering(self, driver: Driver) -> contextlib.AbstractAsyncContextManager[None]:
         patience = self.statement_max if self.is_shared else 0
         return self._entries.entering(self.resource, driver, patience)
 
-    def _opening(self, rewrites: bool = False) -> str:
+    def _opening(self, rewrites: bool = False, creates: bool = False) -> str:
         shares_lock = self.is_shared and self._entries.has_entered(self.resource)
         return self._fill(
             postgres.OPEN,
@@ -170,6 +252,7 @@ class Claim:
             is_deferred=shares_lock,
             rewrites=rewrites and not self.is_shared,
             is_prepared=False,
+            may_create=creates,
             wait_max_name="wait_max",
         )
 
@@ -180,6 +263,7 @@ class Claim:
         return template.format(
             resource_hex=self.resource.encode().hex(),
             token=self._token,
+            stamp="NULL" if self._stamp is None else self._stamp,
             group_keys=", ".join(map(str, self._group_keys)),
             statement_ms=round(1000 * self.statement_max),
             idle_ms=round(1000 * self.idle_max),
@@ -188,27 +272,42 @@ class Claim:
         )
 
     async def _store_token(self, driver: Driver) -> None:
-        bound = [await driver.execute(sql.BIND, self.resource, key) for key in self._group_keys]
-        if bound and 1 not in bound:
-            raise self._refusal(_REFUSALS["wrong_group"])
-        if await driver.execute(sql.ENTER, self.resource, self._token) != 1:
-            raise self._refusal(_OUTDATED)
+        with _naming_missing_tables():
+            keys = self._group_keys
+            bound = [await driver.execute(sql.BIND, self.resource, key) for key in keys]
+            if bound and 1 not in bound:
+                raise self._refusal(_REFUSALS["wrong_group"])
+
+            stamp = (self.resource, self._stamp, self.resource, self._token)
+            if self._stamp is not None and await driver.execute(sql.STAMP, *stamp) != 1:
+                raise self._refusal(_REFUSALS["other_cluster"])
+
+            if await driver.execute(sql.ENTER, self.resource, self._token) != 1:
+                raise self._refusal(_OUTDATED)
 
     @contextlib.contextmanager
     def _refusing(self) -> Iterator[None]:
-        """Converts the codes that the opening statement raises."""
+        """Converts the codes that the fence's statements raise."""
         try:
             yield
         except Exception as error:
             found = re.search(r"hustings\.fence=(\w+)", str(error))
-            if found and found[1] in _REFUSALS:
-                raise self._refusal(_REFUSALS[found[1]]) from None
-            if found and found[1] == "upgrade":
-                raise HustingsError(
-                    f"this transaction shares the fence of {self.resource!r}, and cannot become "
-                    "exclusive. Leave out `shared` in its first block"
-                ) from None
+            if converted := found and self._error_of(found[1]):
+                raise converted from None
             raise
+
+    def _error_of(self, code: str) -> Exception | None:
+        if code == "no_tables" and self._facts is None:
+            self._misses_tables = True
+            return FirstUse()
+        if code in _REFUSALS:
+            return self._refusal(_REFUSALS[code])
+        if code == "upgrade":
+            return HustingsError(
+                f"this transaction shares the fence of {self.resource!r}, and cannot become "
+                "exclusive. Leave out `shared` in its first block"
+            )
+        return {"broken": broken_error(), "savepoint": savepoint_error()}.get(code)
 
     def _warn_of_row_locks(self) -> None:
         job = None if self._lease is None else self._lease.job
@@ -225,6 +324,19 @@ class Claim:
         return FenceRefused(f"fence {self._token} was refused for {self.resource!r}: {cause}")
 
 
+@contextlib.contextmanager
+def _naming_missing_tables() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if "no such table: raft_fence" in str(error) or sqlstate(error) == _NO_TABLE:
+            explain(
+                error,
+                "the fence's tables are missing. Call `enter` first, and keep migrations away from them",
+            )
+        raise
+
+
 def _tolerated_pause(lease: Lease | None) -> int:
     if lease is None:
         ms = os.environ.get("RAFT_TOLERATE_PAUSES_MS", "")
@@ -232,30 +344,3 @@ def _tolerated_pause(lease: Lease | None) -> int:
     else:
         seconds = (lease.parent if isinstance(lease, Attempt) else lease).tolerated_pause
     return max(seconds, _TOLERANCE_DEFAULT)
-
-
-def _identity(lead: BaseLeadership | None) -> tuple[int, list[int]]:
-    """Returns the token, and the group keys to accept. A new resource is bound to the first."""
-    if isinstance(lead, BaseLeadership):
-        return lead.fence, [group_key(lead._lease.grant["cluster"], lead._lease.grant["group"])]
-    if lead is not None:
-        raise TypeError(f"lead is {lead!r}: pass the work's argument itself")
-
-    token = os.environ.get("HUSTINGS_FENCE", "")
-    if not token.isdecimal() or int(token) >= 2**63:
-        cause = f"{token!r}, which is no fencing token" if token else "not set"
-        remedy = "Pass the work's argument as `lead`, or start this program with `hustings run`"
-        raise HustingsError(f"HUSTINGS_FENCE is {cause}. {remedy}")
-
-    # Version 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another name.
-    groups = [os.environ.get("RAFT_FENCE_GROUP"), os.environ.get("HUSTINGS_GROUP")]
-    cluster = os.environ.get("HUSTINGS_CLUSTER")
-    return int(token), [group_key(cluster, group) for group in groups if cluster and group]
-
-
-def group_key(cluster: str, group: str) -> int:
-    """The Rust library's `Fence::group_key`: FNV-1a, as a signed number."""
-    key = 0xCBF29CE484222325
-    for byte in cluster.encode() + b"\xff" + group.encode():
-        key = (key ^ byte) * 0x100000001B3 % 2**64
-    return key - 2**64 if key >= 2**63 else key

@@ -72,11 +72,15 @@ class Driver(abc.ABC):
         """Raises if the library knows of an open savepoint."""
         return
 
-    async def commit_at_once(self, *statements: str) -> None:
-        """Runs a transaction. If the library can send it whole, no pause can leave it idle."""
+    async def commit_at_once(self, query: str, statement: str) -> str | None:
+        """Runs both in a transaction, and fetches the query's result.
+
+        If the library can send the transaction whole, no pause can leave it idle.
+        """
         async with self.transaction():
-            for statement in statements:
-                await self.execute(statement)
+            result = await self.fetch(query)
+            await self.execute(statement)
+        return result
 
     def has_advisory_locks(self) -> bool:
         # In a test case, the limits would outlast the block, and end the connection of a slow test.

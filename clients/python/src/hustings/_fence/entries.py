@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator
 from .._leadership import Lease
 from . import sql
 from .driver import Driver
+from .tables import EnteredDatabases
 
 # Forgetting a resource only costs another entry.
 _ENTERED_MAX = 10_000
@@ -17,6 +18,7 @@ _ENTERED_MAX = 10_000
 
 class Entries:
     def __init__(self) -> None:
+        self.databases = EnteredDatabases()
         self._entered: set[str] = set()
         self._entering: dict[str, Driver] = {}
 

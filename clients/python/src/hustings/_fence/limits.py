@@ -8,10 +8,12 @@ import time
 from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, explain
+from .._leadership import Blocker
 from .claim import Claim
 from .driver import Driver, State, sqlstate
 
 TIMED_OUT = "57014"
+_LOCK_TIMED_OUT = "55P03"
 _IDLE_TIMED_OUT = "25P03"
 _TERMINATED = "57P01"
 _LAG_INTERVAL = 0.02
@@ -123,15 +125,26 @@ async def _explain_timeout(error: Exception, driver: Driver, claim: Claim) -> No
     blocker = None
     with contextlib.suppress(Exception):
         in_transaction = await driver.state() is not State.IDLE
-        blocker = await claim.find_blocker(
-            driver, in_transaction=in_transaction, context=_context(error)
-        )
+        blockers = await claim.find_blockers(driver, in_transaction=in_transaction)
+        blocker = _blocker_of(error, blockers)
 
     if blocker:
         explain(error, f"a statement outlasted wait_max, and {blocker}")
     else:
         cause = "a statement ran or waited for a lock too long"
         _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+
+
+def name_blocker(error: Exception, blockers: list[Blocker]) -> None:
+    """Explains the timeout of a statement outside a block, if `enter` saw locks on its table."""
+    has_timed_out = sqlstate(error) in (TIMED_OUT, _LOCK_TIMED_OUT)
+    if has_timed_out and (blocker := _blocker_of(error, blockers)):
+        explain(error, f"seen at the fence: {blocker}")
+
+
+def _blocker_of(error: BaseException, blockers: list[Blocker]) -> str | None:
+    context = _context(error)
+    return next((it.description for it in blockers if it.table in context), None)
 
 
 def _context(error: BaseException | None) -> str:

@@ -101,8 +101,11 @@ class Asyncpg(_Postgres):
     async def fetch(self, statement: str) -> str | None:
         return first_text(await self.db.fetchrow(statement))
 
-    async def commit_at_once(self, *statements: str) -> None:
-        await self.execute("; ".join(statements))
+    async def commit_at_once(self, query: str, statement: str) -> str | None:
+        # asyncpg returns no rows from a text with several statements.
+        result = await self.fetch(query)
+        await self.execute(f"{query}; {statement}")
+        return result
 
     @contextlib.asynccontextmanager
     async def transaction(self) -> AsyncIterator[None]:
@@ -168,11 +171,10 @@ class Psycopg(_Postgres):
         cursor = await self._send(statement, ())
         return first_text(await _result(cursor.fetchone()))
 
-    async def commit_at_once(self, *statements: str) -> None:
+    async def commit_at_once(self, query: str, statement: str) -> str | None:
         if self.db.autocommit and not self.db.pgconn.pipeline_status:
-            await self.execute("; ".join(statements))
-        else:
-            await super().commit_at_once(*statements)
+            return await self.fetch(f"{query}; {statement}")
+        return await super().commit_at_once(query, statement)
 
     async def _send(self, statement: str, parameters: tuple[object, ...]) -> Any:
         cursor = self._cursor(self.db, row_factory=sys.modules["psycopg"].rows.tuple_row)

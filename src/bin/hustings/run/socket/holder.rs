@@ -111,6 +111,7 @@ pub(super) async fn hold(
         cluster: policy.cluster.clone(),
         group: policy.group.clone(),
         node: lead.node().to_string(),
+        bootstrap: lead.bootstrap_hex(),
         traceparent: lead.election_context().to_traceparent(),
         drain_limit_ms: millis(policy.drain_limit),
         work_timeout_ms: policy.work_timeout.map(millis),
@@ -408,6 +409,9 @@ impl Holder<'_> {
             self.lead.report_work(WorkEvent::Released);
         }
         if let Some(jobs) = &mut self.jobs {
+            if let Some(blocker) = &renewal.blocker {
+                jobs.record_blocker(blocker);
+            }
             jobs.record(renewal.ended, &renewal.alive, self.answered_at);
         }
     }

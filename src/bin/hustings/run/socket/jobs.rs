@@ -15,7 +15,7 @@ use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 
-use super::protocol::{EndedAttempt, JobOrders, StartOrder, millis};
+use super::protocol::{Blocker, EndedAttempt, JobOrders, StartOrder, millis};
 
 /// The most start orders in one response. Two unread responses then fit into the send buffer.
 const STARTS_MAX: usize = 24;
@@ -145,6 +145,12 @@ impl<'a> RemoteJobs<'a> {
 
     pub(super) fn lead_of(&self, id: u64) -> Option<&hustings::Leadership> {
         self.attempts.get(&id).map(|(attempt, _)| &attempt.lead)
+    }
+
+    pub(super) fn record_blocker(&self, Blocker { id, text }: &Blocker) {
+        if let Some((attempt, _)) = self.attempts.get(id) {
+            attempt.record_blocker(text);
+        }
     }
 
     /// Applies the reports in the client's lease renewal: the attempts that have ended, and those

@@ -12,7 +12,7 @@ const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
 /// The protocol extensions that a client may use only after a response has listed them.
-pub(super) const FEATURES: &[&str] = &["deferred_stop", "late", "sleep"];
+pub(super) const FEATURES: &[&str] = &["blocker", "deferred_stop", "late", "sleep"];
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -54,6 +54,15 @@ pub(super) struct Renewal {
     /// The client wants to leave once its work has ended.
     pub(super) stop: bool,
     pub(super) sleep: Option<Sleep>,
+    pub(super) blocker: Option<Blocker>,
+}
+
+/// A database session that may block the attempt `id`.
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Blocker {
+    pub(super) id: u64,
+    pub(super) text: String,
 }
 
 /// The longest sleep so far of the work, or of the attempt `id`.
@@ -118,6 +127,8 @@ pub(super) struct Grant {
     pub(super) cluster: String,
     pub(super) group: String,
     pub(super) node: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) bootstrap: Option<String>,
     pub(super) traceparent: Option<String>,
     pub(super) drain_limit_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,6 +2,8 @@
 DO $$ DECLARE
   fenced text := convert_from(decode('{resource_hex}', 'hex'), 'UTF8');
   groups bigint[] := ARRAY[{group_keys}]::bigint[];
+  stamp bigint := {stamp};
+  stamp_row text := 'hustings.bootstrap/' || fenced;
   fences text := coalesce(current_setting('hustings.fences', true), '');
   lock_timeout text := current_setting('lock_timeout');
   key bigint;
@@ -18,6 +20,9 @@ BEGIN
     set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
 
   IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
+    IF NOT {may_create} THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'no_tables';
+    END IF;
     PERFORM pg_advisory_xact_lock(7527049296041895795);
     SELECT relnamespace::regnamespace || '.' INTO home FROM pg_class
       WHERE oid IN (to_regclass('raft_fence'), to_regclass('raft_fence_group'));
@@ -91,6 +96,18 @@ BEGIN
     END IF;
   END IF;
 
+  -- A stamp's upper half stands for a token, and its lower half for the cluster that stored it.
+  PERFORM FROM raft_fence_group WHERE resource = stamp_row AND group_key = stamp;
+  IF stamp IS NOT NULL AND NOT FOUND THEN
+    INSERT INTO raft_fence_group AS bound (resource, group_key) VALUES (stamp_row, stamp)
+    ON CONFLICT (resource) DO UPDATE SET group_key = stamp
+    WHERE bound.group_key = stamp OR (bound.group_key >> 32) <> (stamp >> 32)
+      OR NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced AND newest = {token});
+    IF NOT FOUND THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'other_cluster';
+    END IF;
+  END IF;
+
   -- The row lock fails on a snapshot that misses a newer token.
   PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
   IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
@@ -102,6 +119,13 @@ BEGIN
     IF NOT FOUND THEN
       RAISE USING MESSAGE = 'hustings.fence=' || 'outdated';
     END IF;
+  END IF;
+
+  -- The check at the end of a shared block needs these settings, which the block may change.
+  IF '{mode}' = 'shared' THEN
+    PERFORM set_config('hustings.scopes', (
+      coalesce(nullif(current_setting('hustings.scopes', true), '')::jsonb, jsonb_build_object()) || jsonb_build_object('{resource_hex}',
+        ARRAY[current_setting('session_authorization'), current_setting('role'), current_setting('search_path')]::text))::text, true);
   END IF;
 
   PERFORM set_config('lock_timeout', lock_timeout, true), pg_stat_clear_snapshot(),

@@ -1,5 +1,10 @@
--- Allows the fence its wait, because a statement cannot change its own timeout. Returns 'true' if the
--- transaction has locked or written rows before its first fence.
-SELECT (txid_current_if_assigned() IS NOT NULL AND coalesce(current_setting('hustings.fences', true), '') = '')::text,
+-- Allows the fence its wait, because a statement cannot change its own timeout. Returns the facts
+-- from which the client decides whether to warn, and whether the fence may create its tables.
+SELECT json_build_object('is_first_fence', coalesce(current_setting('hustings.fences', true), '') = '',
+    'has_row_locks', txid_current_if_assigned() IS NOT NULL,
+    'has_tables', to_regclass('raft_fence') IS NOT NULL AND to_regclass('raft_fence_group') IS NOT NULL,
+    'database', current_database(), 'schema', coalesce(current_schema(), ''),
+    'server_started', extract(epoch FROM pg_postmaster_start_time()),
+    'now', extract(epoch FROM statement_timestamp()))::text,
   set_config('statement_timeout', (3 * {statement_ms} + 500)::text, true) AS timeout,
   set_config('hustings.prepared', 'on', true) AS prepared

@@ -41,8 +41,12 @@ struct Attempt {
 async fn main() -> Result<(), BoxError> {
     let arguments: Arc<[String]> = std::env::args().skip(1).collect();
     let token: u64 = arguments[2].parse()?;
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+
     let transport = MemoryNetwork::new(1).transport(&NodeId::new("a")?);
-    let builder = Elector::builder().cluster("planner").node("a").members(["a"]).volatile();
+    let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
+    let builder =
+        if arguments[3].is_empty() { builder.volatile() } else { builder.data_dir("data") };
     let elector = builder.transport(transport).fence_floor(token - 1).start().await?;
     let mut leadership = Some(elector.campaign().await?);
     assert_eq!(leadership.as_ref().map(|lead| lead.fence().get()), Some(token));
@@ -95,15 +99,17 @@ async fn recorded_failure(elector: &Elector) -> String {
 }
 
 async fn write(arguments: &[String], lead: &Leadership, request: &Value) -> Result<(), BoxError> {
+    let url = request["url"].as_str().unwrap_or(&arguments[1]);
     match arguments[0].as_str() {
-        "sqlx" => write_with_sqlx(&arguments[1], lead, request).await,
-        _ => write_with_tokio_postgres(&arguments[1], lead, request).await,
+        "sqlx" => write_with_sqlx(url, lead, request).await,
+        _ => write_with_tokio_postgres(url, lead, request).await,
     }
 }
 
 async fn serve(arguments: Arc<[String]>, lead: Leadership, request: Value) {
     let result = write(&arguments, &lead, &request).await;
     let Err(error) = result else { return answer(&request, "done") };
+    eprintln!("{error}");
     match error.downcast_ref() {
         Some(FenceError::Refused { .. } | FenceError::Ended(_)) => answer(&request, "refused"),
         _ => answer(&request, &format!("{error:?}")),

@@ -60,7 +60,7 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
 
     let script = "import sys\n\
         from hustings.fence import transaction\n\
-        from hustings._fence.claim import group_key\n\
+        from hustings._fence.identity import group_key\n\
         from hustings._fence.sql import *\n\
         for expression in sys.argv[1:]: print(eval(expression), end='\\0')";
     let output = python(script)

@@ -1,0 +1,46 @@
+// Whether a fenced transaction still sends queries. A block that awaits a nested call sends none.
+
+import { delay } from "../builtins.js";
+
+/** pg's `Client` emits "drain" when it has no more queries to run. */
+interface ObservableClient {
+  readyForQuery?: boolean;
+  on(event: "drain", listener: () => void): unknown;
+  off(event: "drain", listener: () => void): unknown;
+}
+
+/** Watches a connection from the start of its outermost block to the end of that block. */
+export class Activity {
+  /** The milliseconds after which the server closes the connection, if it is idle. */
+  idleMax = Infinity;
+  readonly #client: ObservableClient;
+  readonly #ended = new AbortController();
+  #answeredAt = performance.now();
+
+  constructor(client: object) {
+    this.#client = client as ObservableClient;
+    this.#client.on("drain", this.#onDrain);
+  }
+
+  end(): void {
+    this.#client.off("drain", this.#onDrain);
+    this.#ended.abort();
+  }
+
+  /** Resolves to true once the block has been idle for half its limit, or to false at its end. */
+  async goesIdle(): Promise<boolean> {
+    const { signal } = this.#ended;
+    while (!signal.aborted) {
+      const idleFor = this.#client.readyForQuery === false ? 0 : performance.now() - this.#answeredAt;
+      const left = this.idleMax / 2 - idleFor;
+      if (left <= 0) return true;
+
+      await delay(left, undefined, { signal }).catch(() => undefined);
+    }
+    return false;
+  }
+
+  readonly #onDrain = (): void => {
+    this.#answeredAt = performance.now();
+  };
+}

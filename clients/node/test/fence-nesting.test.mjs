@@ -1,0 +1,125 @@
+// Fenced calls inside a fenced block of the same resource, on a real PostgreSQL.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate } from "node:timers";
+
+import { enter, transaction } from "hustings/fence";
+import pg from "pg";
+
+import { leadershipOf } from "../dist/leadership.js";
+import { Lease } from "../dist/lease.js";
+import { startPostgres } from "./postgres.mjs";
+
+const SERVER = startPostgres();
+/** With it, no call joins a block because that is idle. */
+const PATIENT = { waitMax: 600_000 };
+
+const add = (number) => (db) => db.query("INSERT INTO orders VALUES ($1)", [number]);
+
+function decline() {
+  throw new RangeError("declined");
+}
+
+async function database(t, options = {}) {
+  const pool = new pg.Pool({ ...SERVER, ...options });
+  t.after(() => pool.end());
+  const lead = leadershipOf(new Lease({ fence: 1, cluster: "planner", group: "main" }));
+  await pool.query("DROP TABLE IF EXISTS orders; CREATE TABLE orders (number INT)");
+  await enter(pool, "orders", lead, PATIENT);
+
+  const [warnings, errors] = ["warn", "error"].map((level) => t.mock.method(globalThis.console, level, () => {}).mock);
+  return {
+    pool,
+    fenced: (db, body, limits = PATIENT) => transaction(db, "orders", lead, body, limits),
+    committed: async () => (await pool.query({ text: "SELECT * FROM orders ORDER BY 1", rowMode: "array" })).rows.flat(),
+    logged: () => [warnings, errors].map(({ calls }) => calls.map((call) => call.arguments[0])),
+  };
+}
+
+for (const shared of [false, true]) {
+  for (const max of [1, 10]) {
+    test(`a call that its block does not await commits alone (shared: ${shared}, pool of ${max})`, async (t) => {
+      const { pool, fenced, committed, logged } = await database(t, { max });
+      const limits = { ...PATIENT, shared };
+      const calls = [];
+
+      const outer = fenced(pool, async (client) => {
+        calls.push(fenced(pool, add(1), limits));
+        await new Promise((resolve) => setImmediate(() => resolve(calls.push(fenced(pool, add(2), limits)))));
+        await add(9)(client);
+        decline();
+      }, limits);
+
+      await assert.rejects(outer, RangeError);
+      await Promise.all(calls);
+      assert.deepEqual(await committed(), [1, 2]);
+      assert.deepEqual(logged(), [[], []]);
+    });
+  }
+
+  test(`awaited calls on the pool join their block, with one warning (shared: ${shared})`, async (t) => {
+    const { pool, fenced, committed, logged } = await database(t, { max: 1 });
+
+    // Twenty waits of half the idle limit would take 30 s.
+    const began = globalThis.performance.now();
+    await fenced(pool, async () => {
+      for (let number = 0; number < 20; number += 1) await fenced(pool, add(number), { shared });
+    }, { shared });
+
+    assert.ok(globalThis.performance.now() - began < 20_000);
+    assert.equal((await committed()).length, 20);
+    const [[warning, ...others], errors] = logged();
+    assert.match(warning, /transaction\(client/);
+    assert.deepEqual([others, errors], [[], []]);
+  });
+}
+
+test("a block that runs a long query is not idle", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+  let nested;
+
+  const outer = fenced(pool, async (client) => {
+    const sleep = new Promise((resolve) => client.query("SELECT pg_sleep(2)", resolve));
+    nested = fenced(pool, add(1));
+    await sleep;
+    decline();
+  }, {});
+
+  await assert.rejects(outer, RangeError);
+  await nested;
+  assert.deepEqual(await committed(), [1]);
+});
+
+const rollbacks = {
+  "its block": ({ pool, fenced }) => fenced(pool, () => fenced(pool, add(1), {}).then(decline), {}),
+  "a block further out": ({ pool, fenced }) =>
+    fenced(pool, (client) => fenced(client, () => fenced(pool, add(1), {}), {}).then(decline), {}),
+  "a block on the same plain client": async ({ pool, fenced }) => {
+    const client = await pool.connect();
+    await fenced(client, () => fenced(client, add(1)).then(decline)).finally(() => client.release());
+  },
+};
+
+for (const [name, rollBack] of Object.entries(rollbacks)) {
+  test(`an error is logged when ${name} rolls back a call that has resolved`, async (t) => {
+    const db = await database(t);
+
+    await assert.rejects(rollBack(db), RangeError);
+
+    assert.deepEqual(await db.committed(), []);
+    const [, errors] = db.logged();
+    assert.equal(errors.length, 1);
+    assert.match(errors[0], /1 nested call/);
+  });
+}
+
+test("a call with the block's client joins it at once, and in silence", async (t) => {
+  const { pool, fenced, committed, logged } = await database(t);
+
+  await assert.rejects(fenced(pool, (client) => fenced(client, add(1)).then(decline)), RangeError);
+  await fenced(pool, (client) => fenced(client, add(2)));
+
+  assert.deepEqual(await committed(), [2]);
+  assert.deepEqual(logged(), [[], []]);
+});

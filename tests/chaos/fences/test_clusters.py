@@ -1,0 +1,61 @@
+"""Two clusters of one name on one database, as in a blue/green deploy."""
+
+from test_cases import TOKENS, each_mode, each_release, entered
+from writer import RUST
+
+STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
+
+
+@each_mode
+def test_only_one_cluster_writes_with_a_token(db, start, driver, shared):
+    blue, green = entered(start(driver, 5)), start(driver, 5)
+
+    assert green.enter().result() == green.write(shared=shared).result() == "refused"
+    assert green.log().count("another cluster of the same name") == 2
+
+    blue.retry()
+    assert blue.write(shared=shared).result() == "done"
+    assert db.query(TOKENS) == [5]
+
+
+@each_mode
+def test_a_higher_token_of_another_cluster_takes_the_resource(db, start, driver, shared):
+    blue, green = entered(start(driver, 5)), entered(start(driver, 6))
+
+    assert green.write(shared=shared).result() == "done"
+    assert blue.write(shared=shared).result() == start(driver, 6).enter().result() == "refused"
+
+
+@each_mode
+def test_a_reset_gives_the_token_to_the_cluster_that_enters_next(db, start, driver, shared):
+    blue = entered(start(driver, 5))
+    db.query("DELETE FROM raft_fence")
+
+    assert entered(start(driver, 5)).write(shared=shared).result() == "done"
+    assert blue.write(shared=shared).result() == "refused"
+
+
+def test_a_volatile_member_is_never_refused_for_its_cluster(db, start, driver):
+    for is_volatile in (True, True, False, True):
+        writer = start(driver, 5, is_volatile=is_volatile)
+        assert entered(writer).write(shared=True).result() == "done"
+
+
+@each_release
+def test_a_token_that_a_release_has_stored_belongs_to_no_cluster(db, start, driver, release):
+    entered(start(driver, 5))
+    entered(start(release, 6))
+
+    assert entered(start(driver, 6)).write().result() == "done"
+    assert entered(start(release, 6)).write().result() == "done"
+
+
+def test_all_languages_store_the_same_stamp(db, start):
+    token = 2**31 + 5
+    entered(start(RUST[0], token))
+    (stamp,) = db.query(STAMP)
+
+    for driver in ("psycopg", "pg"):
+        entered(start(driver, token, bootstrap=f"01234567{stamp % 2**32:08x}"))
+        assert start(driver, token).enter().result() == "refused"
+    assert db.query(STAMP) == [stamp]

@@ -1,0 +1,175 @@
+"""The fence's tables under migrations, on a first use, and under another role or search path."""
+
+import contextlib
+import os
+import re
+import runpy
+import subprocess
+from pathlib import Path
+
+import pytest
+from database import PATIENCE, start_database
+from test_cases import PATIENT, TOKENS, each_mode, entered, results
+from writer import HERE, RUST
+
+TABLES = "SELECT schemaname || '.' || tablename FROM pg_tables WHERE tablename LIKE 'raft_fence%'"
+BOTH = ["public.raft_fence", "public.raft_fence_group"]
+CREATED = "have been created for"
+WARNED = "If a migration dropped them"
+IN_TENANT = "SET LOCAL search_path = tenant"
+ALEMBIC = """
+import sqlalchemy
+from alembic.autogenerate import compare_metadata
+from alembic.migration import MigrationContext
+
+class context:
+    def configure(connection, target_metadata, **options):
+        migration = MigrationContext.configure(connection, opts=options)
+        global changes
+        changes = compare_metadata(migration, target_metadata)
+
+target_metadata = sqlalchemy.MetaData()
+connection = sqlalchemy.create_engine(url).connect()
+"""
+
+
+def documented(language, first_line):
+    manual = (HERE.parents[2] / "docs/fences.md").read_text()
+    return re.search(f"```{language}\n({first_line}\n.*?)```", manual, re.DOTALL)[1]
+
+
+def add_tenant(db):
+    db.query("CREATE SCHEMA tenant; GRANT ALL ON SCHEMA tenant TO app", "admin")
+    db.query("CREATE TABLE tenant.writes (token int, attempt int)")
+
+
+@each_mode
+@pytest.mark.parametrize("dropped", ["raft_fence", "raft_fence_group", ", ".join(BOTH)])
+def test_a_former_leader_does_not_rebuild_dropped_tables(db, start, driver, shared, dropped):
+    old, new = entered(start(driver, 1)), entered(start(driver, 2))
+    db.query(f"DROP TABLE {dropped}")
+    left = db.query(TABLES)
+
+    for options in [{}, {"resource": "invoices"}, {"before": "SELECT 1"}]:
+        assert old.write(shared=shared, **options).result() == "refused"
+    assert old.log().count("raft_fence_group is missing") == 3
+    assert db.query(TABLES) == left
+
+    new.retry()
+    assert entered(new).write(shared=shared).result() == "done"
+    assert old.write(shared=shared).result() == "refused"
+    assert db.query(TOKENS) == [2]
+    assert CREATED in new.log() and WARNED not in new.log()
+
+
+@each_mode
+def test_a_transaction_creates_no_second_fence_in_another_schema(db, start, driver, shared):
+    add_tenant(db)
+    writer = entered(start(driver, 1))
+
+    assert writer.write(shared=shared, before=IN_TENANT).result() == "refused"
+    assert sorted(db.query(TABLES)) == BOTH
+
+
+def test_each_tenant_s_schema_can_have_its_own_fence(db, start, driver):
+    add_tenant(db)
+    writer = entered(start(driver, 1))
+    tenant = {"resource": "tenant", "url": db.url() + "&options=-csearch_path%3Dtenant"}
+
+    assert writer.enter(**tenant).result() == writer.write(**tenant).result() == "done"
+    assert len(db.query(TABLES)) == 4
+
+
+def test_a_repeated_enter_that_rebuilds_the_tables_is_refused_or_warned_of(db, start, driver):
+    writer = entered(start(driver, 1))
+    db.query("DROP TABLE raft_fence, raft_fence_group")
+
+    if driver in RUST:
+        assert writer.enter().result() == "refused"
+    else:
+        assert WARNED in entered(writer).log()
+
+
+@each_mode
+def test_a_first_use_without_enter_creates_the_tables(db, start, driver, shared):
+    writer = start(driver, 1)
+
+    assert results(writer.write(shared=shared, **PATIENT) for _ in range(10)) == {"done"}
+    assert CREATED in writer.log()
+    assert (WARNED in writer.log()) == (driver not in RUST)
+
+
+def test_a_first_use_that_was_rolled_back_is_no_loss(db, start, driver):
+    writer = start(driver, 1)
+    assert "division by zero" in writer.write("SELECT 1 / 0").result()
+
+    assert writer.write().result() == "done"
+
+
+@each_mode
+@pytest.mark.parametrize("place", ["database", "server"])
+def test_another_database_gets_its_tables_with_a_warning(db, start, driver, shared, place):
+    with contextlib.ExitStack() as stack:
+        if place == "server":
+            url = stack.enter_context(start_database()).url()
+        else:
+            db.query("CREATE DATABASE second OWNER app", "admin")
+            stack.callback(db.query, "DROP DATABASE second WITH (FORCE)", "admin")
+            url = db.url().replace("/postgres?", "/second?")
+        writer = entered(start(driver, 1))
+
+        create = "CREATE TABLE writes (token int, attempt int)"
+        assert writer.write(resource=None, before=create, url=url).result() == "done"
+        assert writer.write(shared=shared, url=url).result() == "done"
+        assert WARNED in writer.log()
+
+
+@each_mode
+@pytest.mark.parametrize("before", [{}, {"before": "SELECT 1"}], ids=["new", "joined"])
+def test_a_block_commits_under_another_role_or_search_path(db, start, driver, shared, before):
+    add_tenant(db)
+    db.query("GRANT INSERT ON writes TO guest", "admin")
+    writer = entered(start(driver, 1))
+
+    # A deferred trigger runs at the commit, and must see the block's settings.
+    db.query("""CREATE OR REPLACE FUNCTION public.require_scope() RETURNS trigger LANGUAGE plpgsql AS $$
+        BEGIN ASSERT current_user = 'guest' OR current_schema = 'tenant'; RETURN NULL; END $$;
+        CREATE CONSTRAINT TRIGGER scope AFTER INSERT ON writes INITIALLY DEFERRED
+        FOR EACH ROW EXECUTE FUNCTION public.require_scope()""")
+
+    for change in ["SET LOCAL ROLE guest", IN_TENANT]:
+        assert writer.write(change, shared=shared, **before).result() == "done"
+    assert db.query(TOKENS) == [1, 1]
+
+
+def test_the_documented_lines_keep_alembic_away_from_the_tables(db, start, tmp_path):
+    def dropped(lines):
+        (tmp_path / "env.py").write_text(ALEMBIC + lines)
+        url = db.url().replace("postgresql:", "postgresql+psycopg:")
+        names = runpy.run_path(str(tmp_path / "env.py"), {"url": url})
+        names["connection"].close()
+        return {table.name for _, table in names["changes"]}
+
+    entered(start("psycopg", 1))
+
+    assert "raft_fence" in dropped("context.configure(connection, target_metadata)")
+    assert dropped(documented("python", "# env.py, of Alembic")) == {"writes", "counter"}
+
+
+def test_the_documented_lines_keep_drizzle_kit_away_from_the_tables(db, start, tmp_path):
+    def push(configuration):
+        (tmp_path / "drizzle.config.js").write_text(configuration)
+        command = [tmp_path / "node_modules/.bin/drizzle-kit", "push", "--force"]
+        variables = {**os.environ, "DATABASE_URL": db.url()}
+        subprocess.run(command, cwd=tmp_path, env=variables, check=True, timeout=PATIENCE)
+
+    (tmp_path / "node_modules").symlink_to(Path(os.environ["MIGRATION_TOOLS"], "node_modules"))
+    (tmp_path / "schema.js").write_text("")
+    configuration = documented("js", "// drizzle.config.js")
+    entered(start("pg", 1))
+
+    push(configuration)
+    assert sorted(db.query(TABLES)) == BOTH
+
+    push(re.sub(".*tablesFilter.*", "", configuration))
+    assert db.query(TABLES) == []
