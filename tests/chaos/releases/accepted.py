@@ -1,0 +1,36 @@
+"""The differences for the worse that are accepted.
+
+Two more are accepted, and need no rule:
+
+- An awaited nested call on a Node pool joins its block only after a delay, because only time tells
+  it from a call that nobody awaits. Times are not compared.
+- Two jobs that lock rows before the fence can deadlock, in every release. The manual warns of it,
+  and none of its programs does so.
+"""
+
+from __future__ import annotations
+
+from judge import COURSE, LOST_WRITE, RELEASED_STATUS, Difference
+
+OLD_STATUS = (
+    "An older `hustings status` fails on every condition that it does not know. The upgrade notes "
+    "say to upgrade the CLI first, and the candidate's own `status` is compared too."
+)
+RESTART = (
+    "A standby command that exits with 0 starts again unless its work has finished, because a "
+    "recycled web server must. Only the new Node package can say that work aborted its own signal."
+)
+
+
+def reason_to_accept(scenario: str, has_new_package: bool, difference: Difference) -> str | None:
+    if difference.aspect == RELEASED_STATUS and difference.conditions:
+        return OLD_STATUS
+
+    is_restarted = scenario == "node-exits" or (scenario == "node-aborts" and not has_new_package)
+    if is_restarted and follows_from_restarts(difference):
+        return RESTART
+    return None
+
+
+def follows_from_restarts(difference: Difference) -> bool:
+    return difference.aspect not in (COURSE, LOST_WRITE, "/ready", "/live")

@@ -1,0 +1,59 @@
+"""Samples a member's probes, `hustings status` and pages."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Mapping
+from pathlib import Path
+
+from judge import Health
+from processes import fetch
+
+PROBES = ("/leader", "/ready", "/ready/work", "/live")
+TIMEOUT = 30.0
+# A member of 0.1.2 does not rate its conditions. Its rules.yaml pages for these.
+UNRATED_PAGES = {
+    "leads_without_work",
+    "work_failing",
+    "command_failing",
+    "work_absent",
+    "job_gave_up",
+    "job_overdue",
+    "job_failing",
+    "job_clock",
+    "job_table",
+}
+
+
+def sample(address: str, programs: Mapping[str, Path]) -> Health:
+    """`programs` names each `hustings` whose `status` is asked."""
+    passing = {probe for probe in PROBES if passes(address, probe)}
+
+    body = fetch(f"http://{address}/status", TIMEOUT)
+    if body is None:
+        raise ConnectionError("the member does not answer /status")
+    conditions = json.loads(body)["conditions"]
+
+    works = {program: status_passes(program, address) for program in set(programs.values())}
+    passing |= {name for name, program in programs.items() if works[program]}
+
+    kinds = frozenset(it["kind"] for it in conditions)
+    pages = frozenset(it["kind"] for it in conditions if is_page(it))
+    return Health(frozenset(passing), kinds, pages)
+
+
+def passes(address: str, probe: str) -> bool:
+    return fetch(f"http://{address}{probe}", TIMEOUT) is not None
+
+
+def status_passes(program: Path, address: str) -> bool:
+    command = [str(program), "status", address]
+    done = subprocess.run(command, env={}, capture_output=True, timeout=TIMEOUT, check=False)
+    return done.returncode == 0
+
+
+def is_page(condition: Mapping[str, object]) -> bool:
+    if "severity" in condition:
+        return condition["severity"] == "page"
+    return condition["kind"] in UNRATED_PAGES

@@ -1,0 +1,108 @@
+// Node work that the manuals describe only in prose, in the API of 0.1.2. The argument names it.
+import console from "node:console";
+import process from "node:process";
+import { setTimeout as delay } from "node:timers/promises";
+import { whileLeader } from "hustings";
+import { enter, transaction } from "hustings/fence";
+
+// Longer than the work timeout, the tolerance, and the 12 s that a hung holder then has.
+const SAVE_MS = 25_000;
+// A busy machine must not reach the fence's limits.
+const LIMITS = { waitMax: 20_000 };
+
+const shutdown = new AbortController();
+process.on("SIGTERM", () => shutdown.abort());
+
+const programs = {
+  /** Shows progress after each item, and then polls an empty queue. */
+  async consumer(lead) {
+    for (let number = 0; number < 30; number += 1) {
+      await delay(100);
+      console.log(`item ${number}`);
+      lead.alive();
+    }
+
+    console.log("idle");
+    while (await lead.sleep(1000));
+  },
+
+  /** Stores its results in one long call when it is asked to stop. */
+  async "final-save"(lead) {
+    while (await lead.sleep(500)) {
+      console.log("tick");
+      lead.alive();
+    }
+
+    await delay(SAVE_MS, undefined, { signal: lead.signal });
+    console.log("saved");
+  },
+
+  async returns(lead) {
+    await importOnce(lead);
+    return true;
+  },
+
+  async aborts(lead) {
+    await importOnce(lead);
+    shutdown.abort();
+  },
+
+  async exits(lead) {
+    await importOnce(lead);
+    process.exit(0);
+  },
+
+  /** In 0.1.2, a call on the pool commits by itself, even if it began in a block that fails. */
+  unawaited: withPool(async (fenced) => {
+    const audit = (note) => fenced(insert(note)).then(() => console.log(`resolved ${note}`));
+    const audits = [];
+
+    await fenced(async (client) => {
+      await insert("declined")(client);
+      audits.push(audit("nested"), delay(0).then(() => audit("timer")));
+      await client.query("SELECT pg_sleep(0.2)");
+      throw new Error("declined");
+    }).catch((error) => console.log(error.message));
+
+    await Promise.all(audits);
+  }),
+
+  /** In 0.1.3, an awaited call on the pool joins the block around it. */
+  awaited: withPool(async (fenced) => {
+    await fenced(async (client) => {
+      await insert("outer")(client);
+      await fenced(insert("nested"));
+      await fenced(insert("nested again"));
+    });
+
+    await fenced(async () => {
+      await fenced(insert("declined"));
+      throw new Error("declined");
+    }).catch((error) => console.log(error.message));
+  }),
+};
+
+async function importOnce(lead) {
+  await lead.sleep(300);
+  console.log("imported");
+}
+
+/** Returns work that gives `write` a function for fenced blocks on one pool. */
+function withPool(write) {
+  return async (lead) => {
+    const { default: pg } = await import("pg");
+    const pool = new pg.Pool();
+    await enter(pool, "orders", lead, LIMITS);
+    await write((block) => transaction(pool, "orders", lead, block, LIMITS));
+    await pool.end();
+
+    console.log("ended");
+    await lead.sleep(Infinity);
+  };
+}
+
+function insert(note) {
+  return (client) => client.query("INSERT INTO audit VALUES ($1)", [note]);
+}
+
+await whileLeader(programs[process.argv[2]], { signal: shutdown.signal });

@@ -1,0 +1,2 @@
+#!/bin/sh
+# Prints nothing, so a run at its nightly due time changes no outcome.

@@ -1,0 +1,88 @@
+"""The comparison, and the differences that it accepts."""
+
+from dataclasses import replace
+
+import pytest
+from accepted import reason_to_accept
+from judge import (
+    COURSE,
+    EXIT_CODE,
+    EXTRA_WRITE,
+    LOST_WRITE,
+    PAGES,
+    RELEASED_STATUS,
+    STATUS,
+    Difference,
+    Health,
+    Outcome,
+    baseline_faults,
+    count_writes,
+    differences,
+)
+
+HEALTHY = Health(frozenset({"/leader", STATUS}))
+SILENT = frozenset({"work_silent"})
+BASELINE = Outcome(count_writes(["saved"], ["1"]), {"program": {0}}, {"idle": HEALTHY})
+
+
+def aspects(baseline, candidate):
+    return [difference.aspect for difference in differences(baseline, candidate)]
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, []),
+        ({"writes": count_writes(["saved"], [])}, [LOST_WRITE]),
+        ({"writes": count_writes(["saved", "saved"], ["1"])}, [EXTRA_WRITE]),
+        ({"exit_codes": {"program": {0, 1}}}, [EXIT_CODE]),
+        ({"exit_codes": {"program": set()}}, [EXIT_CODE]),
+        ({"moments": {"idle": Health(frozenset({STATUS}))}}, ["/leader"]),
+        ({"moments": {"idle": replace(HEALTHY, conditions=SILENT, pages=SILENT)}}, [PAGES]),
+        ({"moments": {"idle": replace(HEALTHY, conditions=SILENT)}}, []),
+        ({"moments": {}, "stopped_short": "waited 120 s"}, [COURSE]),
+    ],
+)
+def test_each_change_for_the_worse_is_found(change, expected):
+    assert aspects(BASELINE, replace(BASELINE, **change)) == expected
+
+
+def test_a_change_for_the_better_passes():
+    paging = Health(frozenset(), SILENT, SILENT)
+    worse = replace(BASELINE, exit_codes={"program": {143}}, moments={"idle": paging})
+    assert aspects(worse, BASELINE) == []
+
+
+def test_the_length_of_a_run_changes_no_writes():
+    short = ["tick", "a works with fencing token 1"]
+    assert count_writes(short, []) == count_writes([*short * 3, "a works with fencing token 2"], [])
+    assert count_writes(short, []) != count_writes(["tick"], [])
+
+
+def test_only_a_fault_of_every_sample_lasts():
+    paging = Health(frozenset({STATUS}), SILENT, SILENT)
+    assert paging.best_with(HEALTHY) == HEALTHY
+    assert paging.best_with(paging) == paging
+
+
+def test_a_baseline_must_do_its_work():
+    assert not list(baseline_faults(BASELINE, ["saved", "row 1"]))
+    assert list(baseline_faults(BASELINE, ["row 2"]))
+    assert list(baseline_faults(replace(BASELINE, stopped_short="waited 120 s"), []))
+
+
+@pytest.mark.parametrize(
+    ("scenario", "has_new_package", "difference", "is_accepted"),
+    [
+        ("node-aborts", False, Difference(EXTRA_WRITE, ""), True),
+        ("node-aborts", True, Difference(EXTRA_WRITE, ""), False),
+        ("node-exits", True, Difference(EXTRA_WRITE, ""), True),
+        ("node-exits", True, Difference(LOST_WRITE, ""), False),
+        ("node-returns", False, Difference(EXTRA_WRITE, ""), False),
+        ("node-consumer", True, Difference(RELEASED_STATUS, "", SILENT), True),
+        ("node-consumer", True, Difference(RELEASED_STATUS, ""), False),
+        ("node-consumer", True, Difference(STATUS, "", SILENT), False),
+    ],
+)
+def test_acceptance_is_narrow(scenario, has_new_package, difference, is_accepted):
+    assert bool(reason_to_accept(scenario, has_new_package, difference)) == is_accepted
