@@ -10,11 +10,11 @@ Two more are accepted, and need no rule:
 
 from __future__ import annotations
 
-from judge import COURSE, LOST_WRITE, RELEASED_STATUS, Difference
+from judge import COURSE, LOST_WRITE, RELEASED_STATUS, STATUS, Difference
 
 OLD_STATUS = (
-    "An older `hustings status` fails on every condition that it does not know. The upgrade notes "
-    "say to upgrade the CLI first, and the candidate's own `status` is compared too."
+    "An older `hustings status` fails on a new condition, even if that blocks no rollout. "
+    "The upgrade notes say to upgrade the CLI first."
 )
 RESTART = (
     "A standby command that exits with 0 starts again unless its work has finished, because a "
@@ -23,7 +23,8 @@ RESTART = (
 
 
 def reason_to_accept(scenario: str, has_new_package: bool, difference: Difference) -> str | None:
-    if difference.aspect == RELEASED_STATUS and difference.conditions:
+    has_harmless_condition = difference.health.conditions and STATUS in difference.health.passing
+    if difference.aspect == RELEASED_STATUS and has_harmless_condition:
         return OLD_STATUS
 
     is_restarted = scenario == "node-exits" or (scenario == "node-aborts" and not has_new_package)

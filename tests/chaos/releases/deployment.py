@@ -115,6 +115,9 @@ class Deployment(contextlib.ExitStack):
             best = best.best_with(self._sample())
         self.outcome.moments[moment] = best
 
+    def observe_probes(self, moment: str) -> None:
+        self.outcome.moments[moment] = Health(health.passing_probes(self.address))
+
     def observe_briefly(self, moment: str) -> None:
         """Records a state of a few seconds: a probe acts on it, but no alert rule pages."""
         now = self._sample()

@@ -28,7 +28,7 @@ UNRATED_PAGES = {
 
 def sample(address: str, programs: Mapping[str, Path]) -> Health:
     """`programs` names each `hustings` whose `status` is asked."""
-    passing = {probe for probe in PROBES if passes(address, probe)}
+    passing = passing_probes(address)
 
     body = fetch(f"http://{address}/status", TIMEOUT)
     if body is None:
@@ -40,7 +40,11 @@ def sample(address: str, programs: Mapping[str, Path]) -> Health:
 
     kinds = frozenset(it["kind"] for it in conditions)
     pages = frozenset(it["kind"] for it in conditions if is_page(it))
-    return Health(frozenset(passing), kinds, pages)
+    return Health(passing, kinds, pages)
+
+
+def passing_probes(address: str) -> frozenset[str]:
+    return frozenset(probe for probe in PROBES if passes(address, probe))
 
 
 def passes(address: str, probe: str) -> bool:

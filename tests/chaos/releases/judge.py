@@ -55,11 +55,11 @@ class Difference:
     # One of the constants above, or the path of a probe.
     aspect: str
     detail: str
-    # The candidate's conditions at that moment.
-    conditions: frozenset[str] = frozenset()
+    # The candidate at that moment, if a probe or `status` failed.
+    health: Health = Health(frozenset())
 
     def __str__(self) -> str:
-        conditions = f" [{', '.join(sorted(self.conditions))}]" if self.conditions else ""
+        conditions = "".join(f" [{kind}]" for kind in sorted(self.health.conditions))
         return f"{self.aspect}: {self.detail}{conditions}"
 
 
@@ -106,7 +106,7 @@ def differences(baseline: Outcome, candidate: Outcome) -> Iterator[Difference]:
 
 def health_differences(moment: str, baseline: Health, candidate: Health) -> Iterator[Difference]:
     for check in sorted(baseline.passing - candidate.passing):
-        yield Difference(check, f"fails when {moment}", candidate.conditions)
+        yield Difference(check, f"fails when {moment}", candidate)
 
     for kind in sorted(candidate.pages - baseline.pages):
         yield Difference(PAGES, f"{kind} when {moment}")

@@ -370,6 +370,7 @@ DESCRIBED = [
     described("node-final-save", situations.slow_to_stop, "saved", WATCHED_DRAIN, (V0_1_2,)),
     described("python-lively-save", situations.slow_to_stop, "saved", WATCHED_DRAIN),
     described("python-blocking-call", situations.blocked_in_a_call, "blocked"),
+    described("node-blocking-call", situations.blocked_in_a_call, "blocked"),
     described("python-returns", situations.finishing, "imported"),
     described("node-returns", situations.finishing, "imported"),
     described("node-aborts", situations.finishing, "imported", releases=(V0_1_2,)),

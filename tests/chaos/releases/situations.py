@@ -1,4 +1,4 @@
-"""The courses that a run can take. Their sleeps are the situation itself, not waits for an event."""
+"""The courses that a run can take. A sleep here is part of the situation, and awaits no event."""
 
 from __future__ import annotations
 
@@ -33,12 +33,13 @@ def live_through_a_freeze(run: Deployment) -> None:
     time.sleep(IDLE_SECONDS)
     run.observe("left alone")
 
+    # A job is overdue after 10 s, which a slow `status` would see. `blocked_in_a_call` has no job.
     with run.frozen():
         time.sleep(BLOCKED_SECONDS)
-        run.observe_briefly("blocked")
+        run.observe_probes("frozen")
 
     run.wait_for_output()
-    run.observe("no longer blocked")
+    run.observe("thawed")
 
 
 def blocked_in_a_call(run: Deployment) -> None:

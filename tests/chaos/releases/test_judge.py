@@ -22,6 +22,8 @@ from judge import (
 
 HEALTHY = Health(frozenset({"/leader", STATUS}))
 SILENT = frozenset({"work_silent"})
+TICKET = replace(HEALTHY, conditions=SILENT)
+BLOCKING = Health(frozenset(), frozenset({"work_stalled"}))
 BASELINE = Outcome(count_writes(["saved"], ["1"]), {"program": {0}}, {"idle": HEALTHY})
 
 
@@ -39,7 +41,7 @@ def aspects(baseline, candidate):
         ({"exit_codes": {"program": set()}}, [EXIT_CODE]),
         ({"moments": {"idle": Health(frozenset({STATUS}))}}, ["/leader"]),
         ({"moments": {"idle": replace(HEALTHY, conditions=SILENT, pages=SILENT)}}, [PAGES]),
-        ({"moments": {"idle": replace(HEALTHY, conditions=SILENT)}}, []),
+        ({"moments": {"idle": TICKET}}, []),
         ({"moments": {}, "stopped_short": "waited 120 s"}, [COURSE]),
     ],
 )
@@ -79,9 +81,10 @@ def test_a_baseline_must_do_its_work():
         ("node-exits", True, Difference(EXTRA_WRITE, ""), True),
         ("node-exits", True, Difference(LOST_WRITE, ""), False),
         ("node-returns", False, Difference(EXTRA_WRITE, ""), False),
-        ("node-consumer", True, Difference(RELEASED_STATUS, "", SILENT), True),
-        ("node-consumer", True, Difference(RELEASED_STATUS, ""), False),
-        ("node-consumer", True, Difference(STATUS, "", SILENT), False),
+        ("node-consumer", True, Difference(RELEASED_STATUS, "", TICKET), True),
+        ("node-consumer", True, Difference(RELEASED_STATUS, "", BLOCKING), False),
+        ("node-consumer", True, Difference(RELEASED_STATUS, "", HEALTHY), False),
+        ("node-consumer", True, Difference("/leader", "", TICKET), False),
     ],
 )
 def test_acceptance_is_narrow(scenario, has_new_package, difference, is_accepted):

@@ -1,5 +1,6 @@
 // Node work that the manuals describe only in prose, in the API of 0.1.2. The argument names it.
 import console from "node:console";
+import { existsSync } from "node:fs";
 import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
 import { whileLeader } from "hustings";
@@ -35,6 +36,17 @@ const programs = {
 
     await delay(SAVE_MS, undefined, { signal: lead.signal });
     console.log("saved");
+  },
+
+  /** Calls a synchronous client, which answers when the file `block` is gone. */
+  async "blocking-call"(lead) {
+    while (await lead.sleep(500)) {
+      console.log("tick");
+      if (existsSync("block")) {
+        console.log("blocked");
+        waitForAnswer();
+      }
+    }
   },
 
   async returns(lead) {
@@ -81,6 +93,11 @@ const programs = {
     }).catch((error) => console.log(error.message));
   }),
 };
+
+function waitForAnswer() {
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  while (existsSync("block")) Atomics.wait(never, 0, 0, 100);
+}
 
 async function importOnce(lead) {
   await lead.sleep(300);

@@ -1,4 +1,4 @@
-"""Python work that the manuals describe only in prose, in the API of 0.1.2. The argument names it."""
+"""Python work that the manuals describe in prose, in the API of 0.1.2. The argument names it."""
 
 import asyncio
 import sys

@@ -1,4 +1,4 @@
-"""The `worker.py` of plain `hustings run`, as the manuals describe it. WORKER names its behaviour."""
+"""The `worker.py` of plain `hustings run`, as the manuals describe it. WORKER names its work."""
 
 import os
 import signal
@@ -40,9 +40,7 @@ def long_run() -> None:
 
 
 def alive() -> None:
-    # Without a work timeout, 0.1.2 names no file.
-    if path := os.environ.get("HUSTINGS_ALIVE_FILE"):
-        Path(path).touch()
+    Path(os.environ["HUSTINGS_ALIVE_FILE"]).touch()
 
 
 if __name__ == "__main__":
