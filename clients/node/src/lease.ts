@@ -16,7 +16,7 @@ export interface Grant {
   cluster: string;
   group: string;
   node: string;
-  /** The hash of the cluster's bootstrap, unless the member is volatile or older than 0.1.4. */
+  /** The hash of the cluster's bootstrap, unless the member is volatile, or of 0.1.3 or earlier. */
   bootstrap?: string | undefined;
   traceparent: string | undefined;
   drainLimit: number;

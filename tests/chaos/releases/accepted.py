@@ -20,12 +20,20 @@ RESTART = (
     "A standby command that exits with 0 starts again unless its work has finished, because a "
     "recycled web server must. Only the new Node package can say that work aborted its own signal."
 )
+STALL = (
+    "While a client is blocked, `hustings status` shows `work_stalled` and fails, because no work "
+    "runs. Its probes pass, and nothing pages."
+)
 
 
 def reason_to_accept(scenario: str, has_new_package: bool, difference: Difference) -> str | None:
     has_harmless_condition = difference.health.conditions and STATUS in difference.health.passing
     if difference.aspect == RELEASED_STATUS and has_harmless_condition:
         return OLD_STATUS
+
+    is_stalled = scenario.endswith("-blocking-call") and difference.detail == "fails when blocked"
+    if is_stalled and difference.aspect in (STATUS, RELEASED_STATUS):
+        return STALL if difference.health.conditions == {"work_stalled"} else None
 
     is_restarted = scenario == "node-exits" or (scenario == "node-aborts" and not has_new_package)
     if is_restarted and follows_from_restarts(difference):

@@ -23,6 +23,7 @@ from judge import (
 HEALTHY = Health(frozenset({"/leader", STATUS}))
 SILENT = frozenset({"work_silent"})
 TICKET = replace(HEALTHY, conditions=SILENT)
+STALLED = Health(frozenset(), frozenset({"work_stalled"}))
 BLOCKING = Health(frozenset(), frozenset({"work_stalled"}))
 BASELINE = Outcome(count_writes(["saved"], ["1"]), {"program": {0}}, {"idle": HEALTHY})
 
@@ -85,6 +86,10 @@ def test_a_baseline_must_do_its_work():
         ("node-consumer", True, Difference(RELEASED_STATUS, "", BLOCKING), False),
         ("node-consumer", True, Difference(RELEASED_STATUS, "", HEALTHY), False),
         ("node-consumer", True, Difference("/leader", "", TICKET), False),
+        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", STALLED), True),
+        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", BLOCKING), False),
+        ("node-blocking-call", True, Difference(STATUS, "fails when working", STALLED), False),
+        ("node-blocking-call", True, Difference("/leader", "fails when blocked", STALLED), False),
     ],
 )
 def test_acceptance_is_narrow(scenario, has_new_package, difference, is_accepted):
