@@ -69,6 +69,8 @@ export class Lease {
   isStopping = false;
   /** The caller waits for the work to end. Continuous jobs may not have been asked to stop yet. */
   isLeaving = false;
+  /** The work has ended its own call. Unless it fails or loses the lease, it is then complete. */
+  isFinishing = false;
   hasJobs = false;
   /** The attempts that the member has ordered, until they have ended. */
   readonly attempts = new Map<number, Attempt>();
@@ -122,7 +124,9 @@ export class Lease {
   takeProgress(): boolean {
     const hadProgress = this.hasProgress;
     this.hasProgress = false;
-    return hadProgress;
+
+    // The member does not know that finishing work drains, and would apply the work timeout.
+    return hadProgress || (this.isFinishing && this.grant.workTimeout !== undefined);
   }
 
   /** Returns one longest sleep, of the work or an attempt, that the member does not know. */

@@ -9,6 +9,7 @@ import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
 import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
+import { asWork, isInWork } from "./own-abort.js";
 import { processWide } from "./process-wide.js";
 import { flushSpans, traced } from "./tracing.js";
 import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warningOnce, warnOfReturn } from "./warnings.js";
@@ -25,7 +26,7 @@ export interface WhileLeaderOptions {
   /**
    * Ends the call. It sets `lead.stopping`, for continuous jobs once the scheduled runs have ended,
    * and aborts `lead.signal` after the member's `drain_limit`. Once the work has ended, the call
-   * resolves to `undefined`.
+   * resolves to `undefined`. A work function that aborts it itself has finished, as if it had returned.
    */
   signal?: AbortSignal | undefined;
 }
@@ -164,20 +165,23 @@ async function hold<T>(
   const lead = leadershipOf(lease);
   // The release ends the link's own timer, and those of `lead.sleep`.
   const timersBefore = countTimers() - 1;
+  // Without a signal, spare the process the cost of an async context.
+  const call = signal ? () => asWork(lease, () => work(lead)) : () => work(lead);
   let finished: { value: T } | undefined;
   let failure: string | undefined;
   try {
     await lead.confirm();
-    if (!lease.isStopping) finished = { value: await warningIfOverdue(lease, () => traced(lease, () => work(lead))) };
+    if (!lease.isStopping) finished = { value: await warningIfOverdue(lease, () => traced(lease, call)) };
     if (lease.isStopping) finished = undefined;
   } catch (error) {
-    if (!isCausedByAbort(error, lease.signal)) {
+    const isOwnAbort = lease.isFinishing && signal !== undefined && isCausedByAbort(error, signal);
+    if (!isOwnAbort && !isCausedByAbort(error, lease.signal)) {
       failure = describe(error);
       logFailure(`the work with fence ${lead.fence}`, error);
     }
   }
   stopWatching();
-  connection.release(failure, finished !== undefined);
+  connection.release(failure, finished !== undefined || (lease.isFinishing && !lease.signal.aborted));
 
   if (finished && (isNoResult(finished.value) || countTimers() > timersBefore)) {
     warnOfReturn(`the work with fence ${lead.fence}`, "so this process leads no more");
@@ -203,9 +207,13 @@ async function holdJobs(
 function watch(connection: Link, lease: Lease, signal: AbortSignal | undefined): () => void {
   let drain: NodeJS.Timeout | undefined;
   const stopListening = onAbort(signal, () => {
+    // After `stop`, the member would not take the release for the end of complete work.
+    lease.isFinishing = isInWork(lease) && !lease.isStopping;
     lease.leave();
-    connection.leave();
+    if (!lease.isFinishing) connection.leave();
+
     const expire = () => {
+      if (lease.isFinishing) connection.leave();
       lease.lose("the work did not return within the drain_limit");
     };
     drain = setTimeout(expire, Math.min(lease.grant.drainLimit, TIMER_MAX));

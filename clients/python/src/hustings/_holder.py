@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Callable
+from typing import Any
 
 from ._connection import Link
 from ._errors import log
@@ -15,6 +17,22 @@ CANCELLED_WAIT_MAX = 2.0
 # The leaderships whose work has not ended in this process.
 holders: set[Holder] = set()
 os.register_at_fork(after_in_child=holders.clear)
+
+
+class _Waiter(asyncio.Future[None]):
+    """Calls `on_cancel` within the call that cancels the waiting task."""
+
+    def __init__(self, on_cancel: Callable[[], None]) -> None:
+        super().__init__()
+        self._on_cancel = on_cancel
+
+    def cancel(self, msg: Any = None) -> bool:
+        self._on_cancel()
+        return super().cancel(msg)
+
+    def wake(self, _: object) -> None:
+        if not self.done():
+            self.set_result(None)
 
 
 class Holder:
@@ -32,8 +50,10 @@ class Holder:
 
     async def hold(self) -> None:
         """Waits for the release. A cancellation lets the work finish first."""
+        waiter = _Waiter(self._on_cancel)
+        self._released.add_done_callback(waiter.wake)
         try:
-            await asyncio.wait([self._released])
+            await waiter
         except asyncio.CancelledError:
             try:
                 await self._drain()
@@ -45,15 +65,22 @@ class Holder:
     async def _drain(self) -> None:
         lease = self.lease
         lease.leave()
-        self._link.leave()
+        # After `stop`, the member would not take the release for the end of complete work.
+        if not lease.is_finishing:
+            self._link.leave()
         await asyncio.wait([self._released], timeout=lease.grant["drain_limit_ms"] / 1000)
         if self._released.done():
             return
 
+        if lease.is_finishing:
+            self._link.leave()
         for work in lease.attempts.values() or [f"the work with fence {lease.grant['fence']}"]:
             log.warning("%s did not end within the drain_limit", work)
         lease.lose()
         await asyncio.wait([self._released], timeout=CANCELLED_WAIT_MAX)
+
+    def _on_cancel(self) -> None:
+        """Runs in the code that cancels `hold`."""
 
     def _on_lost(self) -> None:
         log.warning("%s was lost", self.lease)

@@ -61,6 +61,8 @@ class Lease:
         self.is_stopping = False
         # The caller waits for the work to end. Continuous jobs may not have been asked to stop yet.
         self.is_leaving = False
+        # The work has ended its own call. Unless it fails or loses the lease, it is then complete.
+        self.is_finishing = False
         self.has_progress = False
         self._longest_sleep = 0.0
         self._reported_sleep = SLEEP_UNREPORTED
@@ -114,6 +116,10 @@ class Lease:
         self.on_orders()
 
     def take_progress(self) -> bool:
+        # The member does not know that finishing work drains, and would apply the work timeout.
+        if self.is_finishing and self.work_timeout_ms is not None:
+            return True
+
         # Another thread may set the flag at any moment, so it is cleared only when it is reported.
         if not self.has_progress:
             return False
@@ -130,6 +136,11 @@ class Lease:
             if sleep := attempt.take_sleep():
                 return {**sleep, "id": attempt.id}
         return None
+
+    def finish(self) -> None:
+        """Records that the work itself ends the call, unless it was asked to stop before."""
+        if not self.is_stopping and not self.has_jobs:
+            self.is_finishing = True
 
     def leave(self) -> None:
         self.is_leaving = True

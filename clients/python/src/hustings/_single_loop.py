@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import inspect
 import os
 import threading
+import traceback
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
@@ -65,7 +67,7 @@ class SingleLoop(Holder, Generic[T]):
                 raise WorkFailed from error
             raise
 
-        self.has_finished = not self.lease.is_stopping
+        self.has_finished = not self.lease.is_stopping and not self.lease.is_finishing
         is_result_used = result is not None and not self._endpoint.is_background
         if self.has_finished and (not is_result_used or self._has_leftovers(threads_before)):
             log.warning(
@@ -81,12 +83,18 @@ class SingleLoop(Holder, Generic[T]):
             return True
         return any(context.get(_started_under) is self.lease for context in pending_contexts())
 
+    def _on_cancel(self) -> None:
+        if asyncio.current_task(self.task.get_loop()) is self.task and not _is_in_signal_handler():
+            self.lease.finish()
+
     def _on_lost(self) -> None:
         super()._on_lost()
         self._execution.cancel()
 
     def _end(self) -> None:
-        self._release(self._failure(), self.has_finished)
+        was_cut_off = self.lease.is_lost or self.task.cancelled()
+        is_complete = self.has_finished or (self.lease.is_finishing and not was_cut_off)
+        self._release(self._failure(), is_complete)
 
     def _failure(self) -> str | None:
         """Logs and returns the failure of the work, if it has failed."""
@@ -104,3 +112,15 @@ class SingleLoop(Holder, Generic[T]):
             return None
         log.error("%s failed", self._description, exc_info=error)
         return describe(error)
+
+
+def _is_in_signal_handler() -> bool:
+    """A handler runs inside whichever task it interrupts, and gets that frame as an argument."""
+    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+        names, rest, _, values = inspect.getargvalues(frame)
+        arguments = [*map(values.get, names), values.get(rest or "")]
+        if isinstance(arguments[-1], tuple):
+            arguments += arguments[-1]
+        if frame.f_back is not None and any(it is frame.f_back for it in arguments):
+            return True
+    return False

@@ -36,7 +36,8 @@ async def while_leader(
     A return by itself logs a warning if the result is None, or a task, timer or thread is left.
 
     Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
-    work before it cancels that. A second cancellation does not wait.
+    work before it cancels that. A second cancellation does not wait. A work function that cancels
+    this call itself has finished, as if it had returned.
 
     With a list of jobs, each attempt is a task, and this runs until it is cancelled. Scheduled runs
     then get the `drain_limit` to finish, without `lead.stopping`. Continuous jobs go on meanwhile.

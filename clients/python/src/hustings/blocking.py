@@ -119,7 +119,10 @@ class Background:
         _exit.register(self.stop)
 
     def stop(self) -> None:
-        """Sets `lead.stopping`, and waits for the work to return, up to the `drain_limit`."""
+        """Sets `lead.stopping`, and waits for the work to return, up to the `drain_limit`.
+
+        A work function that calls this itself has finished, as if it had returned.
+        """
         _exit.unregister(self.stop)
         # The work cannot wait for its own end.
         self._runner.stop(wait=threading.current_thread() not in self._runner.work_threads)
@@ -169,6 +172,8 @@ class _Runner(Generic[T]):
         preload()
         endpoint = _connection.Endpoint(socket, jobs, is_async=False, is_background=is_background)
         self.work_threads: set[threading.Thread] = set()
+        # The newest lease of plain work in the background.
+        self._lease: _leadership.Lease | None = None
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
         self._turns: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
         self._tried, self._ended = threading.Event(), threading.Event()
@@ -206,6 +211,8 @@ class _Runner(Generic[T]):
         # A second cancellation would not wait for the work.
         if not self._is_stopping:
             self._is_stopping = True
+            if self._lease is not None and threading.current_thread() in self.work_threads:
+                self._lease.finish()
             self._post(self.task.cancel)
         if wait and os.getpid() == self._pid:
             self._ended.wait()
@@ -250,6 +257,7 @@ class _Runner(Generic[T]):
 
     async def _work_in_thread(self, lead: _leadership.Leadership) -> T:
         assert callable(self._work)
+        self._lease = lead._lease
         call = functools.partial(_call_work, self._work, Leadership(lead._lease))
         return _result_of(await self._in_new_thread("hustings.work", call))
 
