@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from harness import SHORT_LEASE, TIMEOUT, Connection, Lab, now, wait_until
+from harness import SHORT_LEASE, SHORT_LEASE_SECONDS, TIMEOUT, Connection, Lab, now, wait_until
 from test_member import IDLE
 
 DRAIN_LIMIT = 0.5
@@ -112,8 +112,7 @@ def test_a_stuck_job_is_killed_long_before_the_drain_limit(lab):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("renews", [False, True])
-@pytest.mark.parametrize("drains", [False, True])
+@pytest.mark.parametrize(("drains", "renews"), [(False, False), (False, True), (True, False)])
 def test_a_long_drain_limit_does_not_delay_the_kill(lab: Lab, drains: bool, renews: bool) -> None:
     _, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=600)
     holder.ask("renew", progress=True, stop=drains)
@@ -125,15 +124,31 @@ def test_a_long_drain_limit_does_not_delay_the_kill(lab: Lab, drains: bool, rene
 
 
 @pytest.mark.long
-def test_a_holder_that_drains_with_progress_lives(lab: Lab) -> None:
-    _, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=600)
+@pytest.mark.parametrize("cause", ["its own stop", "shutdown"])
+@pytest.mark.parametrize("progress", [False, True])
+def test_a_drain_that_began_healthy_keeps_its_limit(lab: Lab, cause: str, progress: bool) -> None:
+    member, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=600)
+    holder.ask("renew", progress=True, stop=cause == "its own stop")
+    if cause == "shutdown":
+        member.signal(signal.SIGTERM)
 
-    # A holder without progress is killed within 14 s.
+    # A holder that had hung is killed within 14 s.
     until = now() + 16
     while now() < until:
-        assert holder.ask("renew", progress=True, stop=True)["state"] == "leading"
+        assert holder.ask("renew", progress=progress)["state"] == "leading"
 
     assert process.poll() is None
+
+
+def test_a_holder_that_drains_without_progress_may_miss_a_lease(lab: Lab) -> None:
+    member, holder, _ = start(lab, "--work-timeout=3s", drain_limit=600)
+    holder.ask("renew", progress=True, stop=True)
+    while member.work()["progress_ago_ms"] < 4500:
+        holder.ask("renew")
+
+    assert holder.is_silent(SHORT_LEASE_SECONDS + 0.5)
+
+    assert holder.ask("renew")["state"] == "leading"
 
 
 def test_the_log_explains_a_holder_that_stops_renewing(lab):

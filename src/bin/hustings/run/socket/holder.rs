@@ -328,8 +328,8 @@ impl Holder<'_> {
         owes_renewal && self.granted.is_some_and(|granted| granted.kill.has_passed())
     }
 
-    /// With `kill_holder`, hands over if the work hangs, unless the client is spared. Ends a drain
-    /// in which it hangs, since a long drain limit is meant for work that makes progress.
+    /// With `kill_holder`, hands over if the work hangs, unless the client is spared. Ends the
+    /// drain of work that hung before it, since a long drain limit is meant for healthy work.
     async fn check_hang(&mut self) {
         let Some(sparing) = &mut self.sparing else { return };
 
@@ -378,7 +378,10 @@ impl Holder<'_> {
         } else if resets_timeout {
             self.lead.report_work(WorkEvent::Untimed);
         }
-        if resets_timeout || renewal.progress {
+
+        // A long final save shows no progress, so a drain that began healthy needs only renewals.
+        let is_healthy_drain = self.stop.is_some() && !self.has_stalled();
+        if resets_timeout || renewal.progress || is_healthy_drain {
             self.stalls_at = hustings::clock::now() + self.policy.stall_limit;
         }
         self.record(renewal);
