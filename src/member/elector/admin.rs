@@ -98,10 +98,7 @@ impl AdminService for AdminHandler {
         let elector = self.find_group(group)?.elector()?;
         let Shared { handle, group, clock, .. } = &*elector.shared;
         let view = elector.view();
-
-        // A proxy must not route to an application that is frozen or blocked.
-        let has_lapsed = handle.gauges.running_work().has_lapsed();
-        let lead = if has_lapsed { None } else { elector.leadership() };
+        let lead = elector.leadership();
 
         // `lead` is this member's own valid leadership, if any. It takes precedence over `view`,
         // the state that the driver last published, which may be one step behind.
