@@ -337,7 +337,7 @@ def test_a_job_that_stops_reporting_progress_is_silent_unless_it_sleeps(lab, sta
         return status["work"]["progress_ago_ms"] > 27_000 and status["conditions"]
 
     [condition] = wait_until(conditions, "the silence shows", 60)
-    assert (condition["kind"], condition["severity"]) == ("work_silent", "page")
+    assert (condition["kind"], condition["severity"]) == ("work_silent", "ticket")
     assert len(condition["jobs"]) == 1
     silent.ask("alive")
     wait_until(lambda: not conditions(), "the silence ends")

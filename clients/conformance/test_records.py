@@ -112,7 +112,7 @@ def pause_with_unanswered_renewal(member, holder):
         holder.receive()
 
 
-def test_a_blocked_holder_is_not_routed_to_until_it_renews(lab):
+def test_a_blocked_holder_is_routed_to_although_it_shows_as_stalled(lab):
     member = lab.member(SHORT_LEASE)
     holder = member.connect()
     holder.ask("lead")
@@ -120,10 +120,19 @@ def test_a_blocked_holder_is_not_routed_to_until_it_renews(lab):
 
     [condition] = wait_until(lambda: member.get("/status")[1]["conditions"], "the block shows")
     assert (condition["kind"], member.work()["state"]) == ("work_stalled", "stalled")
-    assert member.get("/leader")[0] == 503
-
-    holder.ask("renew")
     assert member.get("/leader")[0] == 200
+
+    wait_until(lambda: holder.ask("renew") and member.work()["state"] == "running", "it resumes")
+
+
+def test_a_blocked_holder_is_not_routed_to_once_it_is_replaced(lab):
+    member = lab.member(SHORT_LEASE, "--work-timeout=1s")
+    holder = member.connect()
+    holder.ask("lead")
+    holder.ask("renew")
+
+    assert recorded(lab, "work", "failed")
+    assert member.get("/leader")[0] == 503
 
 
 @pytest.mark.long
@@ -137,7 +146,8 @@ def test_a_renewal_is_no_progress_and_a_sleep_is_no_silence(lab, client, pause, 
 
     wait_until(lambda: member.work()["progress_ago_ms"] > 27_000, "no progress for long", 60)
     conditions = member.get("/status")[1]["conditions"]
-    assert [it["kind"] for it in conditions if it["severity"] == "page"] == expected
+    assert [it["kind"] for it in conditions if it["kind"].startswith("work_")] == expected
+    assert all(it["severity"] == "ticket" for it in conditions)
     with open_url(f"http://127.0.0.1:{member.port}/metrics") as metrics:
         [age] = [line for line in metrics if line.startswith(b"raft_leader_work_age")]
     assert float(age.split()[-1]) > 25

@@ -68,6 +68,21 @@ def test_a_trial_notices_one_broken_job(lab, language, report, status, line):
     assert not member.get("/status")[1]["drained"], "no other member can work"
 
 
+@pytest.mark.parametrize(
+    ("flags", "deadline", "status"), [([], "20s", 0), (["--work-timeout=1h"], "3s", 2)]
+)
+def test_idle_work_prolongs_a_trial_only_if_it_has_a_timeout(lab, client, flags, deadline, status):
+    member = lab.member(LONG_LEASE, *flags)
+    driver = lab.driver(client.command, member.socket)
+    driver.started()
+    driver.ask("alive")
+    wait_until(lambda: member.work()["progress_ago_ms"], "the member sees the progress")
+
+    trial = Trial(member, "--watch=1s", f"--deadline={deadline}")
+
+    trial.expect(status, "reported no progress: the work")
+
+
 @pytest.mark.long
 def test_a_trial_accepts_a_long_run_in_progress(lab):
     member = lab.member(LONG_LEASE)

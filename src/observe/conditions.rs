@@ -193,7 +193,7 @@ kinds! {
     JobOrderIgnored "job_order_ignored" Ticket Proceeds
         "the leader does not apply an operator's order about a job",
     /// Work or a job that reported progress regularly has stopped reporting it, and still runs.
-    WorkSilent "work_silent" Page Proceeds
+    WorkSilent "work_silent" Ticket Proceeds
         "the work runs, but has stopped reporting progress",
     /// Due times of a scheduled job have passed without a run.
     JobMissed "job_missed" Ticket Proceeds

@@ -16,6 +16,7 @@ use crate::support::waiting::until;
 
 /// A schedule that is due only on 29 February.
 const RARELY: &str = "17 3 29 2 *";
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// `n0` leads, `n1` has no application yet, and `n2` is a witness.
 struct Cluster {
@@ -105,6 +106,17 @@ async fn a_good_release_passes_in_one_move_and_each_job_is_named() {
     ];
     cluster.trial("--watch 1s --run nightly --run added", 0, &lines);
     assert_eq!(cluster.members[1].view().term.0, term.0 + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_consumer_prolongs_a_trial_only_if_it_has_a_timeout() {
+    let cases = [(consumer(0), "20s", 0), (consumer(0).timeout(HOUR), "4s", 2)];
+    for (idle, deadline, exit) in cases {
+        let cluster = Cluster::start([consumer(usize::MAX)]).await;
+        deploy(&cluster.members[1], [idle]);
+
+        cluster.trial(&format!("--watch 1s --deadline {deadline}"), exit, &[]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -256,15 +268,25 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     #[ignore = "slow: .ci/full runs it"]
-    async fn a_consumer_that_goes_silent_or_never_begins_does_not_pass() {
+    async fn a_silent_consumer_without_a_timeout_passes_with_a_warning() {
+        let cluster = Cluster::start([consumer(usize::MAX)]).await;
+        deploy(&cluster.members[1], [consumer(30)]);
+
+        cluster.trial("--watch 30s", 0, &["[work_silent]"]);
+        cluster.trial("--ready-only --watch 1s --deadline 10s", 0, &[]);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "slow: .ci/full runs it"]
+    async fn a_consumer_with_a_timeout_that_goes_silent_or_never_begins_does_not_pass() {
         let cases = [
-            (30, "--watch 8s", 1, "[work_silent]"),
+            (30, "--watch 8s --deadline 12s", 2, "job consumer reported progress before"),
             (0, "--watch 1s --deadline 5s", 2, "job consumer reported progress before"),
             (0, "--watch 1s --deadline 50s", 1, "n1 is drained; n0 leads"),
         ];
         for (reports, flags, exit, line) in cases {
             let cluster = Cluster::start([consumer(usize::MAX)]).await;
-            deploy(&cluster.members[1], [consumer(reports)]);
+            deploy(&cluster.members[1], [consumer(reports).timeout(HOUR)]);
             cluster.trial(flags, exit, &[line]);
         }
     }

@@ -155,6 +155,7 @@ fn work_status(work: &RunningWork, now: Time) -> WorkStatus {
         last_failure: summary.last_failure.map(|run| failure_status(&run, now)),
         killed_ago_ms: summary.last_killed.map(|at| millis(now.since(at))),
         progress_ago_ms: work.progressed_at().map(|at| millis(now.since(at))),
+        must_progress: work.must_progress(None),
         command: summary.command.map(|command| CommandStatus {
             running: command.is_running,
             exits: command.exits,
@@ -174,6 +175,7 @@ fn own_job(work: &RunningWork, job: &str, now: Time) -> OwnJobStatus {
         failed_ago_ms: failed_at.map(ago),
         error,
         progress_ago_ms: work.job_progressed_at(job).map(ago),
+        must_progress: work.must_progress(Some(job)),
     }
 }
 

@@ -107,18 +107,18 @@ pub(crate) struct Liveness {
     pub(crate) reported: ProgressTimes,
 }
 
-/// The facts about an instance of work that a report of its silence needs.
-#[derive(Debug, Clone, Default, PartialEq)]
+/// The facts that the user has declared about an instance of work.
+#[derive(Debug, Default)]
 pub(crate) struct Purpose {
     pub(crate) job: Option<String>,
-    /// Whether long gaps in progress are acceptable: the run is scheduled, or has a timeout.
-    pub(crate) tolerates_silence: bool,
+    /// Whether the user has limited its time without progress.
+    pub(crate) must_progress: bool,
 }
 
 /// An instance of work that reported progress regularly, until `since`.
 #[derive(Debug, PartialEq)]
 pub(crate) struct SilentWork {
-    pub(crate) purpose: Purpose,
+    pub(crate) job: Option<String>,
     pub(crate) since: Time,
 }
 
@@ -147,7 +147,7 @@ impl RunningWork {
             .filter(|work| !work.is_stalled() && work.stuck.get().is_none())
             .filter_map(|work| {
                 let since = work.pace.stopped_at(now)?;
-                Some(SilentWork { purpose: work.purpose().clone(), since })
+                Some(SilentWork { job: work.purpose().job.clone(), since })
             })
             .collect()
     }
@@ -223,6 +223,15 @@ impl RunningWork {
     /// The last report of progress by the job's running attempt.
     pub(crate) fn job_progressed_at(&self, job: &str) -> Option<Time> {
         self.running().iter().find(|work| work.purpose().job.as_deref() == Some(job))?.pace.last()
+    }
+
+    /// Whether a timeout limits the time without progress of the running job, or plain work.
+    pub(crate) fn must_progress(&self, job: Option<&str>) -> bool {
+        let running = self.running();
+        running
+            .iter()
+            .map(|work| work.purpose())
+            .any(|it| it.must_progress && it.job.as_deref() == job)
     }
 
     /// Returns and clears `jobs_changed`. Lock-free, because every heartbeat calls it.

@@ -74,6 +74,10 @@ pub struct OwnJobStatus {
     pub error: Option<String>,
     /// The milliseconds since the running attempt last reported progress.
     pub progress_ago_ms: Option<u64>,
+    /// Whether a timeout limits the attempt's time without progress. Only for `hustings trial`.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub must_progress: bool,
 }
 
 /// A successful run of a job.

@@ -9,7 +9,7 @@ from agreement import TRENDS, Sample, lasting_disagreements
 from prometheus import RULES, shorten_delays
 
 HEALTHY = ("HEALTHY", 0)
-SILENT = ("DEGRADED (page): work_silent; a rollout must wait", 1)
+STALLED = ("DEGRADED (page): work_stalled; a rollout must wait", 1)
 MISSED = ("DEGRADED (ticket): job_missed; a rollout may go on", 0)
 PAUSED = ("DEGRADED (ticket): job_paused; a rollout may go on", 0)
 
@@ -28,7 +28,7 @@ def sample(status: tuple[str, int], why: str, *alerts: str, advises: bool = True
     [
         sample(HEALTHY, "healthy", advises=False),
         sample(HEALTHY, "healthy", "RaftJobMissed ticket", "RaftLeadershipFlaps page"),
-        sample(SILENT, "degraded page", "Any page", "Other ticket"),
+        sample(STALLED, "degraded page", "Any page", "Other ticket"),
         sample(MISSED, "degraded ticket", "RaftJobMissed ticket"),
         Sample(0, None, None, [{"alertname": "RaftNoLeader", "severity": "page"}]),
     ],
@@ -44,13 +44,13 @@ def test_one_verdict_is_agreement(views: Sample) -> None:
         (sample(HEALTHY, "unknown"), "why says unknown"),
         (sample(HEALTHY, "healthy", "Any ticket"), "the alerts are Any"),
         (sample(("HEALTHY", 1), "healthy"), "exits with 1"),
-        (sample((SILENT[0], 0), "degraded page", "Any page"), "exits with 0"),
-        (sample(SILENT, "healthy", "Any page"), "why says healthy"),
-        (sample(SILENT, "degraded ticket", "Any page"), "why says degraded (ticket)"),
-        (sample(SILENT, "degraded page", "Any page", advises=False), "nothing to do"),
-        (sample(SILENT, "degraded page"), "are silent"),
-        (sample(SILENT, "degraded page", "RaftLeadershipFlaps page"), "are silent"),
-        (sample(SILENT, "degraded page", "Any ticket"), "Any (ticket)"),
+        (sample((STALLED[0], 0), "degraded page", "Any page"), "exits with 0"),
+        (sample(STALLED, "healthy", "Any page"), "why says healthy"),
+        (sample(STALLED, "degraded ticket", "Any page"), "why says degraded (ticket)"),
+        (sample(STALLED, "degraded page", "Any page", advises=False), "nothing to do"),
+        (sample(STALLED, "degraded page"), "are silent"),
+        (sample(STALLED, "degraded page", "RaftLeadershipFlaps page"), "are silent"),
+        (sample(STALLED, "degraded page", "Any ticket"), "Any (ticket)"),
         (sample(MISSED, "degraded ticket", "Any page"), "Any (page)"),
         (sample(PAUSED, "degraded ticket", "RaftJobMissed ticket"), "are silent"),
         (Sample(0, None, None, []), "are silent"),
@@ -62,8 +62,8 @@ def test_each_difference_is_found(views: Sample, difference: str) -> None:
 
 
 def test_a_view_may_trail() -> None:
-    early = sample(SILENT, "healthy")
-    [found] = lasting_disagreements([early, sample(SILENT, "degraded page")])
+    early = sample(STALLED, "healthy")
+    [found] = lasting_disagreements([early, sample(STALLED, "degraded page")])
     assert "are silent" in found
 
 
@@ -71,9 +71,9 @@ def test_the_page_for_flapping_covers_only_a_verdict_that_keeps_changing() -> No
     def differences(statuses: list[tuple[str, int]], *alerts: str) -> list[str]:
         return lasting_disagreements([sample(it, "degraded ticket", *alerts) for it in statuses])
 
-    assert not differences([MISSED, SILENT, MISSED], "RaftLeadershipFlaps page")
-    assert differences([MISSED, SILENT, MISSED])
-    assert differences([SILENT, MISSED, MISSED], "RaftLeadershipFlaps page")
+    assert not differences([MISSED, STALLED, MISSED], "RaftLeadershipFlaps page")
+    assert differences([MISSED, STALLED, MISSED])
+    assert differences([STALLED, MISSED, MISSED], "RaftLeadershipFlaps page")
 
 
 def test_only_delays_are_shortened() -> None:

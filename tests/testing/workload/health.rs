@@ -48,7 +48,7 @@ async fn work_that_stops_reporting_progress_is_shown_and_not_killed() {
     sleep(SECOND * 18).await;
     assert!(conditions(&cluster).await.is_empty());
     sleep(SECOND * 12).await;
-    assert_eq!(conditions(&cluster).await, ["work_silent page false []"]);
+    assert_eq!(conditions(&cluster).await, ["work_silent ticket false []"]);
     let age = leader_status(&cluster).await.work.unwrap().progress_ago_ms.unwrap();
     assert!((30_000..30_500).contains(&age), "{age}");
 
@@ -75,7 +75,7 @@ async fn one_long_silence_does_not_hide_the_next() {
 
 #[tokio::test(start_paused = true)]
 async fn another_jobs_progress_does_not_hide_a_silent_job() {
-    for (timeout, rating) in [(None, "page false"), (Some(HOUR), "ticket false")] {
+    for timeout in [None, Some(HOUR)] {
         let work = Workload::default();
         let mut silent = swallowing("silent", &work);
         if let Some(timeout) = timeout {
@@ -87,7 +87,7 @@ async fn another_jobs_progress_does_not_hide_a_silent_job() {
         work.cut_database_from(cluster.members());
         sleep(SECOND * 30).await;
 
-        assert_eq!(conditions(&cluster).await, [format!("work_silent {rating} [silent]")]);
+        assert_eq!(conditions(&cluster).await, ["work_silent ticket false [silent]"]);
     }
 }
 
@@ -112,7 +112,7 @@ async fn a_sleep_after_a_batch_and_a_single_burst_are_no_silence() {
     let cluster = start(builder(), jobs).await;
     sleep(MINUTE).await;
 
-    assert_eq!(conditions(&cluster).await, ["work_silent page false [ended]"]);
+    assert_eq!(conditions(&cluster).await, ["work_silent ticket false [ended]"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings::observer::Severity;
 use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use tokio::time::Instant;
 
@@ -13,6 +12,13 @@ use crate::status::jobs::active;
 const BRIEF_MS: u64 = 10_000;
 /// The time within which a member reports that work with frequent progress has gone silent.
 const SILENCE_MS: u64 = 25_000;
+
+/// The last report of progress by plain work, or by a continuous job.
+struct Progress {
+    name: String,
+    ago_ms: Option<u64>,
+    is_required: bool,
+}
 
 /// Describes a failure of a job, the work or the command on this member.
 pub(super) fn failure_since(status: &Status, since: Instant) -> Option<String> {
@@ -50,8 +56,6 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
         "job_overdue" if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) => {
             false
         }
-        // Not rated as blocking, since a deploy may fix it. Here the new release is at fault.
-        "work_silent" => status.rate(condition).0 == Severity::Page,
         _ => status.rate(condition).1,
     })
 }
@@ -94,30 +98,29 @@ pub(super) fn awaited_job(status: &Status, began: Instant, watch_end: Instant) -
     })
 }
 
-/// Names continuous work that used to report progress, here or on the former leader (`expected`),
-/// but has not since `watch_end`.
+/// Names continuous work with a timeout that used to report progress, here or on the former leader
+/// (`expected`), but has not since `watch_end`.
 pub(super) fn awaited_progress(
     status: &Status,
     expected: &BTreeSet<String>,
     watch_end: Instant,
 ) -> Option<String> {
-    progress(status).into_iter().find_map(|(name, ago_ms)| {
+    required_progress(status).find_map(|Progress { name, ago_ms, .. }| {
         let is_expected = expected.contains(&name) || ago_ms.is_some_and(|ago| ago < SILENCE_MS);
         (is_expected && !is_since(ago_ms, watch_end))
             .then(|| format!("{name} reported progress before, and reports none now"))
     })
 }
 
-/// Describes work that reported progress on the former leader (`expected`), and never in this trial.
-/// Its member cannot call it silent, because it knows no pace of that work.
+/// Describes work with a timeout that reported progress on the former leader (`expected`), and
+/// never in this trial. That timeout may be longer than any trial.
 pub(super) fn missing_progress(
     status: &Status,
     expected: &BTreeSet<String>,
     began: Instant,
 ) -> Option<String> {
-    let mut all = progress(status).into_iter();
-    let (name, _) =
-        all.find(|(name, ago_ms)| expected.contains(name) && !is_since(*ago_ms, began))?;
+    let Progress { name, .. } = required_progress(status)
+        .find(|it| expected.contains(&it.name) && !is_since(it.ago_ms, began))?;
     Some(format!(
         "{name} reported progress on the former leader, and none here. If it only starts slowly or \
          is idle, pass a longer --watch"
@@ -127,18 +130,28 @@ pub(super) fn missing_progress(
 /// Names the continuous work that has just reported progress.
 pub(super) fn progressing(status: &Status) -> BTreeSet<String> {
     let all = progress(status).into_iter();
-    all.filter(|(_, ago_ms)| ago_ms.is_some_and(|ago| ago < BRIEF_MS)).map(|it| it.0).collect()
+    all.filter(|it| it.ago_ms.is_some_and(|ago| ago < BRIEF_MS)).map(|it| it.name).collect()
 }
 
-/// Each piece of continuous work, with the age of its last report of progress.
-fn progress(status: &Status) -> Vec<(String, Option<u64>)> {
+/// Without a timeout, missing progress is no evidence: the work may have nothing to do.
+fn required_progress(status: &Status) -> impl Iterator<Item = Progress> {
+    progress(status).into_iter().filter(|it| it.is_required)
+}
+
+fn progress(status: &Status) -> Vec<Progress> {
     match &status.work {
         _ if super::older::is_older(status) => Vec::new(),
-        Some(work) if work.jobs.is_empty() => vec![("the work".to_owned(), work.progress_ago_ms)],
+        Some(work) if work.jobs.is_empty() => vec![Progress {
+            name: "the work".to_owned(),
+            ago_ms: work.progress_ago_ms,
+            is_required: work.must_progress,
+        }],
         _ => active(status)
             .filter(|job| job.next_due.is_none())
             .filter_map(|job| {
-                Some((format!("job {}", job.name), own(status, &job.name)?.progress_ago_ms))
+                let own = own(status, &job.name)?;
+                let name = format!("job {}", job.name);
+                Some(Progress { name, ago_ms: own.progress_ago_ms, is_required: own.must_progress })
             })
             .collect(),
     }
@@ -151,14 +164,23 @@ pub(super) fn job_result(status: &Status, job: &JobStatus, began: Instant) -> &'
         Some(own) if is_since(own.succeeded_ago_ms, began) => "succeeded",
         _ if job.paused.is_some() => "not seen to finish (paused)",
         Some(own) if job.next_due.is_none() && is_running(job) => {
-            if super::older::is_older(status) || is_since(own.progress_ago_ms, began) {
-                "kept running"
-            } else {
-                "kept running, but reported no progress"
-            }
+            running_result(status, own.progress_ago_ms, began)
         }
         _ if is_running(job) => "not seen to finish (still running)",
         _ => "not seen to finish (--run JOB tries one now)",
+    }
+}
+
+/// Says what a trial that began at `began` has seen of continuous work that still runs.
+pub(super) fn running_result(
+    status: &Status,
+    progress_ago_ms: Option<u64>,
+    began: Instant,
+) -> &'static str {
+    if super::older::is_older(status) || is_since(progress_ago_ms, began) {
+        "kept running"
+    } else {
+        "kept running, but reported no progress"
     }
 }
 

@@ -20,7 +20,7 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(2);
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The time that a new leader gets to retry a run that had failed before, with its backoff.
 const RETRY_WAIT: Duration = Duration::from_secs(60);
-/// The time after `--watch` within which continuous work must report its first progress.
+/// The time after `--watch` within which work with a timeout must report its first progress.
 const FIRST_PROGRESS_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) struct GroupTrial {
@@ -300,7 +300,7 @@ impl GroupTrial {
         Ok(awaited)
     }
 
-    /// Lists the jobs by what the trial has seen of them.
+    /// Lists the jobs, or else the plain work, by what the trial has seen of them.
     pub(super) fn print_jobs(&self) {
         if !leads(&self.status) {
             return;
@@ -313,6 +313,14 @@ impl GroupTrial {
                 results.entry(result).or_default().push(&job.name);
             }
         }
+        if let Some(work) = &self.status.work
+            && work.state == "running"
+            && work.jobs.is_empty()
+        {
+            let result = evidence::running_result(&self.status, work.progress_ago_ms, self.began);
+            results.entry(result).or_default().push("the work");
+        }
+
         for (result, names) in results {
             say(&format!("{}{result}: {}", self.prefix(), names.join(", ")));
         }

@@ -150,7 +150,7 @@ impl Session {
     ) -> Session {
         guard.lease.takeover.begin_work(guard.lease.now());
         let liveness = guard.running_work.begin(guard.lease.now());
-        liveness.purpose().tolerates_silence = timeout.is_some();
+        liveness.purpose().must_progress = timeout.is_some();
 
         Session {
             running_work: guard.running_work.clone(),

@@ -357,7 +357,6 @@ impl Diagnosis {
             ConditionKind::CommandFailing => is_drained,
             // One failed run has a condition of its own, and must not block the rollout of its fix.
             ConditionKind::WorkFailing => is_drained || self.jobs.only_single_runs_failed,
-            ConditionKind::WorkSilent => self.silence.is_tolerated(),
             _ => false,
         }
     }

@@ -41,8 +41,7 @@ certificate_expiring      ticket blocks DEGRADED   ticket 1 RWL  RaftCertificate
 leads_without_work        page   blocks DEGRADED   page   1 R--  RaftLeaderWithoutWork  =
 work_failing              page   blocks DEGRADED   page   1 RW-  RaftWorkFailing        =
 work_stalled              page   blocks DEGRADED   page   1 RWL  RaftConditionPage      =
-work_silent               page   -      DEGRADED   page   0 RWL  RaftConditionPage      =
-work_silent/timeout       ticket -      DEGRADED   ticket 0 RWL  RaftConditionTicket    -
+work_silent               ticket -      DEGRADED   ticket 0 RWL  RaftConditionTicket    -
 work_stuck                page   blocks DEGRADED   page   1 RW-  RaftWorkStuck          =
 work_absent               page   blocks DEGRADED   page   1 R--  RaftWorkAbsent         =
 command_failing           page   blocks DEGRADED   page   1 R--  RaftCommandFailing     =

@@ -51,7 +51,7 @@ impl OwnedSession {
 
         let mut purpose = session.liveness.purpose();
         purpose.job = Some(job.to_owned());
-        purpose.tolerates_silence = on_handover == OnHandover::Finish || sleep_limit.is_some();
+        purpose.must_progress = sleep_limit.is_some();
         drop(purpose);
 
         // The parent logs a slow drain for all attempts.

@@ -33,7 +33,7 @@ impl Session {
             // Without a work timeout, the session's timeout applies to the time between renewals.
             WorkEvent::Untimed => {
                 self.liveness.restart_timeout(now);
-                self.liveness.purpose().tolerates_silence = false;
+                self.liveness.purpose().must_progress = false;
             }
             WorkEvent::Sleeps(length) => self.liveness.pace.expect_gap(length),
             // The holder has renewed its lease. That is no progress, so the timeout runs on.

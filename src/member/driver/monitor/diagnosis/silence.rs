@@ -27,13 +27,9 @@ impl Silence {
         if self.silent.is_empty() { Time::NEVER } else { now + POLL_INTERVAL }
     }
 
-    pub(super) fn is_tolerated(&self) -> bool {
-        self.silent.iter().all(|work| work.purpose.tolerates_silence)
-    }
-
     pub(super) fn finding(&self, now: Time) -> Option<Finding> {
         let since = self.silent.iter().map(|work| work.since).min()?;
-        let jobs = self.silent.iter().filter_map(|work| work.purpose.job.clone()).collect();
+        let jobs = self.silent.iter().filter_map(|work| work.job.clone()).collect();
 
         let mut parts: Vec<_> = self.silent.iter().map(|work| describe(work, now)).collect();
         if parts.len() > NAMED_MAX {
@@ -48,7 +44,7 @@ impl Silence {
 
 fn describe(work: &SilentWork, now: Time) -> String {
     let age = humantime::format_duration(Duration::from_secs(now.since(work.since).as_secs()));
-    match &work.purpose.job {
+    match &work.job {
         Some(job) => format!("job {job}, last progress {age} ago"),
         None => format!("last progress {age} ago"),
     }

@@ -25,7 +25,6 @@ use crate::support::fakes::{Call, Fault, ShiftedClocks};
 use crate::support::waiting::{poll, wait_for};
 
 const SECOND: Duration = Duration::from_secs(1);
-const HOUR: Duration = Duration::from_secs(3600);
 
 /// Stages the cause of a row, and returns the member that gets the condition.
 pub(super) fn raise(row: &str, stage: &mut Stage) -> &'static str {
@@ -220,7 +219,6 @@ fn work(row: &str, stage: &mut Stage) {
     let builder = match row {
         "work_stuck" => stage.builder("a", &["a", "b"]),
         "work_stalled" => builder.work_timeout(SECOND, OnStall::Warn),
-        "work_silent/timeout" => builder.work_timeout(HOUR, OnStall::Warn),
         _ => builder,
     };
     stage.start("a", builder);
@@ -229,7 +227,7 @@ fn work(row: &str, stage: &mut Stage) {
         "leads_without_work" => {}
         "work_failing" => stage.work("a", |_| fail()),
         "work_stalled" => stage.work("a", |_| pending()),
-        "work_silent" | "work_silent/timeout" => stage.work("a", fall_silent),
+        "work_silent" => stage.work("a", fall_silent),
         "work_stuck" => {
             let folder = stage.folder.path().to_owned();
             let block_until_the_end = move |_, _| {
