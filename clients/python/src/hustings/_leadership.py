@@ -69,6 +69,8 @@ class Lease:
         self.is_stopping = False
         # The caller waits for the work to end. Continuous jobs may not have been asked to stop yet.
         self.is_leaving = False
+        # The work has ended its own call. Unless it fails or loses the lease, it is then complete.
+        self.is_finishing = False
         self.has_progress = False
         self._longest_sleep = 0.0
         self._reported_sleep = SLEEP_UNREPORTED
@@ -124,6 +126,10 @@ class Lease:
         self.on_orders()
 
     def take_progress(self) -> bool:
+        # The member does not know that finishing work drains, and would apply the work timeout.
+        if self.is_finishing and self.work_timeout_ms is not None:
+            return True
+
         # Another thread may set the flag at any moment, so it is cleared only when it is reported.
         if not self.has_progress:
             return False
@@ -143,15 +149,19 @@ class Lease:
 
     def take_blocker(self) -> dict[str, object] | None:
         """Returns the likeliest blocker of one attempt, unless the member knows it."""
+        if not self.member_supports("blocker"):
+            return None
+
         for attempt in self.attempts.values():
-            if (
-                attempt.blockers
-                and not attempt.is_blocker_reported
-                and self.member_supports("blocker")
-            ):
+            if attempt.blockers and not attempt.is_blocker_reported:
                 attempt.is_blocker_reported = True
                 return {"id": attempt.id, "text": attempt.blockers[0].description}
         return None
+
+    def finish(self) -> None:
+        """Records that the work itself ends the call, unless it was asked to stop before."""
+        if not self.is_stopping and not self.has_jobs:
+            self.is_finishing = True
 
     def leave(self) -> None:
         self.is_leaving = True
