@@ -1,4 +1,5 @@
 import { inspect } from "./builtins.js";
+import { withoutPasswords } from "./passwords.js";
 
 /** The member keeps this much of an error. */
 const ERROR_BYTES_MAX = 256;
@@ -54,12 +55,15 @@ export function describe(error: unknown): string {
 export function logFailure(subject: string, original: unknown): void {
   const error = withoutValues(original);
   const hidden = chainOf(error).slice(LOGGED_DEPTH).map(headline);
-  const shown = hidden.length === 0 ? "" : inspect(error);
+  const shown = inspect(error);
   const lines = hidden.filter((cause) => !shown.includes(cause)).map((cause) => `\ncaused by ${cause}`);
-  console.error(`hustings: ${subject} failed:`, error, ...lines);
+
+  // A password can also be in a property, such as the `input` of an invalid URL.
+  const masked = withoutPasswords(shown);
+  console.error(`hustings: ${subject} failed:`, masked === shown ? error : masked, ...lines);
 }
 
-/** Returns the error, or if it holds the values of a query, a copy of its chain without them. */
+/** Returns the error, or if it holds a password or the values of a query, a copy of its chain without them. */
 export function withoutValues(error: unknown): unknown {
   const chain = chainOf(error);
   if (!chain.some(hasValues)) return error;
@@ -69,21 +73,26 @@ export function withoutValues(error: unknown): unknown {
 
     const copy = new Error(messageOf(link), cause === undefined ? {} : { cause });
     const frames = (link.stack ?? "").replace(link.message, "").match(/^ {4}at .*/gm) ?? [];
-    copy.stack = [headline(link), ...frames].join("\n");
+    copy.stack = withoutPasswords([headline(link), ...frames].join("\n"));
     return Object.assign(copy, { name: link.name }, "code" in link ? { code: link.code } : {});
   }, undefined);
 }
 
 /** PostgreSQL's detail of a violated constraint, SQLSTATE 23, quotes the row. */
 function hasValues(error: unknown): boolean {
-  return error instanceof Error && (messageOf(error) !== error.message || sqlstateOf(error).startsWith("23"));
+  if (!(error instanceof Error)) return false;
+
+  // Libraries append the stack of a cause to their own.
+  const stack: unknown = error.stack;
+  if (typeof stack === "string" && withoutPasswords(stack) !== stack) return true;
+  return messageOf(error) !== error.message || sqlstateOf(error).startsWith("23");
 }
 
 /** Drizzle appends a query's values, and PostgreSQL quotes an invalid one under SQLSTATE 22. */
 function messageOf(error: Error): string {
   // Code can set a message to anything.
   const original: unknown = error.message;
-  const message = String(original).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
+  const message = withoutPasswords(String(original)).replace(/(Failed query: .*?)\nparams: .*/s, "$1");
   if (!sqlstateOf(error).startsWith("22")) return message;
 
   // Knex puts the statement first, which quotes names.
@@ -95,7 +104,7 @@ function sqlstateOf(error: Error): string {
 }
 
 function headline(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${messageOf(error)}` : inspect(error);
+  return error instanceof Error ? `${error.name}: ${messageOf(error)}` : withoutPasswords(inspect(error));
 }
 
 /** Returns the error and its causes, the root cause last. */

@@ -5,7 +5,10 @@ from __future__ import annotations
 import builtins
 import logging
 import re
+import traceback
 from collections.abc import Iterator
+
+from ._passwords import without_passwords
 
 log = logging.getLogger("hustings")
 
@@ -54,7 +57,7 @@ def describe(error: BaseException) -> str:
     message = _message(error)
     if message is not None and (explained := _explained_cause(error)):
         prefix = "" if explained in message else f"{explained}. Then: "
-        return f"{name}: {prefix}{message}"
+        return f"{name}: {without_passwords(prefix)}{message}"
 
     text = name if message is None else f"{name}: {message}"
     root_at = 0
@@ -67,6 +70,26 @@ def describe(error: BaseException) -> str:
             root_at = len(text)
             text += type(cause).__name__ + (f": {message}" if message else "")
     return _leaving_room(text[:root_at], text[root_at:])
+
+
+def stack_trace(error: BaseException) -> str:
+    return "".join(traceback.format_exception(type(error), error, error.__traceback__))
+
+
+def _mask_traceback(record: logging.LogRecord) -> bool:
+    """Moves a traceback with a password into the message, masked.
+
+    Handlers format the exception by themselves, so such a record must not carry it.
+    """
+    if record.exc_info and (error := record.exc_info[1]) is not None:
+        text = stack_trace(error).rstrip()
+        if (masked := without_passwords(text)) != text:
+            record.msg, record.args = "%s\n%s", (record.getMessage(), masked)
+            record.exc_info = None
+    return True
+
+
+log.addFilter(_mask_traceback)
 
 
 def _chain(error: BaseException) -> Iterator[BaseException]:
@@ -90,7 +113,7 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
 
 def _message(error: BaseException) -> str | None:
     try:
-        return _QUERY_VALUES.sub("", str(error))
+        return without_passwords(_QUERY_VALUES.sub("", str(error)))
     except Exception:  # noqa: BLE001 - a broken __str__ must not lose the report
         return None
 

@@ -12,8 +12,9 @@ from typing import Any
 
 from opentelemetry import context, trace
 
-from ._errors import log
+from ._errors import log, stack_trace
 from ._leadership import Attempt, Lease, rfc3339
+from ._passwords import without_passwords
 from ._span_processor import (
     WORK_KEY,
     ElectionProcessor,
@@ -114,8 +115,28 @@ def linked_span(name: str, lease: Lease, extra: Mapping[str, Any] | None = None)
 
     # The SDK modifies the links that it is given.
     links = [trace.Link(link.context, link.attributes) for link in work.links]
-    with _activated(work), tracer.start_as_current_span(name, links=links, attributes=attributes):
-        yield
+    scope = tracer.start_as_current_span(
+        name,
+        links=links,
+        attributes=attributes,
+        record_exception=False,
+        set_status_on_exception=False,
+    )
+    with _activated(work), scope as span:
+        try:
+            yield
+        except Exception as error:
+            if span.is_recording():
+                _record_failure(span, error)
+            raise
+
+
+def _record_failure(span: trace.Span, error: Exception) -> None:
+    """Records an error as the SDK does, with passwords masked."""
+    message = without_passwords(str(error))
+    stack = without_passwords(stack_trace(error))
+    span.record_exception(error, {"exception.message": message, "exception.stacktrace": stack})
+    span.set_status(trace.Status(trace.StatusCode.ERROR, f"{type(error).__name__}: {message}"))
 
 
 def link_provider(provider: object) -> None:

@@ -1,0 +1,91 @@
+"""Masks the passwords of URLs. `src/raft/types/passwords.rs` explains the rules."""
+
+from __future__ import annotations
+
+import re
+from typing import Literal
+
+_AfterColon = Literal["password", "database", "unknown"]
+
+_MASK = "***"
+_WORD = re.compile(r"[^ \t\n\f\r]+")
+_STRING_GAP = '","|":"|\',\''
+_CLOSERS = "'\"`)]}>,.:;\\…"
+_PARAMETER = re.compile(
+    rf"((?:(;)|[?&])[\w.-]*(?:password|passwd|pwd)=)((?:(?!{_STRING_GAP}|(?(2);|&)).)*)",
+    re.ASCII | re.IGNORECASE,
+)
+_LANDMARK = re.compile(
+    rf"(?P<gap>{_STRING_GAP})|://|\?[\w.-]+=|@(?!sha256:|sha512:)(?=(?P<host>[\w.:\[\]%-]*))",
+    re.ASCII,
+)
+
+
+def without_passwords(text: str) -> str:
+    """Replaces each password in `user:password@host` or `?password=`, in linear time."""
+    return _WORD.sub(lambda word: _mask_userinfo(_PARAMETER.sub(_mask_parameter, word[0])), text)
+
+
+def _mask_parameter(found: re.Match[str]) -> str:
+    name, _, value = found.groups()
+    password = value.rstrip(_CLOSERS) if found.end() == found.endpos else value
+    return name + (_MASK if password else "") + value[len(password) :]
+
+
+def _mask_userinfo(word: str) -> str:
+    parts = []
+    copied = read = 0
+    scheme = None
+
+    while (colon := word.find(":", read)) >= 0:
+        before, start = word[read:colon], colon + 1
+        if word.startswith("//", start):
+            scheme, read = re.split(r"[^A-Za-z0-9_.+-]", before)[-1], start + 2
+            continue
+
+        # A port and the character after it decide.
+        meaning = _classify(scheme, before, word[start : start + 6])
+        end, read = _find_password(word, start, meaning) if meaning else (start, start)
+        scheme = None
+        if end > start:
+            parts += [word[copied:start], _MASK]
+            copied = end
+
+    return "".join(parts) + word[copied:]
+
+
+def _classify(scheme: str | None, before: str, after: str) -> _AfterColon | None:
+    """Judges a colon by the text around it. Returns None if no password can follow."""
+    # A key in JSON, a time, or an IP address and its port.
+    is_numeric = re.search(r"(?<![A-Za-z0-9])[0-9]+$", before) and re.match(r"[0-9]", after)
+    if before.endswith(('"', "'")) or (is_numeric and not scheme):
+        return None
+
+    if scheme is None or re.search(r'[/?#\[;,"]', before):
+        return "unknown"
+    if not (port := re.match(r"[0-9]{1,5}([/?,;])", after)):
+        return "password"
+    is_database = port[1] == "/" and re.search("sql|postgres|redis|amqp|mongo", scheme)
+    return "database" if is_database else "unknown"
+
+
+def _find_password(word: str, start: int, meaning: _AfterColon) -> tuple[int, int]:
+    """Returns the end of the password at `start`, or `start`, and the end of what was read."""
+    end = start
+    for found in _LANDMARK.finditer(word, start):
+        if found["host"] is None:
+            if found["gap"] or end > start or meaning != "password":
+                return end, found.start()
+            continue
+
+        host = found["host"].rstrip(".:]")
+        has_port = re.search(r":[0-9]{1,5}$", host)
+        if not has_port and meaning == "unknown":
+            continue
+
+        # The password ends at the last `@`, unless a distinct host shows that a path has begun.
+        end = found.start()
+        host_end = found.end() + len(host)
+        if (has_port or "." in host) and word.startswith(("/", ","), host_end):
+            return end, host_end
+    return end, len(word)
