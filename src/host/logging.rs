@@ -1,7 +1,7 @@
 //! Logging that a slow, stuck or closed reader cannot block. Lines wait in a bounded queue; those
 //! that do not fit, or cannot be written, are counted and reported.
 //!
-//! This module is public for `hustings run` only, and not part of the API.
+//! This module is public for the `hustings` command only, and not part of the API.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Write};
@@ -11,6 +11,8 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tracing::subscriber::NoSubscriber;
+
+pub use crate::raft::types::passwords::{address_without_password, without_passwords};
 
 const QUEUE_BYTES_MAX: usize = 1 << 20;
 /// The nominal size of a deferred call, for the queue's limit.

@@ -1,6 +1,7 @@
 //! The protocol's basic types: names, ids, terms and points in time.
 
 pub(crate) mod error_text;
+pub(crate) mod passwords;
 mod text;
 
 use std::fmt;

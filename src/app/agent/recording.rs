@@ -8,6 +8,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use super::measurement::Measurement;
 use super::{Cost, Usage};
 use crate::raft::types::TraceContext;
+use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::{self, LinkOutcome};
 
 /// The type of a span link, which joins two traces.
@@ -100,7 +101,7 @@ impl Happening<'_> {
                 vec![text("gen_ai.tool.name", tool), text("gen_ai.tool.call.id", call)],
             ),
             Happening::ToolAnswered { tool, call, error } => {
-                let error = error.map(|error| text("error.type", error));
+                let error = error.map(error_type);
                 let about = [text("gen_ai.tool.name", tool), text("gen_ai.tool.call.id", call)];
                 ("agent.tool.answered", about.into_iter().chain(error).collect())
             }
@@ -111,9 +112,14 @@ impl Happening<'_> {
                 "agent.state.changed",
                 vec![text("agent.state.previous", from), text("agent.state", to)],
             ),
-            Happening::Failed { error } => ("agent.failed", vec![text("error.type", error)]),
+            Happening::Failed { error } => ("agent.failed", vec![error_type(error)]),
         }
     }
+}
+
+/// The application should pass a kind of failure, but may pass the error's text.
+fn error_type(error: &str) -> KeyValue {
+    KeyValue::new("error.type", without_passwords(error))
 }
 
 /// An extension trait that records results on an open span.
@@ -153,9 +159,10 @@ impl AgentSpan for Span {
     }
 
     fn failed(&self, error: &str) {
-        Measurement::failed(self, error);
-        self.set_attribute("error.type", error.to_owned());
-        self.set_status(Status::error(error.to_owned()));
+        let error = without_passwords(error);
+        Measurement::failed(self, &error);
+        self.set_attribute("error.type", error.clone());
+        self.set_status(Status::error(error));
     }
 
     fn tell(&self, happening: Happening<'_>) {

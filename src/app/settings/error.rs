@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::Key;
 use super::keys::ARGUMENTS;
+use crate::raft::types::passwords::without_passwords;
 
 /// The origin of a setting's value, such as a file, variable or flag, for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +57,7 @@ impl SettingsError {
 
     pub(super) fn new(key: &str, origin: Source, text: String) -> SettingsError {
         let reason = if key == "tls" { "certificate" } else { "settings" };
+        let text = without_passwords(&text);
         SettingsError { key: key.to_owned(), origin, text, reason }
     }
 

@@ -22,6 +22,7 @@ use crate::raft::config::Timing;
 use crate::raft::event::Ballot;
 use crate::raft::message::{CallError, Identity, Reason, Reply, Request, RequestBody, Verdict};
 use crate::raft::node::Input;
+use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
@@ -227,7 +228,7 @@ impl Calls {
     /// Gives the transport a node's address. A panic in a custom transport counts as a refusal.
     pub(super) fn reach(&self, node: &NodeId, address: &str) -> Result<(), String> {
         match catch_unwind(AssertUnwindSafe(|| self.transport.reach(node, address))) {
-            Ok(reached) => reached.map_err(|error| error.to_string()),
+            Ok(reached) => reached.map_err(|error| without_passwords(&error.to_string())),
             Err(_) => Err("the transport panicked".into()),
         }
     }

@@ -3,6 +3,7 @@
 use crate::observe::observer::{ReportKind, WorkFailure};
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::error_text;
+use crate::raft::types::passwords::without_passwords;
 
 /// The reason for which a member stops. For `hustings run`, and not part of the API.
 #[derive(Debug, Clone)]
@@ -38,7 +39,8 @@ impl StopReason {
             StopReason::DuplicateNode => ("duplicate_node", None),
             StopReason::Error(error) => ("error", Some(error)),
         };
-        let detail = detail.map(|text| error_text::shortened(&text, STATUS_LEN_MAX));
+        let detail =
+            detail.map(|text| error_text::shortened(&without_passwords(&text), STATUS_LEN_MAX));
         ReportKind::Stopping { reason, detail }
     }
 }

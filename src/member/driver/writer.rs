@@ -28,6 +28,7 @@ use crate::raft::config::Config;
 use crate::raft::event::WriteId;
 use crate::raft::node::Input;
 use crate::raft::record::HardState;
+use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{GroupId, Time};
 
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
@@ -399,7 +400,7 @@ impl Drop for HangWatch {
 /// Runs a storage operation, and returns its error or its panic as text.
 fn catch_error<T>(operation: impl FnOnce() -> Result<T, StorageError>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(operation)) {
-        Ok(result) => result.map_err(|error| error.to_string()),
+        Ok(result) => result.map_err(|error| without_passwords(&error.to_string())),
         Err(_) => Err("the storage panicked".into()),
     }
 }

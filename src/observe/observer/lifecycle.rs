@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::raft::codes::codes;
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::error_text;
+use crate::raft::types::passwords::without_passwords;
 
 /// The longest error text in a log line. An error may quote a response of any size.
 const LOGGED_LEN_MAX: usize = 64 * 1024;
@@ -69,7 +70,8 @@ impl WorkState {
 #[non_exhaustive]
 pub enum WorkFailure {
     /// The work returned this error, panicked, or could not be started. The text includes the
-    /// error's sources. Except in the log, it is shortened to [`STATUS_LEN_MAX`] bytes.
+    /// error's sources, and the passwords of URLs are masked. Except in the log, it is shortened to
+    /// [`STATUS_LEN_MAX`] bytes.
     Error(Arc<str>),
     /// The command exited with this status.
     Exit(i32),
@@ -100,7 +102,8 @@ impl WorkFailure {
 
     /// Records a message, in full for the log. For an `Error`, use `with_causes`.
     pub(crate) fn of_error(error: impl fmt::Display) -> WorkFailure {
-        WorkFailure::Error(error_text::without_middle(&error.to_string(), LOGGED_LEN_MAX).into())
+        let text = without_passwords(&error.to_string());
+        WorkFailure::Error(error_text::without_middle(&text, LOGGED_LEN_MAX).into())
     }
 
     /// Shortens the text for the status, the journal and spans.
@@ -272,6 +275,20 @@ impl HandoverNote {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_is_masked_before_the_error_is_shortened() {
+        for padding in 80..130 {
+            let text =
+                format!("{} redis://:hunter2@cache {}", "x".repeat(padding), "x".repeat(500));
+            let error = std::io::Error::other(text.clone());
+
+            for mut failure in [WorkFailure::of_error(text), WorkFailure::with_causes(&error)] {
+                failure.shorten();
+                assert!(!failure.to_string().contains(":h"), "{failure}");
+            }
+        }
+    }
 
     #[cfg(all(feature = "grpc", feature = "telemetry"))]
     #[test]

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::iter::successors;
 
+use super::passwords::without_passwords;
 use super::truncated;
 
 const SEPARATOR: &str = ": ";
@@ -10,7 +11,8 @@ const ELLIPSIS: &str = "…";
 /// A message that is cut to fewer bytes says too little.
 const MESSAGE_LEN_MIN: usize = 60;
 
-/// Returns `outer: inner: root`. A source that its wrapper already quotes is not repeated.
+/// Returns `outer: inner: root`, with passwords masked. A source that its wrapper already quotes is
+/// not repeated.
 pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     for cause in successors(error.source(), |&error| error.source()) {
@@ -19,7 +21,7 @@ pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
             text = format!("{text}{SEPARATOR}{cause}");
         }
     }
-    text
+    without_passwords(&text)
 }
 
 /// Shortens a chain of messages to `len_max` bytes. The longest messages lose their middle first,

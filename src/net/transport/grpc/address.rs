@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use crate::net::transport::TransportError;
+use crate::raft::types::passwords::address_without_password;
 
 /// A parsed, unresolved address. The host is resolved again at each connect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,8 +16,10 @@ pub(super) struct Address {
 impl Address {
     /// Parses `host:port`, `[::1]:7300` or `http://host:port`.
     pub(super) fn parse(text: &str) -> Result<Address, TransportError> {
+        // An address with a password is invalid, and the error quotes it.
+        let text = &address_without_password(text);
         let invalid = |reason: &str| TransportError::Address {
-            address: text.to_owned(),
+            address: text.clone(),
             reason: reason.to_owned(),
         };
 
@@ -32,7 +35,9 @@ impl Address {
         }
 
         let plain = plain.trim_end_matches('/');
-        if let Some(stray) = plain.chars().find(|c| !is_host_char(*c) && !"[]+".contains(*c)) {
+        let strays = plain.chars().filter(|c| !is_host_char(*c) && !"[]+".contains(*c));
+        // Name the `@` that the user wrote, rather than the mask before it.
+        if let Some(stray) = strays.min_by_key(|c| *c != '@') {
             return Err(invalid(&format!("it contains {stray:?}: write a single host:port")));
         }
 
@@ -133,6 +138,7 @@ mod tests {
             ("\u{feff}a:1", "contains '\\u{feff}'"),
             ("a:1,b:2", "contains ','"),
             ("http://a:1/status", "contains '/'"),
+            ("me:secret@a", "me:***@a is not an address: it contains '@'"),
             ("a:1:1", "two colons"),
             ("[::1]", "port is missing"),
             ("a:", "port is missing"),

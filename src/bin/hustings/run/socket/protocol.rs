@@ -6,13 +6,16 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use hustings::logging::without_passwords;
+use serde::{Deserialize, Deserializer, Serialize};
 
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
 /// The protocol extensions that a client may use only after a response has listed them.
 pub(super) const FEATURES: &[&str] = &["deferred_stop", "late", "sleep"];
+/// The client packages cut an error to this length, without marking the cut.
+const CLIENT_ERROR_LEN_MAX: usize = 256;
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -25,7 +28,7 @@ pub(super) enum Request {
     Renew(Renewal),
     Release {
         /// The work has failed, for this reason.
-        #[serde(default)]
+        #[serde(default, deserialize_with = "masked_error")]
         error: Option<String>,
         /// The work is complete. With neither this nor `error`, the client stopped it.
         #[serde(default)]
@@ -68,6 +71,7 @@ pub(super) struct Sleep {
 #[serde(deny_unknown_fields)]
 pub(super) struct EndedAttempt {
     pub(super) id: u64,
+    #[serde(default, deserialize_with = "masked_error")]
     pub(super) error: Option<String>,
     #[serde(default)]
     pub(super) interrupted: bool,
@@ -172,9 +176,21 @@ impl Request {
     }
 }
 
+/// Reads a client's error, and masks its passwords. Old packages may have cut it within one.
+fn masked_error<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    let Some(text) = Option::<String>::deserialize(from)? else { return Ok(None) };
+
+    // Python counts characters, and Node UTF-16 units.
+    let lens = [text.chars().count(), text.encode_utf16().count()];
+    let mark = if lens.contains(&CLIENT_ERROR_LEN_MAX) { "…:" } else { "" };
+
+    let masked = without_passwords(&(text + mark));
+    Ok(Some(masked.strip_suffix(mark).unwrap_or(&masked).to_owned()))
+}
+
 fn invalid_request(error: &serde_json::Error) -> Refusal {
     // The error may quote the client's input.
-    let cause: String = error.to_string().chars().take(200).collect();
+    let cause: String = without_passwords(&error.to_string()).chars().take(200).collect();
     let message = format!(r#"{cause}. Send one JSON object a line, such as {{"v":1,"op":"lead"}}"#);
     Refusal { error: "invalid_request", message }
 }

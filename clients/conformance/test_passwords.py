@@ -1,0 +1,75 @@
+"""A member records no password of a URL, even if its client masks nothing."""
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from harness import LONG_LEASE, wait_until
+from processes import http_get
+
+URL = "postgresql://app:hunter2secret@db/planner"
+ERRORS = {
+    "whole": f"Command '['pg_dump', '{URL}']' failed",
+    "cut by the member": f"{'x' * 95} {URL} {'x' * 500}",
+    "cut at its end by an old package": f"{'é' * 231} {URL}"[:256],
+    "cut before its cause by an old package": f"no route to {URL[:24]}…: OSError: refused",
+}
+
+
+@pytest.fixture
+def collector():
+    """The variables that make a member export, and the bodies that it has sent."""
+    bodies = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+            self.send_response(200)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        variables = {
+            "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{server.server_port}",
+            "OTEL_EXPORTER_OTLP_PROTOCOL": "http/json",
+            "OTEL_BSP_SCHEDULE_DELAY": "50",
+        }
+        yield variables, bodies
+        server.shutdown()
+
+
+def fail_job(holder, error):
+    holder.ask("job", name="backup", schedule="1s", attempts=1)
+    holder.ask("lead")
+    [start] = wait_until(lambda: holder.ask("renew").get("start"), "an attempt starts")
+    holder.ask("renew", ended=[{"id": start["id"], "error": error}])
+
+
+def fail_work(holder, error):
+    holder.ask("lead")
+    holder.ask("renew")
+    holder.ask("release", error=error)
+
+
+@pytest.mark.parametrize("fail", [fail_job, fail_work])
+@pytest.mark.parametrize("case", ERRORS)
+def test_no_record_of_a_failure_has_the_password(lab, collector, fail, case):
+    variables, bodies = collector
+    member = lab.member(LONG_LEASE, environment=variables)
+    fail(member.connect(), ERRORS[case])
+
+    places = {
+        "the status": lambda: json.dumps(member.get("/status")[1]).encode(),
+        "the journal": lambda: http_get(member.port, "/journal", 20)[1],
+        "the spans": lambda: b"".join(bodies),
+        "the log": lambda: lab.logs().encode(),
+    }
+    if fail is fail_job:
+        [state] = (lab.directory / "a").glob("group*.state")
+        places["the state file"] = state.read_bytes
+
+    for place, read in places.items():
+        wait_until(lambda read=read: b"postgresql://app:" in read(), f"the error is in {place}")
+        assert b"app:h" not in read(), place

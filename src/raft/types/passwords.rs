@@ -1,0 +1,245 @@
+//! Masks the passwords of URLs, in time linear in the length of the text.
+//!
+//! A URL in an error is often invalid, because its password is not percent-encoded, and nothing
+//! marks its end. So these rules are heuristics, which would rather hide a host than show a part of
+//! a password. The client packages have the same rules, and `tests/support/passwords.json` has the
+//! cases for all three languages.
+
+const MASK: &str = "***";
+/// Client packages up to 0.1.3 mask nothing, and end a word with this where they cut an error.
+const CUT: &str = "…:";
+/// These separate two strings in JSON, or in a list that is printed without spaces.
+const STRING_GAPS: [&str; 3] = ["\",\"", "\":\"", "','"];
+/// The quotes and punctuation that may follow a URL.
+const CLOSERS: &str = "'\"`)]}>,.:;\\…";
+/// Parts of the schemes whose paths have no `@`.
+const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
+
+/// Replaces each password in `user:password@host` or `?password=` with `***`. Call it before the
+/// text is shortened. Without a scheme, the host needs a port.
+#[must_use]
+pub fn without_passwords(text: &str) -> String {
+    let mut masked = String::with_capacity(text.len());
+    for spaced in text.split_inclusive(|c: char| c.is_ascii_whitespace()) {
+        let word = spaced.trim_ascii_end();
+        masked += &mask_userinfo(&mask_parameters(word), None);
+        masked += &spaced[word.len()..];
+    }
+    masked
+}
+
+/// Like [`without_passwords`], for a text that is one address. It needs neither scheme nor port,
+/// and its password may contain spaces.
+#[must_use]
+pub fn address_without_password(address: &str) -> String {
+    mask_userinfo(&mask_parameters(address), Some(""))
+}
+
+/// The meaning of the text that follows a colon.
+#[derive(Clone, Copy, PartialEq)]
+enum AfterColon {
+    /// A password, if any `@` follows.
+    Password,
+    /// A port and a database, or a password if an `@` comes before the query.
+    Database,
+    /// Anything: a password only if `@host:port` comes before the query.
+    Unknown,
+}
+
+fn mask_parameters(word: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = word;
+
+    while let Some(at) = rest.find(['?', '&', ';']) {
+        let name = parameter_name(&rest[at + 1..]).unwrap_or_default().to_ascii_lowercase();
+        let is_password = ["password", "passwd", "pwd"].iter().any(|it| name.ends_with(it));
+        let separator = if rest[at..].starts_with(';') { ';' } else { '&' };
+        let (before, value) = rest.split_at(at + if is_password { name.len() + 2 } else { 1 });
+        masked += before;
+        rest = value;
+
+        if is_password {
+            let is_end = |&(at, c): &(usize, char)| c == separator || is_string_gap(&value[at..]);
+            let len = match value.char_indices().find(is_end) {
+                Some((at, _)) => at,
+                None => value.trim_end_matches(|c| CLOSERS.contains(c)).len(),
+            };
+            masked += if len > 0 { MASK } else { "" };
+            rest = &value[len..];
+        }
+    }
+    masked + rest
+}
+
+/// `scheme` is set while the rest of the word starts with a URL's user or host.
+fn mask_userinfo<'a>(word: &'a str, mut scheme: Option<&'a str>) -> String {
+    let mut masked = String::new();
+    let mut rest = word.strip_suffix(CUT).unwrap_or(word);
+    let cut = &word[rest.len()..];
+
+    while let Some((before, after)) = rest.split_once(':') {
+        masked.extend([before, ":"]);
+        rest = after;
+
+        if let Some(authority) = after.strip_prefix("//") {
+            masked += "//";
+            rest = authority;
+            scheme = before.rsplit(|c| !is_name_char(c) && c != '+').next();
+        } else if let Some(meaning) = classify(scheme.take(), before, after) {
+            let (mut password_len, scanned_len) = find_password(after, meaning);
+
+            // The cut may have removed the `@` that ends the password.
+            let is_cut = !cut.is_empty() && scanned_len == after.len();
+            if is_cut && meaning == AfterColon::Password && !after.starts_with("***@") {
+                password_len = after.len();
+            }
+
+            masked += if password_len > 0 { MASK } else { "" };
+            masked += &after[password_len..scanned_len];
+            rest = &after[scanned_len..];
+        }
+    }
+    masked + rest + cut
+}
+
+/// Judges a colon by the text around it. Returns `None` if no password can follow.
+fn classify(scheme: Option<&str>, before: &str, after: &str) -> Option<AfterColon> {
+    // A key in JSON, a time, or an IP address and its port.
+    let name = before.rsplit(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
+    let is_numeric = !name.is_empty() && digits(name) == name && !digits(after).is_empty();
+    if before.ends_with(['"', '\'']) || is_numeric && scheme.is_none_or(str::is_empty) {
+        return None;
+    }
+
+    let is_user = !before.contains(['/', '?', '#', '[', ';', ',', '"']);
+    let Some(scheme) = scheme.filter(|_| is_user) else { return Some(AfterColon::Unknown) };
+
+    let (port, rest) = after.split_at(digits(after).len());
+    Some(if !is_port(port) || !rest.starts_with(['/', '?', ',', ';']) {
+        AfterColon::Password
+    } else if rest.starts_with('/') && DATABASES.iter().any(|it| scheme.contains(it)) {
+        AfterColon::Database
+    } else {
+        AfterColon::Unknown
+    })
+}
+
+/// Returns the length of the password that `text` starts with, or 0, and the length that was read.
+fn find_password(text: &str, meaning: AfterColon) -> (usize, usize) {
+    let mut len = 0;
+    for (at, c) in text.char_indices() {
+        let rest = &text[at..];
+        let is_query = c == '?' && parameter_name(&rest[1..]).is_some();
+        let may_end = len > 0 || meaning != AfterColon::Password;
+        if is_string_gap(rest) || may_end && (is_query || rest.starts_with("://")) {
+            return (len, at);
+        }
+
+        // An image's tag and digest look like a password and a host.
+        if c != '@' || rest.starts_with("@sha256:") || rest.starts_with("@sha512:") {
+            continue;
+        }
+        let host = rest[1..].split(|c| !is_name_char(c) && !":[]%".contains(c)).next();
+        let host = host.unwrap_or_default().trim_end_matches(['.', ':', ']']);
+        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| is_port(port));
+        if !has_port && meaning == AfterColon::Unknown {
+            continue;
+        }
+
+        // The password ends at the last `@`, unless a distinct host shows that a path has begun.
+        len = at;
+        let host_end = at + 1 + host.len();
+        if (has_port || host.contains('.')) && text[host_end..].starts_with(['/', ',']) {
+            return (len, host_end);
+        }
+    }
+    (len, text.len())
+}
+
+/// Returns `name` if `text` starts with `name=`.
+fn parameter_name(text: &str) -> Option<&str> {
+    let (name, rest) = text.split_at(text.find(|c| !is_name_char(c))?);
+    (!name.is_empty() && rest.starts_with('=')).then_some(name)
+}
+
+fn digits(text: &str) -> &str {
+    text.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default()
+}
+
+fn is_port(text: &str) -> bool {
+    (1..=5).contains(&text.len()) && digits(text) == text
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-')
+}
+
+fn is_string_gap(text: &str) -> bool {
+    STRING_GAPS.iter().any(|gap| text.starts_with(gap))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(serde::Deserialize)]
+    struct Cases {
+        masked: Vec<(String, String)>,
+        kept: Vec<String>,
+        repeated: Vec<String>,
+    }
+
+    fn cases() -> Cases {
+        serde_json::from_str(include_str!("../../../tests/support/passwords.json")).expect("JSON")
+    }
+
+    #[test]
+    fn passwords_are_masked_and_similar_text_is_kept() {
+        let Cases { masked, kept, .. } = cases();
+        for (text, expected) in masked {
+            assert_eq!(without_passwords(&text), expected);
+            assert_eq!(without_passwords(&expected), expected);
+        }
+        for text in kept {
+            assert_eq!(without_passwords(&text), text);
+        }
+    }
+
+    /// With quadratic time, this would take hours.
+    #[test]
+    fn long_words_take_linear_time() {
+        for piece in cases().repeated {
+            let text = format!("{} a://b:secret@c", piece.repeat(100_000));
+            assert!(without_passwords(&text).ends_with(" a://b:***@c"), "{piece}");
+        }
+    }
+
+    #[test]
+    fn a_password_that_an_old_package_has_cut_is_masked() {
+        for (text, expected) in [
+            ("'amqp://app:hunt…: refused", "'amqp://app:***…: refused"),
+            ("amqp://app:1234…: refused", "amqp://app:***…: refused"),
+            ("amqp://app:p@ss/wo…: refused", "amqp://app:***…: refused"),
+            ("amqp://app:pw@mq:5672/jo…: refused", "amqp://app:***@mq:5672/jo…: refused"),
+            ("amqp://app:***@m…: refused", "amqp://app:***@m…: refused"),
+            ("amqp://mq:5672/jo…: refused", "amqp://mq:5672/jo…: refused"),
+            ("amqp://mq…: refused", "amqp://mq…: refused"),
+        ] {
+            assert_eq!(without_passwords(text), expected);
+        }
+    }
+
+    #[test]
+    fn an_address_needs_no_scheme_and_no_port() {
+        for (address, expected) in [
+            ("ann:pw@jaeger", "ann:***@jaeger"),
+            ("--jaeger=ann:p w@jaeger/x", "--jaeger=ann:***@jaeger/x"),
+            ("http://ann:p w@[::1]:1", "http://ann:***@[::1]:1"),
+        ] {
+            assert_eq!(address_without_password(address), expected);
+        }
+        for kept in ["git@host:repo", "host:80/a@b", "12:30@a.journal", "[::1]:7300", "a/b:c@d"] {
+            assert_eq!(address_without_password(kept), kept);
+        }
+    }
+}
