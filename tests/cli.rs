@@ -20,6 +20,7 @@ mod cli {
     mod losses;
     mod members;
     mod output;
+    mod passwords;
     mod recording;
     #[cfg(feature = "agent")]
     mod released;

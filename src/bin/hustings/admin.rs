@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use hustings::NodeId;
+use hustings::logging::without_passwords;
 use hustings::message::CallError;
 use hustings::status::{Order, Status};
 use hustings::trace::printable;
@@ -118,7 +119,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
 
     match done {
         Ok(done) => {
-            writeln!(out, "{}", printable(&done))?;
+            writeln!(out, "{}", printable(&without_passwords(&done)))?;
             Ok(Verdict::Success)
         }
         Err(reason) => {

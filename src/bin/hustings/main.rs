@@ -23,6 +23,7 @@ mod help;
 mod input;
 mod job;
 mod output;
+mod passwords;
 mod render;
 mod run;
 mod screen;
@@ -155,7 +156,7 @@ fn exit_code(result: io::Result<Verdict>) -> ExitCode {
 }
 
 fn command() -> clap::Command {
-    help::apply(Arguments::command())
+    passwords::mask_arguments(help::apply(Arguments::command()))
 }
 
 fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<Verdict> {

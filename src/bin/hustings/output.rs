@@ -1,8 +1,11 @@
-//! The output streams, which escape control characters and can outlast a closed pipe.
+//! The output streams, which escape control characters and can outlast a closed pipe. Standard
+//! error also masks passwords.
 
 use std::io::{self, Write};
 
 use hustings::trace::printable;
+
+use crate::passwords::Masked;
 
 /// A writer that escapes control characters as `\u001b`, which keeps the value of a JSON string.
 /// Newlines pass, and so do tabs, which scenario files may contain.
@@ -42,8 +45,8 @@ impl Write for Stdout {
 }
 
 /// The standard error stream, for everything but a progress line.
-pub(crate) fn stderr() -> Escaped<io::Stderr> {
-    Escaped::new(io::stderr())
+pub(crate) fn stderr() -> Masked<Escaped<io::Stderr>> {
+    Masked(Escaped::new(io::stderr()))
 }
 
 impl<W: Write> Escaped<W> {

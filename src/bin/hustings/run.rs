@@ -54,6 +54,7 @@ use hustings::logging::{self, StderrLine};
 #[cfg(unix)]
 use self::arguments::{Arguments, Restart};
 use crate::output::Escaped;
+use crate::passwords::Masked;
 use crate::settings::Flags;
 
 #[derive(Debug, clap::Args)]
@@ -120,8 +121,8 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
 }
 
 /// One line of the standard error stream. Writing it never blocks.
-fn stderr() -> Escaped<StderrLine> {
-    Escaped::new(StderrLine::deferred())
+fn stderr() -> Masked<Escaped<StderrLine>> {
+    Masked(Escaped::new(StderrLine::deferred()))
 }
 
 fn fail(code: u8, reason: &str) -> ExitCode {

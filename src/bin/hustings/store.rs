@@ -14,6 +14,7 @@ mod proxy;
 mod tempo;
 
 use address::Address;
+pub(crate) use address::split_credentials;
 pub(crate) use client::Client;
 
 /// The span that each member exports every few seconds.

@@ -1,5 +1,12 @@
 //! Repeats the arguments that name the evidence, for the commands that a report suggests.
 
+use hustings::logging::address_without_password;
+
+use crate::passwords::unless_file;
+use crate::store::split_credentials;
+
+/// The flags that name a trace backend.
+const BACKENDS: [&str; 2] = ["--jaeger", "--tempo"];
 /// The flags that select an incident. Each takes a value.
 const SELECTORS: [&str; 2] = ["--at", "--term"];
 
@@ -24,18 +31,25 @@ pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option
             if flag == "--header" {
                 kept.push("--header HEADER".to_owned());
             }
+        } else if BACKENDS.contains(&flag) {
+            let separator = if value.is_some() { '=' } else { ' ' };
+            let address = value.map(str::to_owned).or_else(|| arguments.next()).unwrap_or_default();
+            kept.push(format!("{flag}{separator}{}", quoted(&with_placeholders(&address))));
         } else if argument != "--json" && !is_trace {
-            kept.push(quoted(&without_credentials(&argument)));
+            kept.push(quoted(&unless_file(argument.into()).to_string_lossy()));
         }
     }
     kept.join(" ")
 }
 
-fn without_credentials(argument: &str) -> String {
-    let parts = argument
-        .split_once("://")
-        .and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
-    parts.map_or(argument.to_owned(), |(scheme, host)| format!("{scheme}://USER:PASSWORD@{host}"))
+/// Replaces the user of a backend's address too, because it may be a token.
+fn with_placeholders(address: &str) -> String {
+    let address = address_without_password(address);
+    let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + 3));
+    match split_credentials(rest) {
+        (Some(_), host) => format!("{scheme}USER:PASSWORD@{host}"),
+        (None, _) => address,
+    }
 }
 
 fn quoted(argument: &str) -> String {
@@ -58,6 +72,10 @@ mod tests {
             ("why|000000000000000000000000000000ff|a.journal", "a.journal"),
             ("why|it's $(here)", r"'it'\''s $(here)'"),
             ("why|--jaeger=http://me:p@ss@host", "--jaeger=http://USER:PASSWORD@host"),
+            ("why|--jaeger|me:p/ss@host:1", "--jaeger USER:PASSWORD@host:1"),
+            ("why|--tempo|https://token@host", "--tempo https://USER:PASSWORD@host"),
+            ("why|--tempo|https://host/@me|a@b.journal", "--tempo https://host/@me a@b.journal"),
+            ("why|a:7300|me:pw@b:7300", "a:7300 'me:***@b:7300'"),
             ("why|--header|Key: secret|--header=Key: secret", "--header HEADER --header HEADER"),
         ] {
             let arguments = typed.split('|').map(str::to_owned);

@@ -36,7 +36,7 @@ impl fmt::Debug for Address {
 
 /// Splits off `user:password@`. A path may contain `@`, and an unencoded password `/`; the first
 /// `/` starts the path only if a valid host precedes it.
-fn split_credentials(url: &str) -> (Option<&str>, &str) {
+pub(crate) fn split_credentials(url: &str) -> (Option<&str>, &str) {
     let authority = url.split('/').next().unwrap_or_default();
     let host = authority.rsplit('@').next().unwrap_or_default();
     let port = host.rsplit_once(':').filter(|_| !host.ends_with(']')).map(|(_, port)| port);
