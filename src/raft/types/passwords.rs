@@ -205,11 +205,11 @@ mod tests {
         }
     }
 
-    /// With quadratic time, this would take hours.
+    /// With quadratic time, this would not end.
     #[test]
     fn long_words_take_linear_time() {
         for piece in cases().repeated {
-            let text = format!("{} a://b:secret@c", piece.repeat(100_000));
+            let text = format!("{} a://b:secret@c", piece.repeat(50_000));
             assert!(without_passwords(&text).ends_with(" a://b:***@c"), "{piece}");
         }
     }

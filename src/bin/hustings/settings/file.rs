@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use hustings::Settings;
-use hustings::logging::without_passwords;
+use hustings::logging::address_without_password;
 use toml::de::{DeTable, DeValue};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -31,7 +31,7 @@ pub(super) fn read(path: &Path) -> Result<Settings, String> {
 
     let table = DeTable::parse(&text).map_err(|error| {
         let written = text.lines().nth(line(start(&error)) - 1).unwrap_or_default();
-        let written: String = without_passwords(written.trim()).chars().take(100).collect();
+        let written: String = address_without_password(written.trim()).chars().take(100).collect();
         format!(
             "{}: invalid TOML in {written:?}: {}. Write each key once, with text in straight quotes: heartbeat = \"500ms\"",
             place(start(&error)),
