@@ -51,7 +51,7 @@ def test_a_token_that_a_release_has_stored_belongs_to_no_cluster(db, start, driv
 
 
 def test_all_languages_store_the_same_stamp(db, start):
-    token = 2**31 + 5
+    token = 2**31
     entered(start(RUST[0], token))
     (stamp,) = db.query(STAMP)
 
