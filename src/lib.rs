@@ -189,14 +189,18 @@ pub mod guide;
 
 #[cfg(feature = "service")]
 pub use app::service::Service;
-pub use app::settings::Settings;
-pub use member::elector::{
+#[doc(no_inline)]
+pub use config::Timing;
+#[doc(no_inline)]
+pub use elector::{
     BoxError, Elector, ElectorBuilder, Fence, FenceError, FencedResource, GiveUp, Health,
     LeadError, Leader, Leadership, LossCause, MembershipError, ProclaimError, Readiness,
     ResignError, StartError, StartWhen, StatusError, TransferError, View,
 };
-pub use raft::config::Timing;
-pub use raft::types::{NodeId, Term};
+#[doc(no_inline)]
+pub use settings::Settings;
+#[doc(no_inline)]
+pub use types::{NodeId, Term};
 
 #[cfg(doc)]
 #[doc = include_str!("properties.md")]

@@ -3,7 +3,7 @@
 //!
 //! It may import `raft`, `host`, `observe`, `net` and `telemetry`.
 //!
-//! Read `member/driver/step.rs` first, and then `member/elector/leadership.rs`.
+//! Read `driver/step.rs` first, and then `elector/leadership.rs`.
 
 mod deprecated;
 pub mod driver;

@@ -2,7 +2,7 @@
 //!
 //! It imports no other folder, does no I/O and reads no clock.
 //!
-//! Read `node.rs` first. The voting rule is `check_vote` in `raft/node/vote.rs`.
+//! Read `node.rs` first. The voting rule is `check_vote` in `node/vote.rs`.
 
 pub(crate) mod codes;
 pub mod config;

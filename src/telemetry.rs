@@ -89,6 +89,7 @@ mod spans;
 #[cfg(feature = "otel-sdk")]
 mod stamp;
 
+#[doc(no_inline)]
 pub use crate::observe::observer::log::TARGET;
 pub(crate) use automatic::Automatic;
 pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};

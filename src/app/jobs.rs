@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 pub use crate::member::elector::job_orders::JobOrderError;
+#[doc(no_inline)]
 pub use crate::observe::status::JobOrder;
 pub use plan::JobError;
 

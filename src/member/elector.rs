@@ -59,12 +59,15 @@ use std::time::Duration;
 
 #[doc(hidden)]
 pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+#[doc(no_inline)]
 pub use crate::member::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
     RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,
     TransferError, View, ViewWatch,
 };
+#[doc(no_inline)]
 pub use crate::net::transport::{Health, HealthWatch, Unready};
+#[doc(no_inline)]
 pub use crate::raft::message::Willingness;
 pub use autopilot::REMOVE_AFTER;
 pub use builder::{DRAIN_LIMIT, ElectorBuilder, FORMER_LIFE_MAX, HEARTBEATS_PER_TRACE};
@@ -82,7 +85,9 @@ pub use ticker::Ticker;
 #[cfg(feature = "agent")]
 pub(crate) use work::catch_panic;
 
+#[doc(no_inline)]
 pub use crate::observe::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
+#[doc(no_inline)]
 pub use crate::observe::observer::{
     CollectiveState, DiskState, MemberState, STATUS_LEN_MAX, WorkFailure, WorkState,
 };

@@ -30,9 +30,11 @@ pub(crate) mod run_gate;
 mod sample;
 mod work;
 
+#[doc(no_inline)]
 pub use crate::raft::message::STATUS_LEN_MAX;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub use command::{UserCommand, UserCommandKind};
+#[doc(no_inline)]
 pub use condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
 };

@@ -1,4 +1,6 @@
 //! An observer that turns the events of one node into traces, for all of its groups.
+//!
+//! `calls` has the voter's span of a vote. `elections` and `requests` have the candidate's spans.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;

@@ -67,12 +67,14 @@ pub mod stack;
 pub mod story;
 pub mod swarm;
 
+#[doc(no_inline)]
 pub use self::check::Violation;
 pub use self::cluster::Cluster;
 pub use self::cluster::host::Death;
 pub use self::figures::Figures;
 pub use self::log::Detail;
 pub use self::parallel::run_parallel;
+#[doc(no_inline)]
 pub use self::shrink::{Shrunk, shrink};
 
 /// The former name of `hustings::StartWhen`.

@@ -5,7 +5,7 @@
 //! missing evidence. `hustings run` is itself a member, and has exit codes of its own.
 //!
 //! It is a crate of its own, so it imports the library by its public paths. Read `Command` in this
-//! file first: each command has a module, and `run.rs` is the largest.
+//! file first: it names the module of each command.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

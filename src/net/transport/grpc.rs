@@ -71,6 +71,7 @@ pub mod tls;
 
 pub use security::Security;
 #[cfg(feature = "tls-no-provider")]
+#[doc(no_inline)]
 pub use tls::Tls;
 
 const TRACEPARENT: &str = "traceparent";
