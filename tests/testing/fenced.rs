@@ -111,7 +111,7 @@ async fn two_clusters_do_not_write_with_one_token() {
 #[tokio::test(start_paused = true)]
 async fn a_job_that_times_out_names_the_session_that_its_fence_has_seen() {
     const FACTS: &str = r#"{"is_first_fence": true, "has_row_locks": false, "has_tables": true,
-        "database": "shop", "schema": "public", "server_started": 1, "now": 2}"#;
+        "table": 7, "database": "shop", "schema": "public", "server_started": 1, "now": 2}"#;
     let answer = |(): &mut (), sql: String| {
         let is_search = sql.contains("may block writes");
         Ok::<_, BoxError>(Some(if is_search { "\"orders\"\tsession 77" } else { FACTS }.to_owned()))

@@ -75,7 +75,7 @@ export async function enter(
  * transaction, it joins that, and the fence holds until you commit.
  *
  * Inside another block of the same resource, pass that block's client to join it. A call on the pool
- * waits for the block, and commits by itself. It joins, with a warning, only if the block stays idle.
+ * waits for the block, and commits by itself. It joins, with a warning, only if it waits in vain.
  *
  * After `FENCE_REFUSED`, nothing of the transaction commits, and the work must end. A job's attempt
  * that was cancelled or has ended is refused too, also after `body`.

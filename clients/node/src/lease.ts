@@ -8,6 +8,8 @@ import { processWide } from "./process-wide.js";
 export const TIMER_MAX = 2 ** 31 - 1;
 /** The time that a continuous job gets to stop, unless the drain limit is very short or long. */
 export const STOP_TIME_MS = 10_000;
+/** The member names at most this many blocking sessions. */
+const BLOCKERS_MAX = 3;
 /** Only a test double grants a longer lease. */
 const LEASE_MAX_MS = 3_600_000;
 
@@ -154,13 +156,13 @@ export class Lease {
     return undefined;
   }
 
-  /** Returns the likeliest blocker of one attempt, unless the member knows it. */
+  /** Returns the likeliest blockers of one attempt, unless the member knows them. */
   takeBlocker(): { id: number; text: string } | undefined {
     for (const attempt of this.attempts.values()) {
-      const [blocker] = attempt.blockers;
-      if (blocker && !attempt.isBlockerReported && this.grant.features.includes("blocker")) {
+      if (attempt.blockers.length > 0 && !attempt.isBlockerReported && this.grant.features.includes("blocker")) {
         attempt.isBlockerReported = true;
-        return { id: attempt.start.id, text: blocker.description };
+        const descriptions = [...new Set(attempt.blockers.map(({ description }) => description))];
+        return { id: attempt.start.id, text: descriptions.slice(0, BLOCKERS_MAX).join("\n") };
       }
     }
     return undefined;

@@ -75,6 +75,30 @@ for (const shared of [false, true]) {
   });
 }
 
+test("the waits of awaited calls fail no block in the queue behind them", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+  const numbers = [...Array(10).keys()];
+
+  // Each block holds the resource for 1.5 s, and a wait for it times out after 12 s.
+  const nest = (number) => fenced(pool, () => fenced(pool, add(number), {}), {});
+  await Promise.all(numbers.map(nest));
+
+  assert.deepEqual(await committed(), numbers);
+});
+
+test("an awaited call joins a block that is never idle", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+
+  await fenced(pool, async (client) => {
+    let hasResolved = false;
+    const nested = fenced(pool, add(1), {}).finally(() => (hasResolved = true));
+    while (!hasResolved) await client.query("SELECT pg_sleep(0.1)");
+    await nested;
+  }, {});
+
+  assert.deepEqual(await committed(), [1]);
+});
+
 test("a block that runs a long query is not idle", async (t) => {
   const { pool, fenced, committed } = await database(t);
   let nested;

@@ -112,12 +112,13 @@ impl Attempt {
         self.due.map(|due| due.to_string())
     }
 
-    /// Records a client's description of a database session that may block the attempt. Its
-    /// failure then names that session, if it times out.
-    pub fn record_blocker(&self, description: &str) {
+    /// Records a client's descriptions of database sessions that may block the attempt, one on each
+    /// line. Its failure then names those sessions, if it times out.
+    pub fn record_blockers(&self, descriptions: &str) {
         // The table, which stands before the tab, is not known.
+        let lines = descriptions.lines().flat_map(|line| ["\t", line, "\n"]).collect();
         let session = &self.lead.session;
-        session.fences.record_blockers(session.lease.now(), format!("\t{description}"));
+        session.fences.record_blockers(session.lease.now(), lines);
     }
 
     /// Reports that the code has ended. Dropping the attempt reports [`Ending::Interrupted`].
@@ -373,7 +374,7 @@ impl Running {
             None => "it was cancelled".to_owned(),
         };
         let stuck = if self.stuck_since().is_some() { ", and cannot be stopped" } else { "" };
-        match self.session.fences.likeliest_blocker() {
+        match self.session.fences.likeliest_blockers() {
             Some(blocker) => {
                 WorkFailure::of_error(format!("{cause}{stuck}. Seen at the fence: {blocker}"))
             }

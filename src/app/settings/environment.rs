@@ -69,7 +69,7 @@ impl Settings {
             if name == "LEAD" {
                 let problem =
                     "this lets a Python or Node client run without a member; unset it here";
-                return Err(SettingsError::new("lead", source, problem.to_owned()));
+                return Err(SettingsError::new("lead", source, problem));
             }
 
             let spelled = name.to_ascii_lowercase().replace("__", "_");

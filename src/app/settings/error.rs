@@ -55,9 +55,9 @@ impl SettingsError {
         &self.origin
     }
 
-    pub(super) fn new(key: &str, origin: Source, text: String) -> SettingsError {
+    pub(super) fn new(key: &str, origin: Source, text: impl AsRef<str>) -> SettingsError {
         let reason = if key == "tls" { "certificate" } else { "settings" };
-        let text = without_passwords(&text);
+        let text = without_passwords(text.as_ref());
         SettingsError { key: key.to_owned(), origin, text, reason }
     }
 

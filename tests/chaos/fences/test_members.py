@@ -69,6 +69,17 @@ def test_a_second_cluster_is_refused_for_the_first_one_s_token(db, tmp_path, pro
 
 
 @each_program
+def test_a_job_s_timeout_names_each_session_that_may_block_it(db, tmp_path, program):
+    with db.connect() as other, db.connect() as frozen:
+        other.execute("BEGIN; INSERT INTO writes VALUES (0, 0)")
+        frozen.execute("BEGIN; UPDATE counter SET number = 1; SELECT pg_sleep(2)")
+
+        with member(db, tmp_path / "a", program, "--standby") as status:
+            wait_until("it is named", lambda: f"session {frozen.info.backend_pid} " in status())
+            assert "pg_terminate_backend" not in status()
+
+
+@each_program
 @pytest.mark.parametrize("limit", ["the job's", "statement_timeout", "lock_timeout"])
 def test_a_job_s_failure_names_the_session_that_blocks_it(db, tmp_path, program, limit):
     with db.connect() as frozen, frozen.transaction():

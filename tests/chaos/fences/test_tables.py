@@ -63,6 +63,34 @@ def test_a_former_leader_does_not_rebuild_dropped_tables(db, start, driver, shar
 
 
 @each_mode
+@pytest.mark.parametrize("has_created", [False, True])
+def test_a_former_leader_does_not_trust_tables_that_were_rebuilt(
+    db, start, driver, shared, has_created
+):
+    if not has_created:
+        entered(start(driver, 1))
+    old, new = entered(start(driver, 2)), entered(start(driver, 3))
+    db.query("DROP TABLE raft_fence, raft_fence_group")
+
+    new.retry()
+    assert new.enter(resource="invoices").result() == "done"
+
+    for options in [{}, {"before": "SELECT 1"}]:
+        assert old.write(shared=shared, **options).result() == "refused"
+    assert new.write(shared=shared).result() == "done"
+    assert db.query(TOKENS) == [3]
+
+
+@each_mode
+def test_tables_that_were_restored_with_their_rows_still_serve(db, start, driver, shared):
+    writer = entered(start(driver, 1))
+    db.query("""CREATE TABLE copy (LIKE raft_fence INCLUDING ALL); INSERT INTO copy TABLE raft_fence;
+        DROP TABLE raft_fence; ALTER TABLE copy RENAME TO raft_fence""")
+
+    assert writer.write(shared=shared).result() == "done"
+
+
+@each_mode
 def test_a_transaction_creates_no_second_fence_in_another_schema(db, start, driver, shared):
     add_tenant(db)
     writer = entered(start(driver, 1))

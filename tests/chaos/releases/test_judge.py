@@ -87,7 +87,7 @@ def test_a_baseline_must_do_its_work():
         ("node-consumer", True, Difference(RELEASED_STATUS, "", HEALTHY), False),
         ("node-consumer", True, Difference("/leader", "", TICKET), False),
         ("node-blocking-call", True, Difference(STATUS, "fails when blocked", STALLED), True),
-        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", BLOCKING), False),
+        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", TICKET), False),
         ("node-blocking-call", True, Difference(STATUS, "fails when working", STALLED), False),
         ("node-blocking-call", True, Difference("/leader", "fails when blocked", STALLED), False),
     ],

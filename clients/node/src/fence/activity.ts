@@ -2,6 +2,9 @@
 
 import { delay } from "../builtins.js";
 
+/** The default wait for a resource. A block may await a call and still send queries, as from a timer. */
+const WAIT_MIN_MS = 12_000;
+
 /** pg's `Client` emits "drain" when it has no more queries to run. */
 interface ObservableClient {
   readyForQuery?: boolean;
@@ -27,12 +30,16 @@ export class Activity {
     this.#ended.abort();
   }
 
-  /** Resolves to true once the block has been idle for half its limit, or to false at its end. */
-  async goesIdle(): Promise<boolean> {
+  /**
+   * Resolves to false at the block's end. Before that, it resolves to true once the block has been
+   * idle for half its limit, or once a wait on another connection would have timed out.
+   */
+  async outlastsWait(): Promise<boolean> {
     const { signal } = this.#ended;
+    const deadline = performance.now() + Math.max(WAIT_MIN_MS, 4 * this.idleMax);
     while (!signal.aborted) {
       const idleFor = this.#client.readyForQuery === false ? 0 : performance.now() - this.#answeredAt;
-      const left = this.idleMax / 2 - idleFor;
+      const left = Math.min(this.idleMax / 2 - idleFor, deadline - performance.now());
       if (left <= 0) return true;
 
       await delay(left, undefined, { signal }).catch(() => undefined);

@@ -1,8 +1,8 @@
 // The course of a fenced block: who commits it, what is retried, and what a failure undoes.
 
 import { type Claim, FirstUse, WAITS } from "./claim.js";
-import { codeOf } from "./limits.js";
-import { brokenError, type Client, type Session } from "./session.js";
+import { codeOf, TIMED_OUT } from "./limits.js";
+import { brokenError, type Client, countDelayedBlocks, type Session } from "./session.js";
 import * as sql from "./sql.js";
 
 type Body<T> = (client: Client) => T | PromiseLike<T>;
@@ -57,13 +57,17 @@ async function retrying(session: Session, claim: Claim, open: (isEarly: boolean)
 
   for (;;) {
     const isEarly = performance.now() < earlyUntil;
+    const delayedBefore = countDelayedBlocks();
     try {
       await open(isEarly);
       return;
     } catch (error) {
-      if (!isEarly) triesLeft -= 1;
-      const isConflict = triesLeft > 0 && CONFLICTS.includes(codeOf(error));
-      if (!isConflict && !(error instanceof FirstUse)) throw error;
+      // The waits of nested calls add up in the queue for a resource, and are no fault of this block.
+      const wasDelayed = codeOf(error) === TIMED_OUT && countDelayedBlocks() > delayedBefore;
+      if (!wasDelayed && !(error instanceof FirstUse)) {
+        if (!isEarly) triesLeft -= 1;
+        if (triesLeft === 0 || !CONFLICTS.includes(codeOf(error))) throw error;
+      }
       await session.rollBack();
     }
   }

@@ -16,8 +16,8 @@ const WAIT_MAX_DEFAULT = 2000;
 const TOLERANCE_DEFAULT = 2000;
 const OUTDATED = "a newer leader has written, or the token is implausible. If this cluster is new, reset the table raft_fence";
 const NO_TABLES =
-  "the table raft_fence or raft_fence_group is missing, although this attempt has entered this " +
-  "database. Keep migrations away from both, and on the search path";
+  "the table raft_fence or raft_fence_group is missing or was replaced since this attempt " +
+  "entered this database. Keep migrations away from both, and on the search path";
 const REFUSALS: Record<string, string | undefined> = {
   outdated: OUTDATED,
   implausible: OUTDATED,
@@ -33,7 +33,7 @@ const REFUSALS: Record<string, string | undefined> = {
 /** The jobs that have been warned of their row locks. Undefined stands for plain work. */
 const warnedOfRowLocks = new Set<string | undefined>();
 
-/** The tables are missing. In a new transaction, the claim decides whether to create them. */
+/** The tables are missing or unknown. In a new transaction, the claim looks why. */
 export class FirstUse extends Error {}
 
 export class Claim {
@@ -82,10 +82,12 @@ export class Claim {
     const isFirst = !entries.hasEntered(this.resource);
     const facts = await this.#open(session, [this.#fill(postgres.PREPARE)], { mayCreate: true });
 
-    if (facts !== undefined) {
-      const isRepeated = this.#enteredSchemas(facts).includes(facts.schema);
-      if (!facts.has_tables) logCreation(this.resource, { isExpected: !isRepeated });
+    if (facts?.has_tables) {
       entries.databases.record(facts);
+    } else if (facts !== undefined) {
+      const isRepeated = this.#entries(facts).some(({ schema }) => schema === facts.schema);
+      logCreation(this.resource, { isExpected: !isRepeated });
+      entries.databases.record(await this.#prepare(session));
     }
     if (isFirst) await this.#reportBlockers(session);
   }
@@ -96,18 +98,22 @@ export class Claim {
       await session.run("BEGIN");
       await this.join(session, rewrites);
     } else {
-      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites });
+      const needsRow = entriesOf(this.#identity.lease).databases.isUnknownTableSql();
+      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites, needsRow });
     }
   }
 
   async join(session: Session, rewrites = false): Promise<void> {
-    const facts = JSON.parse((await session.fetch(this.#fill(postgres.PREPARE))) ?? "") as Facts;
+    const facts = await this.#prepare(session);
     if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks();
 
     const mayCreate = !facts.has_tables;
-    if (mayCreate && this.#enteredSchemas(facts).length > 0) throw this.#refusal(NO_TABLES);
+    const entries = this.#entries(facts);
+    if (mayCreate && entries.length > 0) throw this.#refusal(NO_TABLES);
 
-    await this.#open(session, [], { rewrites, mayCreate });
+    const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
+    const isReplaced = tables.length > 0 && !tables.includes(facts.table);
+    await this.#open(session, [], { rewrites, mayCreate, needsRow: String(isReplaced) });
     if (mayCreate) logCreation(this.resource, { isExpected: false });
   }
 
@@ -137,8 +143,13 @@ export class Claim {
     }
   }
 
-  #enteredSchemas(facts: Facts): string[] {
-    return entriesOf(this.#identity.lease).databases.schemas(facts, this.#earlierEntries);
+  async #prepare(session: Session): Promise<Facts> {
+    return JSON.parse((await session.fetch(this.#fill(postgres.PREPARE))) ?? "") as Facts;
+  }
+
+  /** Returns the attempt's earlier calls of `enter` in this database. */
+  #entries(here: Facts): Facts[] {
+    return entriesOf(this.#identity.lease).databases.entries(here, this.#earlierEntries);
   }
 
   /** A statement outside a block can wait without a limit, and so without an error to explain. */
@@ -154,7 +165,11 @@ export class Claim {
    * Locks the resource until the transaction ends, and stores the token or refuses it. Resolves to
    * the facts, if `before` has the statement that returns them.
    */
-  async #open(session: Session, before: string[], { rewrites = false, mayCreate = false }): Promise<Facts | undefined> {
+  async #open(
+    session: Session,
+    before: string[],
+    { rewrites = false, mayCreate = false, needsRow = "false" },
+  ): Promise<Facts | undefined> {
     const entries = entriesOf(this.#identity.lease);
     let facts: string | undefined;
     await entries.entering(this.resource, this.isShared, async () => {
@@ -167,6 +182,7 @@ export class Claim {
         rewrites: rewrites && !this.isShared,
         is_prepared: false,
         may_create: mayCreate,
+        needs_row: needsRow,
         wait_max_name: "waitMax",
       });
 

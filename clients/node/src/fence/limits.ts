@@ -6,7 +6,7 @@ import type { Blocker } from "../lease.js";
 import type { Claim } from "./claim.js";
 import type { Session } from "./session.js";
 
-const TIMED_OUT = "57014";
+export const TIMED_OUT = "57014";
 const LOCK_TIMED_OUT = "55P03";
 const IDLE_TIMED_OUT = "25P03";
 

@@ -41,6 +41,8 @@ const turns = new WeakMap<object, Promise<unknown>>();
 const watchedPools = new WeakSet<Pool>();
 
 const warn = warningOnce();
+/** The blocks that have held their resource while a nested call waited in vain. */
+let delayedBlocks = 0;
 
 const ENDS_TRANSACTION = /^\s*(commit|end|abort|rollback(?!(\s+\w+)?\s+to\b))\b/i;
 
@@ -131,13 +133,15 @@ export class Session {
 
   /**
    * Resolves to whether nested calls on the pool must join this block. It is false once the block
-   * has ended. Only its silence shows that the block awaits such a call, which would deadlock.
+   * has ended. Only time shows that the block awaits such a call, which would deadlock.
    */
   mustBeJoined(resource: string): Promise<boolean> {
     this.#joining ??= (async () => {
-      const isIdle = (await this.#activity?.goesIdle()) ?? false;
-      if (isIdle) warnOfJoin(resource);
-      return isIdle;
+      if (!(await this.#activity?.outlastsWait())) return false;
+
+      delayedBlocks += 1;
+      warnOfJoin(resource);
+      return true;
     })();
     return this.#joining;
   }
@@ -217,10 +221,14 @@ async function withClient<T>(
   return result;
 }
 
+export function countDelayedBlocks(): number {
+  return delayedBlocks;
+}
+
 function warnOfJoin(resource: string): void {
   console.warn(
-    `hustings: a call on the pool has waited for the fenced block of ${inspect(resource)} around it, ` +
-      "which is idle. The call now joins that block, and shares its rollback. To join at once, pass " +
+    `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(resource)} ` +
+      "around it. The call now joins that block, and shares its rollback. To join at once, pass " +
       "the block's client: transaction(client, …). To commit alone, start the call after the block",
   );
 }

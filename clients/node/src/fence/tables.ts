@@ -8,6 +8,8 @@ export interface Facts {
   is_first_fence: boolean;
   has_row_locks: boolean;
   has_tables: boolean;
+  /** The id of `raft_fence`, which changes if that is dropped and created again. */
+  table: number | null;
   database: string;
   schema: string;
   server_started: number;
@@ -23,13 +25,19 @@ export class EnteredDatabases {
   }
 
   record(facts: Facts): void {
-    if (!this.schemas(facts, this.length).includes(facts.schema)) this.#entries.push(facts);
+    const isKnown = ({ schema, table }: Facts) => schema === facts.schema && table === facts.table;
+    if (!this.entries(facts, this.length).some(isKnown)) this.#entries.push(facts);
   }
 
-  /** Returns the schemas of this database among the first `count` entries. */
-  schemas(here: Facts, count: number): string[] {
-    const entries = this.#entries.slice(0, count);
-    return entries.filter((entry) => isSameDatabase(entry, here)).map(({ schema }) => schema);
+  /** Returns the entries of this database, among the first `count`. */
+  entries(here: Facts, count: number): Facts[] {
+    return this.#entries.slice(0, count).filter((entry) => isSameDatabase(entry, here));
+  }
+
+  /** Returns a condition that holds for a `raft_fence` that no entry has seen, if any exists. */
+  isUnknownTableSql(): string {
+    const ids = this.#entries.map(({ table }) => table ?? 0).join(", ");
+    return ids ? `'raft_fence'::regclass::bigint NOT IN (${ids})` : "false";
   }
 }
 

@@ -22,6 +22,8 @@ STOP_TIME = 10.0
 SLEEP_UNREPORTED = 2.0
 # A longer sleep, in seconds, only waits for the stop.
 SLEEP_ENDLESS = 1e9
+# The member names at most this many blocking sessions.
+BLOCKERS_MAX = 3
 # Only a test double grants a lease of more seconds.
 _LEASE_MAX = 3600
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -148,14 +150,15 @@ class Lease:
         return None
 
     def take_blocker(self) -> dict[str, object] | None:
-        """Returns the likeliest blocker of one attempt, unless the member knows it."""
+        """Returns the likeliest blockers of one attempt, unless the member knows them."""
         if not self.member_supports("blocker"):
             return None
 
         for attempt in self.attempts.values():
             if attempt.blockers and not attempt.is_blocker_reported:
                 attempt.is_blocker_reported = True
-                return {"id": attempt.id, "text": attempt.blockers[0].description}
+                descriptions = list(dict.fromkeys(it.description for it in attempt.blockers))
+                return {"id": attempt.id, "text": "\n".join(descriptions[:BLOCKERS_MAX])}
         return None
 
     def finish(self) -> None:

@@ -11,6 +11,8 @@ use serde::Deserialize;
 pub(crate) struct Place {
     database: String,
     pub(crate) schema: String,
+    /// The id of the table `raft_fence`, which changes if that is dropped and created again.
+    pub(crate) table: Option<u64>,
     /// Like `now`, in seconds on the server's clock.
     server_started: f64,
     now: f64,
@@ -47,12 +49,14 @@ impl FencedDatabases {
         let is_here =
             |it: &&mut Visit| it.place.schema == here.schema && it.place.has_database_of(&here);
 
-        match (self.postgres.iter_mut().find(is_here), creator) {
-            (Some(visit), Some(creator)) => visit.creators.push(creator),
-            (Some(visit), None) => visit.creators.clear(),
-            (None, _) => {
-                self.postgres.push(Visit { place: here, creators: Vec::from_iter(creator) })
-            }
+        let Some(visit) = self.postgres.iter_mut().find(is_here) else {
+            return self.postgres.push(Visit { place: here, creators: Vec::from_iter(creator) });
+        };
+
+        visit.place.table = here.table;
+        match creator {
+            Some(creator) => visit.creators.push(creator),
+            None => visit.creators.clear(),
         }
     }
 }

@@ -62,12 +62,25 @@ impl Fences {
         self.databases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the session that was the likeliest to block the work when it entered a fence.
+    /// Describes the sessions that were the likeliest to block the work when it entered a fence.
     #[cfg(feature = "jobs")]
-    pub(crate) fn likeliest_blocker(&self) -> Option<String> {
+    pub(crate) fn likeliest_blockers(&self) -> Option<String> {
+        const NAMED_MAX: usize = 3;
+
         let state = self.state();
         let (_, lines) = state.blockers.as_ref()?;
-        lines.split(['\t', '\n']).nth(1).map(str::to_owned)
+        let mut found: Vec<&str> = Vec::new();
+        for (_, description) in lines.lines().filter_map(|line| line.split_once('\t')) {
+            if !found.contains(&description) && found.len() < NAMED_MAX {
+                found.push(description);
+            }
+        }
+
+        // Nothing shows which of several it is, so none keeps the advice in its second sentence.
+        if found.len() > 1 {
+            found = found.iter().filter_map(|it| it.split(". ").next()).collect();
+        }
+        (!found.is_empty()).then(|| found.join("; "))
     }
 
     /// Stores lines of a table name, a tab and its blocker. Returns `true` on the first call.

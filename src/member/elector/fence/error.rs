@@ -52,8 +52,8 @@ fn explain(reason: FenceRefusal) -> &'static str {
              deploy. Stop one of the two clusters"
         }
         FenceRefusal::TablesMissing => {
-            "the table raft_fence or raft_fence_group is missing, although this attempt has entered \
-             this database. Keep migrations away from both, and on the search path"
+            "the table raft_fence or raft_fence_group is missing or was replaced since this attempt \
+             entered this database. Keep migrations away from both, and on the search path"
         }
         FenceRefusal::Implausible => "it is too far above the token in the table raft_fence",
         FenceRefusal::Outdated | FenceRefusal::Busy => {

@@ -26,6 +26,16 @@ struct Facts {
     place: Place,
 }
 
+/// The state of the fence's tables, for one attempt.
+#[derive(Clone, Copy, PartialEq)]
+enum Tables {
+    Present,
+    /// They are missing, and the attempt may create them.
+    New,
+    /// Those that the attempt has used were dropped, and others created.
+    Replaced,
+}
+
 struct Limits {
     statement_ms: u128,
     idle_ms: u128,
@@ -60,21 +70,25 @@ pub(super) async fn fence(
         entry = fences.begin_entry(&resource.name);
     }
 
-    let creates = !facts.has_tables;
     let has_entered = matches!(entry, FenceEntry::Done);
-    if creates && were_tables_lost(lead, &facts.place, has_entered, db).await.map_err(failed)? {
-        return Err(resource.refused(lead, FenceRefusal::TablesMissing));
-    }
+    let were_lost = were_tables_lost(lead, &facts, has_entered, db).await.map_err(failed)?;
+    let tables = match (facts.has_tables, were_lost) {
+        (true, false) => Tables::Present,
+        (true, true) => Tables::Replaced,
+        (false, false) => Tables::New,
+        (false, true) => return Err(resource.refused(lead, FenceRefusal::TablesMissing)),
+    };
 
     let shares_lock = resource.is_shared && has_entered;
-    let open = open_statement(resource, lead, &limits, shares_lock, creates);
-    db.fetch(open).await.map_err(failed)?;
+    db.fetch(open_statement(resource, lead, &limits, shares_lock, tables)).await.map_err(failed)?;
 
-    if creates {
-        let creator =
+    if tables == Tables::New {
+        let created =
             db.fetch(include_str!("postgres/creator.sql").into()).await.map_err(failed)?;
-        if let Some(creator) = creator {
-            fences.databases().record(facts.place, Some(creator.parse().or(Err(NO_RESULT))?));
+        if let Some((creator, table)) = created.as_deref().and_then(|ids| ids.split_once(' ')) {
+            let mut place = facts.place;
+            place.table = table.parse().ok();
+            fences.databases().record(place, creator.parse().ok());
             resource.log_creation(is_first_call);
         }
     } else if facts.is_first_fence {
@@ -94,17 +108,24 @@ pub(super) async fn fence(
     Ok(())
 }
 
-/// Whether this attempt has used committed tables in the database, which now lacks them.
+/// Whether this attempt has used committed tables in the database, which are gone or replaced.
 ///
 /// Rust has no `enter`, so the first call for a resource may create tables in a new schema.
 async fn were_tables_lost(
     lead: &Leadership,
-    here: &Place,
+    facts: &Facts,
     has_entered_resource: bool,
     db: &mut impl Fetch,
 ) -> Result<bool, BoxError> {
-    let mut visits = lead.session.fences.databases().visits(here);
-    visits.retain(|visit| has_entered_resource || visit.place.schema == here.schema);
+    let mut visits = lead.session.fences.databases().visits(&facts.place);
+    visits.retain(|visit| {
+        let is_same_schema = visit.place.schema == facts.place.schema;
+        if facts.has_tables {
+            is_same_schema && visit.place.table != facts.place.table
+        } else {
+            is_same_schema || has_entered_resource
+        }
+    });
     if visits.is_empty() {
         return Ok(false);
     }
@@ -112,6 +133,7 @@ async fn were_tables_lost(
     // The caller commits out of this call's sight, so only the server knows a creator's outcome.
     let lost = format!(
         include_str!("postgres/lost.sql"),
+        is_replaced = facts.has_tables,
         was_seen = visits.iter().any(|visit| visit.creators.is_empty()),
         creators = Vec::from_iter(visits.iter().flat_map(|visit| &visit.creators)),
     );
@@ -134,7 +156,7 @@ fn open_statement(
     lead: &Leadership,
     limits: &Limits,
     shares_lock: bool,
-    may_create: bool,
+    tables: Tables,
 ) -> String {
     format!(
         include_str!("postgres/open.sql"),
@@ -142,7 +164,8 @@ fn open_statement(
         group_keys = lead.fence().group_key(),
         token = lead.fence().as_i64(),
         stamp = lead.stamp().map_or_else(|| "NULL".to_owned(), |stamp| stamp.to_string()),
-        may_create = may_create,
+        may_create = tables == Tables::New,
+        needs_row = tables == Tables::Replaced,
         mode = if resource.is_shared { "shared" } else { "exclusive" },
         lock_suffix = if shares_lock { "_shared" } else { "" },
         row_lock = if shares_lock { "FOR SHARE" } else { "FOR NO KEY UPDATE" },

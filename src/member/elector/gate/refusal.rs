@@ -31,7 +31,7 @@ pub enum FenceRefusal {
     WrongGroup,
     /// Another cluster of the same name has used the same token. Only a database reports this.
     OtherCluster,
-    /// The fence's tables are gone, although this attempt has used them. Only a database reports this.
+    /// The fence's tables that this attempt has used are gone. Only a database reports this.
     TablesMissing,
 }
 

@@ -30,8 +30,8 @@ _REFUSALS = {
     "renaming delete its row in the table raft_fence_group",
     "other_cluster": "another cluster of the same name has written with the same token, as in a "
     "blue/green deploy. Stop one of the two clusters",
-    "no_tables": "the table raft_fence or raft_fence_group is missing, although this attempt has "
-    "entered this database. Keep migrations away from both, and on the search path",
+    "no_tables": "the table raft_fence or raft_fence_group is missing or was replaced since this "
+    "attempt entered this database. Keep migrations away from both, and on the search path",
 }
 _CREATED = "the tables raft_fence and raft_fence_group were missing, and have been created for %r"
 _CREATION_ADVICE = (
@@ -54,7 +54,7 @@ class FenceRefused(HustingsError):
 
 
 class FirstUse(Exception):
-    """The tables are missing. In a new transaction, the claim decides whether to create them."""
+    """The tables are missing or unknown. In a new transaction, the claim looks why."""
 
 
 class Claim:
@@ -148,6 +148,8 @@ class Claim:
 
         if creates:
             self._log_creation()
+        if creates and self._is_enter:
+            self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
         self.refuse_ended_attempt()
 
     async def close(self, driver: Driver) -> None:
@@ -198,7 +200,19 @@ class Claim:
         return True
 
     def _entered_schemas(self, facts: Facts) -> set[str]:
-        return self._entries.databases.schemas(facts, self._earlier_entries)
+        return {it.schema for it in self._entries.databases.entries(facts, self._earlier_entries)}
+
+    def _needs_row(self) -> object:
+        """Returns SQL for whether the table has replaced the one that this attempt has entered."""
+        if self._is_enter and not self.is_shared:
+            return False
+        if self._facts is None:
+            # If the table is unknown, the statement fails, and the next one has the facts.
+            return self._entries.databases.is_unknown_table_sql()
+
+        entries = self._entries.databases.entries(self._facts, self._earlier_entries)
+        tables = [entry.table for entry in entries if entry.schema == self._facts.schema]
+        return bool(tables) and self._facts.table not in tables
 
     def _log_creation(self) -> None:
         facts = self._facts
@@ -253,6 +267,7 @@ class Claim:
             rewrites=rewrites and not self.is_shared,
             is_prepared=False,
             may_create=creates,
+            needs_row=self._needs_row(),
             wait_max_name="wait_max",
         )
 

@@ -7,6 +7,7 @@ A test compares them with those of Node, and with the commented ones in src/memb
 PREPARE = """SELECT json_build_object('is_first_fence', coalesce(current_setting('hustings.fences', true), '') = '',
     'has_row_locks', txid_current_if_assigned() IS NOT NULL,
     'has_tables', to_regclass('raft_fence') IS NOT NULL AND to_regclass('raft_fence_group') IS NOT NULL,
+    'table', to_regclass('raft_fence')::oid::bigint,
     'database', current_database(), 'schema', coalesce(current_schema(), ''),
     'server_started', extract(epoch FROM pg_postmaster_start_time()),
     'now', extract(epoch FROM statement_timestamp()))::text,
@@ -114,6 +115,9 @@ BEGIN
 
   PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
   IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
+    IF {needs_row} AND NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced) THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'no_tables';
+    END IF;
     IF {token} - coalesce((SELECT newest FROM raft_fence WHERE resource = fenced), 0) > 274877906944 THEN
       RAISE USING MESSAGE = 'hustings.fence=' || 'implausible';
     END IF;

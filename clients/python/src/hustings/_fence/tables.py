@@ -15,6 +15,8 @@ class Facts(NamedTuple):
     is_first_fence: bool
     has_row_locks: bool
     has_tables: bool
+    # The id of `raft_fence`, which changes if that is dropped and created again.
+    table: int | None
     database: str
     schema: str
     server_started: float
@@ -35,12 +37,18 @@ class EnteredDatabases:
         return len(self._entries)
 
     def record(self, facts: Facts) -> None:
-        if facts.schema not in self.schemas(facts, len(self)):
+        known = [(entry.schema, entry.table) for entry in self.entries(facts, len(self))]
+        if (facts.schema, facts.table) not in known:
             self._entries.append(facts)
 
-    def schemas(self, here: Facts, count: int) -> set[str]:
-        """Returns the schemas of this database among the first `count` entries."""
-        return {entry.schema for entry in self._entries[:count] if _is_same_database(entry, here)}
+    def entries(self, here: Facts, count: int) -> list[Facts]:
+        """Returns the entries of this database, among the first `count`."""
+        return [entry for entry in self._entries[:count] if _is_same_database(entry, here)]
+
+    def is_unknown_table_sql(self) -> str:
+        """Returns a condition that holds for a `raft_fence` that no entry has seen, if any exists."""
+        ids = ", ".join(str(entry.table or 0) for entry in self._entries)
+        return f"'raft_fence'::regclass::bigint NOT IN ({ids})" if ids else "false"
 
 
 def _is_same_database(earlier: Facts, here: Facts) -> bool:

@@ -149,7 +149,7 @@ impl<'a> RemoteJobs<'a> {
 
     pub(super) fn record_blocker(&self, Blocker { id, text }: &Blocker) {
         if let Some((attempt, _)) = self.attempts.get(id) {
-            attempt.record_blocker(text);
+            attempt.record_blockers(text);
         }
     }
 

@@ -60,7 +60,7 @@ pub(super) struct Renewal {
     pub(super) blocker: Option<Blocker>,
 }
 
-/// A database session that may block the attempt `id`.
+/// The database sessions that may block the attempt `id`, one on each line.
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Blocker {

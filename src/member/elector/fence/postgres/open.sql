@@ -111,6 +111,10 @@ BEGIN
   -- The row lock fails on a snapshot that misses a newer token.
   PERFORM FROM raft_fence WHERE resource = fenced AND newest = {token} {row_lock};
   IF NOT FOUND OR ({rewrites} AND cardinality(groups) = 0) THEN
+    -- A table that has replaced the one that this attempt entered may lack a newer token.
+    IF {needs_row} AND NOT EXISTS (SELECT FROM raft_fence WHERE resource = fenced) THEN
+      RAISE USING MESSAGE = 'hustings.fence=' || 'no_tables';
+    END IF;
     IF {token} - coalesce((SELECT newest FROM raft_fence WHERE resource = fenced), 0) > 274877906944 THEN
       RAISE USING MESSAGE = 'hustings.fence=' || 'implausible';
     END IF;

@@ -3,6 +3,7 @@
 SELECT json_build_object('is_first_fence', coalesce(current_setting('hustings.fences', true), '') = '',
     'has_row_locks', txid_current_if_assigned() IS NOT NULL,
     'has_tables', to_regclass('raft_fence') IS NOT NULL AND to_regclass('raft_fence_group') IS NOT NULL,
+    'table', to_regclass('raft_fence')::oid::bigint,
     'database', current_database(), 'schema', coalesce(current_schema(), ''),
     'server_started', extract(epoch FROM pg_postmaster_start_time()),
     'now', extract(epoch FROM statement_timestamp()))::text,
