@@ -207,7 +207,9 @@ print(f"entered {os.environ['HUSTINGS_FENCE']}.")"""
 
     with contextlib.closing(sqlite3.connect(folder / "orders.db")) as db:
         assert db.execute("SELECT newest FROM raft_fence").fetchall() == [(token,)]
-        assert db.execute("SELECT group_key FROM raft_fence_group").fetchall() == [(GROUP_KEY,)]
+        keys = dict(db.execute("SELECT resource, group_key FROM raft_fence_group"))
+    assert keys.pop("hustings.bootstrap/orders") >> 32 == token
+    assert keys == {"orders": GROUP_KEY}
 
 
 def test_a_resource_bound_to_the_users_own_group_name_stays_writable(start_member, request):

@@ -190,7 +190,8 @@ mod tests {
     }
 
     fn cases() -> Cases {
-        serde_json::from_str(include_str!("../../../tests/support/passwords.json")).expect("JSON")
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/passwords.json");
+        serde_json::from_slice(&std::fs::read(path).expect("the cases")).expect("JSON")
     }
 
     #[test]
