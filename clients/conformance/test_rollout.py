@@ -76,7 +76,8 @@ def test_idle_work_prolongs_a_trial_only_if_it_has_a_timeout(lab, client, flags,
     driver = lab.driver(client.command, member.socket)
     driver.started()
     driver.ask("alive")
-    wait_until(lambda: member.work()["progress_ago_ms"], "the member sees the progress")
+    # A trial dates progress by a status that is a moment old, so a fresh report may count as its own.
+    wait_until(lambda: (member.work()["progress_ago_ms"] or 0) > 2000, "the progress is old")
 
     trial = Trial(member, "--watch=1s", f"--deadline={deadline}")
 
