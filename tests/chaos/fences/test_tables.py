@@ -161,7 +161,7 @@ def test_a_block_commits_under_another_role_or_search_path(db, start, driver, sh
 
     # A deferred trigger runs at the commit, and must see the block's settings.
     db.query("""CREATE OR REPLACE FUNCTION public.require_scope() RETURNS trigger LANGUAGE plpgsql AS $$
-        BEGIN ASSERT current_user = 'guest' OR current_schema = 'tenant'; RETURN NULL; END $$;
+        BEGIN ASSERT current_setting('role') = 'guest' OR current_schema = 'tenant'; RETURN NULL; END $$;
         CREATE CONSTRAINT TRIGGER scope AFTER INSERT ON writes INITIALLY DEFERRED
         FOR EACH ROW EXECUTE FUNCTION public.require_scope()""")
 
