@@ -15,13 +15,12 @@ import contextlib
 import copy
 import dataclasses
 import enum
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 from typing import Any, TypeVar
 
-from . import fence
-from ._fence.block import enter
+from ._fence.block import enter, transaction
 from ._fence.claim import DEFAULT_WAIT_MAX, Claim
-from ._fence.driver import Driver, finish
+from ._fence.driver import Blocking, Driver, finish
 from ._fence.lookup import async_driver, blocking_driver
 from ._leadership import BaseLeadership
 
@@ -43,7 +42,6 @@ __all__ = ["AsyncFencedPostgresSaver", "FencedPostgresSaver"]
 if not (hasattr(PostgresSaver, "_cursor") and hasattr(AsyncPostgresSaver, "_cursor")):
     raise ImportError("hustings cannot fence this langgraph-checkpoint-postgres: install version 3")
 
-_Block = TypeVar("_Block")
 _Saver = TypeVar("_Saver", "FencedPostgresSaver", "AsyncFencedPostgresSaver")
 
 
@@ -74,9 +72,12 @@ class _Fence:
         )
         self.has_entered = True
 
-    def block(self, transaction: Callable[..., _Block], db: object, access: _Access) -> _Block:
+    def block(
+        self, driver: Driver, access: _Access
+    ) -> contextlib.AbstractAsyncContextManager[None]:
         shared = access is _Access.APPEND
-        return transaction(db, self.resource, self.lead, wait_max=self.wait_max, shared=shared)
+        claim = Claim(self.resource, self.lead, self.wait_max, shared, keeps_role=True)
+        return transaction(driver, claim)
 
 
 class FencedPostgresSaver(PostgresSaver):
@@ -158,7 +159,7 @@ class FencedPostgresSaver(PostgresSaver):
                 db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
 
             if self._access is not _Access.UNFENCED:
-                block = own.block(fence.transaction, db, self._access)
+                block = Blocking(own.block(blocking_driver(db), self._access))
                 stack.enter_context(block)
             yield cursor
 
@@ -244,7 +245,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
                 await db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
 
             if self._access is not _Access.UNFENCED:
-                block = own.block(fence.transaction_async, db, self._access)
+                block = own.block(async_driver(db), self._access)
                 await stack.enter_async_context(block)
             yield cursor
 

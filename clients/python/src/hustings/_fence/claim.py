@@ -66,10 +66,13 @@ class Claim:
         shared: bool = False,
         *,
         is_enter: bool = False,
+        keeps_role: bool = False,
     ) -> None:
+        """`keeps_role`: the block is known to change neither its role nor its search path."""
         self.resource = resource
         self.is_shared = shared
         self._is_enter = is_enter
+        self._keeps_role = keeps_role
         self._misses_tables = False
         self._facts: Facts | None = None
         self._token, self._group_keys, self._stamp = identity_of(lead)
@@ -154,7 +157,9 @@ class Claim:
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
-        await self._check_after_block(driver, postgres.CLOSE)
+        # The plain check takes half the server's time.
+        if not (self._keeps_role and await self._holds(driver, postgres.CLOSE)):
+            await self._check_after_block(driver, postgres.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
@@ -162,11 +167,7 @@ class Claim:
             return
         if self.is_shared:
             await self._check_after_block(driver, postgres.IS_OUTSIDE_SAVEPOINT)
-            return
-
-        # This counts rows: to fetch one, asyncpg takes two steps, and no timeout applies between them.
-        check = self._fill(postgres.IS_OUTSIDE_SAVEPOINT)
-        if await driver.execute(f"SELECT 1 WHERE ({check}) = 'held'") != 1:
+        elif not await self._holds(driver, postgres.IS_OUTSIDE_SAVEPOINT):
             raise savepoint_error()
 
     async def find_blockers(self, driver: Driver, *, in_transaction: bool) -> list[Blocker]:
@@ -232,6 +233,10 @@ class Claim:
             log.warning("%s", blockers[0].description)
             if attempt is not None:
                 attempt.blockers = blockers
+
+    async def _holds(self, driver: Driver, check: str) -> bool:
+        """Counts rows: to fetch one, asyncpg takes two steps, and no timeout applies between them."""
+        return await driver.execute(f"SELECT 1 WHERE ({self._fill(check)}) = 'held'") == 1
 
     async def _check_after_block(self, driver: Driver, check: str) -> None:
         with self._refusing():
