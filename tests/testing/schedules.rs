@@ -186,6 +186,48 @@ async fn after_downtime_the_interrupted_run_and_the_newest_due_time_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_nightly_run_starts_when_the_cluster_returns_in_the_afternoon() {
+    let nightly = Starts::default();
+    let cluster = start(builder(), [nightly.job("nightly", "30 2 * * *", succeed)]).await;
+    sleep(SECOND * 10).await;
+
+    for member in cluster.members() {
+        cluster.kill(member).await;
+    }
+    cluster.set_date(first_date() + SECOND * 14 * 3600);
+    for member in cluster.members() {
+        cluster.restart(member).await.unwrap();
+    }
+    sleep(SECOND * 20).await;
+
+    let half_past_two = 2 * 3600 + 30 * 60;
+    assert_eq!(nightly.attempts(), [(half_past_two, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_a_repeated_hour_an_hourly_job_runs_twice_and_a_nightly_job_once() {
+    let (hourly, nightly) = (Starts::default(), Starts::default());
+    let jobs = [
+        hourly.job("hourly", "30 * * * * Europe/Berlin", succeed),
+        nightly.job("nightly", "30 2 * * * Europe/Berlin", succeed),
+    ];
+    let cluster = start(builder(), jobs).await;
+    sleep(SECOND * 10).await;
+
+    // Clocks in Berlin show 02:30 at both of these times.
+    let [first, second] = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z"].map(|date| {
+        humantime::parse_rfc3339(date).unwrap().duration_since(first_date()).unwrap().as_secs()
+    });
+    for due in [first, second] {
+        cluster.set_date(first_date() + Duration::from_secs(due));
+        sleep(SECOND * 10).await;
+    }
+
+    assert_eq!(hourly.attempts(), [(first, 1), (second, 1)]);
+    assert_eq!(nightly.attempts(), [(first, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_cannot_commit_starts_nothing() {
     let job = Starts::default();
     let cluster = start(builder(), [job.job("job", "10s", succeed)]).await;
