@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::cluster::{HUSTINGS, RunCluster, is_running, with_signals};
+use super::cluster::{HUSTINGS, RunCluster, with_signals};
 use crate::support::waiting::{PATIENCE, wait_for};
 
 pub(super) struct Client {
@@ -200,16 +200,16 @@ fn bad_clients_are_refused_and_cost_no_lease() {
 
 #[test]
 fn a_standby_command_is_started_again_and_stopped_only_after_the_job() {
-    let script = "trap 'note term; exit' TERM; note start $HUSTINGS_SOCKET; [ -e up ] || exit 3; sleep 600 & wait";
+    let script = "trap 'note term; exit' TERM; note start; [ -e up ] || exit 3; note serving $HUSTINGS_SOCKET; sleep 600 & wait";
     let mut cluster =
         RunCluster::single(&["--standby"], &script.replace("note ", "HUSTINGS_FENCE=0 note "));
     cluster.note("start", 1);
     cluster.wait_for_log("a", "the command ended (exit status 3)");
 
+    // A process that has only started may have missed the file, and be about to exit.
     cluster.touch("up");
-    let running =
-        wait_for("a start", || cluster.notes("start").pop().filter(|it| is_running(it.pid)));
-    let mut holder = Client::of(Path::new(&running.text["start ".len()..]));
+    let serving = cluster.note("serving", 0);
+    let mut holder = Client::of(Path::new(&serving.text["serving ".len()..]));
     holder.lead();
 
     cluster.signal("a", Signal::TERM);
