@@ -92,7 +92,7 @@ pub fn run(arguments: impl Iterator<Item = String>) -> Result<ExitCode, BoxError
         tracing_subscriber::fmt().with_ansi(false).init();
     }
 
-    // This thread detects stalls of the process. `watch` detects those of the runtime.
+    // This thread detects stalls of the process. `serve` detects those of the runtime.
     let pulse_history = history.clone();
     let every = Duration::from_millis(options.or("--pulse", PULSE_MS)?);
     std::thread::spawn(move || {
@@ -120,6 +120,20 @@ fn pulse(history: &History, last: u64, every: Duration) -> u64 {
     now
 }
 
+/// Awaits `future`, and records the stalls of the runtime meanwhile.
+async fn with_pulse<T>(future: impl Future<Output = T>, history: &History, every: Duration) -> T {
+    let mut future = std::pin::pin!(future);
+    let mut last = monotonic::now();
+
+    loop {
+        let result = tokio::time::timeout(every, &mut future).await;
+        last = pulse(history, last, every);
+        if let Ok(output) = result {
+            return output;
+        }
+    }
+}
+
 /// Starts the electors, and runs their work and monitors until they stop.
 async fn serve(
     options: &Options,
@@ -128,7 +142,8 @@ async fn serve(
     provider: Option<SdkTracerProvider>,
 ) -> Result<ExitCode, BoxError> {
     let gauges = Arc::<OnceLock<_>>::default();
-    let mut others = start(options, history, gauges.clone(), provider).await?;
+    let starting = start(options, history, gauges.clone(), provider);
+    let mut others = with_pulse(starting, history, every).await?;
     let elector = others.remove(0);
     let kind = options.get::<Kind>("--kind")?;
     let seed = options.get("--seed")?;
