@@ -72,8 +72,9 @@ impl<'h> Tally<'h> {
 
         let due = Band::new(due, due);
         let reason = JobOutcome::of(attempt.reason.as_ref().unwrap_or(&attempt.outcome));
-        self.imply_loss(event, due, attempt.gave_up.into(), Stage::Started, reason);
-        self.imply_loss(event, due, attempt.missed, Stage::NeverStarted, JobOutcome::Unknown);
+        let count = attempt.gave_up.into();
+        let gave_up = Loss { event, due, count, stage: Stage::Started, reason };
+        self.imply_losses(gave_up, attempt.missed);
     }
 
     pub(super) fn add_loss(&mut self, event: &'h Event) {
@@ -115,8 +116,9 @@ impl<'h> Tally<'h> {
             _ => job.times.failed.push(time),
         }
 
-        self.imply_loss(event, time, gave_up, Stage::Started, JobOutcome::Unknown);
-        self.imply_loss(event, time, missed, Stage::NeverStarted, JobOutcome::Unknown);
+        let reason = JobOutcome::Unknown;
+        let gave_up = Loss { event, due: time, count: gave_up, stage: Stage::Started, reason };
+        self.imply_losses(gave_up, missed);
     }
 
     pub(super) fn finish(mut self) -> JobHistory {
@@ -169,17 +171,10 @@ impl<'h> Tally<'h> {
         }
     }
 
-    fn imply_loss(
-        &mut self,
-        event: &'h Event,
-        due: Band,
-        count: u64,
-        stage: Stage,
-        reason: JobOutcome,
-    ) {
-        if count > 0 {
-            self.implied_losses.push(Loss { event, due, count, stage, reason });
-        }
+    fn imply_losses(&mut self, gave_up: Loss<'h>, missed: u64) {
+        let reason = JobOutcome::Unknown;
+        let missed = Loss { count: missed, stage: Stage::NeverStarted, reason, ..gave_up };
+        self.implied_losses.extend([gave_up, missed].into_iter().filter(|loss| loss.count > 0));
     }
 }
 
