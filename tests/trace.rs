@@ -24,6 +24,7 @@ mod trace {
     mod render;
     mod reports;
     mod saved;
+    mod slow_exit;
     #[cfg(feature = "testing")]
     mod thinned;
     mod work;

@@ -69,7 +69,7 @@ impl Incident {
 /// Returns all incidents, and the voters that are still absent at the end, each since when.
 pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(known);
-    let incidents = MemberIncidents::of(known);
+    let mut incidents = MemberIncidents::of(known);
     let ongoing = incidents.iter().filter(|it| it.until.is_none());
     let absent = ongoing.filter_map(|it| Some((it.member()?.clone(), it.from))).collect();
 
@@ -84,23 +84,28 @@ pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)
                 || incident.end().after(timeout) < change.from
         })
     };
-    let separate = incidents.into_iter().filter(|it| is_separate(it) && !ends_handover(known, it));
-    let separate: Vec<Incident> = separate.collect();
-    found.extend(separate);
+    incidents.retain(|it| is_separate(it) && !ends_handover(known, it));
+    found.extend(incidents);
     found.order_by_key(|incident| incident.from);
     (found, absent)
 }
 
-/// Whether it is the exit of a leader that had just told the others of its shutdown, and whose own
-/// records are missing. It may have answered its successor in between.
+/// Whether it is the exit of a leader that handed over in order to shut down. Its successor may
+/// lead by then. Without the leader's own records, only an exit soon after the handover counts.
 fn ends_handover(known: Leaderships<'_>, incident: &Incident) -> bool {
     let eras = &known.eras[..known.eras.partition_point(|era| era.since <= incident.from)];
     let [.., former, _] = eras else { return false };
 
-    incident.member() == Some(&former.leader)
-        && former.end.is_none()
+    let process = known.members.process(&former.leader, incident.from);
+    let process = process.filter(|it| it.first <= former.led_until() && it.is_stopped);
+    let is_recorded = former.handover == Some(Reason::Shutdown)
+        && process.is_some_and(|it| it.last <= incident.from.after(CLOCK_ERROR))
+        && !incident.has_failed_restart(known.members, &former.leader);
+    let is_announced = former.end.is_none()
         && matches!(former.received_handover, Some((Reason::Shutdown, _)))
-        && incident.from.since(former.led_until()) <= 2 * known.members.timeout(incident.from)
+        && incident.from.since(former.led_until()) <= 2 * known.members.timeout(incident.from);
+
+    incident.member() == Some(&former.leader) && (is_recorded || is_announced)
 }
 
 /// Returns the leader changes. Leaders that were never established are ignored.
