@@ -180,10 +180,10 @@ reports! {
         error: Option<String> = "error" "raft.work.error" OrNull;
     }
 
-    /// a job has waited for a second for something other than its due time, or waits for that again
+    /// a job has waited for a second for something other than its due time, or that wait has ended
     JobWaiting = report("raft.job.waiting", "job_waiting", AT_TERM) => {
         job: String = "job_waiting" "raft.job.name" Plain;
-        /// what the job waits for: `due_time`, `backoff`, `commit`, `handover`, `clock` and others
+        /// what the job waits for, such as `due_time`, `backoff` or `clock`; `nothing` once it runs
         waits_for: String = "waits_for" "raft.job.waits_for" Plain;
         /// the end of the wait in RFC 3339, if the scheduler knows it
         until: Option<String> = "until_time" "raft.job.waits_until" Plain;

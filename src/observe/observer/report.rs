@@ -161,12 +161,12 @@ pub enum ReportKind {
         /// The same for the leader before.
         before: Option<String>,
     },
-    /// A job has waited for a second for something other than its due time, or waits for that again.
+    /// A job has waited for a second for something other than its due time, or that wait has ended.
     #[non_exhaustive]
     JobWaiting {
         /// The job's name.
         job: String,
-        /// A code of [`JobStatus::waits_for`](crate::status::JobStatus::waits_for).
+        /// A code of [`JobStatus::waits_for`](crate::status::JobStatus::waits_for), or `nothing`.
         waits_for: &'static str,
         /// The end of the wait, if the scheduler knows it.
         until: Option<SystemTime>,

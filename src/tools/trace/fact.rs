@@ -589,12 +589,12 @@ pub enum Fact {
         /// The same for the leader before.
         before: Option<Name>,
     },
-    /// A job has waited for something other than its due time, or waits for that again.
+    /// A job has waited for something other than its due time, or that wait has ended.
     #[non_exhaustive]
     JobWaiting {
         /// The job's name.
         job: Name,
-        /// A code, such as `backoff`, `handover` or `clock`.
+        /// A code, such as `backoff`, `handover` or `clock`. It is `nothing` once the job runs.
         waits_for: Name,
         /// The end of the wait in RFC 3339, if the scheduler knew it.
         until: Option<Name>,

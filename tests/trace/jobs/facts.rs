@@ -56,6 +56,26 @@ async fn a_job_shows_its_last_success_and_what_it_waits_for() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_waits_no_longer_once_its_retry_has_started() {
+    let has_failed = AtomicBool::new(false);
+    let mail = Job::scheduled("mail", "1m", move |_, _| {
+        let is_retry = has_failed.swap(true, Ordering::Relaxed);
+        async move { if is_retry { std::future::pending().await } else { Err("no server".into()) } }
+    });
+    let group = Recorded::start(1, [mail]).await;
+    let waits_for = |review: &Review| review.to_json()["facts"]["jobs"][0]["waits_for"].clone();
+
+    sleep(59 * SECOND).await;
+    assert_eq!(waits_for(&why(&group.journal())), "backoff");
+
+    sleep(10 * SECOND).await;
+    for review in group.reviews() {
+        assert!(waits_for(&review).is_null(), "{review}");
+        assert!(review.brief().contains("no wait is recorded"), "{review}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deploy_shows_the_settings_and_schedules_that_it_changed() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let journal = Journal::create(file.path()).expect("a journal");

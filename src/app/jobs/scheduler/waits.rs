@@ -32,10 +32,10 @@ impl Scheduler<'_> {
                 session.handle.gauges.running_work().set_job_wait(&spec.name, wait);
             }
 
-            if let Some(JobWait { code, until, .. }) = tracked.take_report(now.monotonic) {
-                let job = spec.name.clone();
-                let until = until.map(Into::into);
-                let report = ReportKind::JobWaiting { job, waits_for: code.code(), until };
+            if !tracked.is_reported && tracked.take_report(now.monotonic) {
+                let waits_for = wait.map_or("nothing", |wait| wait.code.code());
+                let until = wait.and_then(|wait| wait.until).map(Into::into);
+                let report = ReportKind::JobWaiting { job: spec.name.clone(), waits_for, until };
                 session.send(Command::Report(report));
             }
         }
@@ -74,17 +74,17 @@ impl Scheduler<'_> {
 }
 
 impl Tracked {
-    /// Returns each wait at most once: an unusual one once it has lasted, which the commit before a
-    /// healthy run does not, and a wait for the due time only after a reported unusual one.
-    fn take_report(&mut self, now: Time) -> Option<JobWait> {
-        let wait = self.wait.filter(|_| !self.is_reported)?;
-        let is_unusual = wait.code != WaitCode::DueTime;
+    /// Returns whether to report the job's state now, and notes that. An unusual wait is reported
+    /// once it has lasted, which the commit before a healthy run does not. Its end is reported
+    /// too, when the job starts or waits for its due time again.
+    fn take_report(&mut self, now: Time) -> bool {
+        let is_unusual = self.wait.is_some_and(|wait| wait.code != WaitCode::DueTime);
         let has_lasted = now.since(self.since) >= CLOCK_CHECK_INTERVAL;
 
         self.is_reported = if is_unusual { has_lasted } else { self.was_unusual };
         if self.is_reported {
             self.was_unusual = is_unusual;
         }
-        self.is_reported.then_some(wait)
+        self.is_reported
     }
 }

@@ -70,7 +70,7 @@ fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h
             }
             Fact::JobWaiting { job, waits_for, until } if event.record.term == term => {
                 let wait = Wait { at: event.at, code: waits_for, until: until.as_deref() };
-                jobs.entry(job).or_default().wait = Some(wait);
+                jobs.entry(job).or_default().wait = (*waits_for != "nothing").then_some(wait);
             }
             Fact::JobDeclared { job, schedule: Some(_), .. } => _ = jobs.entry(job).or_default(),
             _ => {}
