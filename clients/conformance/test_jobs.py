@@ -172,12 +172,12 @@ def test_128_long_errors_fit_the_lines_with_two_requests_unanswered(lab, start, 
 
 
 def test_a_run_that_a_leaving_client_cuts_off_is_a_planned_stop(lab, start):
-    member = lab.member(LONG_LEASE, "--drain-limit=1s")
+    member = lab.member(LONG_LEASE, "--drain-limit=60s")
     driver = start(member.socket, REPORT, RELAY)
-    relay, run = relay_and_run(lab)
+    _, run = relay_and_run(lab)
 
     driver.signal(signal.SIGTERM)
-    wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
+    wait_until(lambda: member.work()["state"] == "stopping", "the member knows of the stop")
     # As gunicorn does to a worker that outlasts its graceful_timeout.
     driver.signal(signal.SIGKILL)
     reason = wait_until(lambda: member.job("report").get("reason"), "the end is recorded")
