@@ -56,6 +56,7 @@ fn a_stall_before_the_exit_is_an_incident_of_its_own() {
 #[test]
 fn a_crash_in_place_of_the_exit_is_an_incident_of_its_own() {
     let (mut all, exit) = split_off_exit();
+    // Any record will do, to show that a was still running after the leader change.
     all.push(Record { fact: Fact::PeerRegained { peer: "c".into() }, ..exit[0].clone() });
     all.push(restart(&exit[0], 2));
 
