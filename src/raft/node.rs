@@ -8,7 +8,7 @@
 //! | to read about | look into |
 //! |---|---|
 //! | elections and voting | `follower`, `pre_candidate`, `candidate`, `campaign`, `vote` |
-//! | the order and timing of campaigns | `succession` |
+//! | the order and timing of campaigns | `succession`, `split_vote`, `leader/distance` |
 //! | what a leader does | `leader` and the files beside it |
 //! | what must be on disk before it counts | `persistence` |
 //! | elections on slow disks | `candidate`, `slow_vote` |
@@ -42,6 +42,7 @@ mod reply;
 mod request;
 mod role;
 mod slow_vote;
+mod split_vote;
 mod starts;
 mod storage;
 mod succession;
@@ -304,7 +305,7 @@ impl Node {
                 Next::PreVote(campaign) => Role::PreCandidate(PreCandidate::new(campaign)),
                 Next::Vote(campaign) => Role::Candidate(Candidate::new(campaign, common)),
                 Next::Lead(victory) => {
-                    common.use_own_timing();
+                    common.use_own_timing_at(common.known_distance());
                     common.vote_write = None;
                     Role::Leader(Box::new(Leader::new(&victory, common)))
                 }

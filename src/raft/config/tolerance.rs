@@ -91,6 +91,30 @@ impl Timing {
         votes.max(travel).max(ROUND_TIMEOUT_MIN).min(self.election_timeout_min)
     }
 
+    /// Returns the longest round trip with which an election is guaranteed to end (V1).
+    pub(crate) fn distance_max(&self) -> Duration {
+        self.election_timeout_min / 5
+    }
+
+    /// Returns this timing for members that are `round_trip` apart, up to [`Timing::distance_max`].
+    /// The succession slot and the round timeout grow; the lease and the heartbeats do not.
+    ///
+    /// A timing from [`Timing::of`] is returned as it is: its waits already suit that distance.
+    pub(crate) fn at_distance(&self, round_trip: Duration) -> Timing {
+        let round_trip = round_trip.min(self.distance_max());
+        let stretched = Timing {
+            round_trip_max: round_trip.max(self.round_trip_max),
+            // A pre-vote takes a round trip, and the vote request that follows takes half of one.
+            succession_slot: round_trip * 3 / 4,
+            ..self.clone()
+        };
+
+        let is_needed = stretched.succession_slot > self.succession_slot
+            && self.round_timeout() < self.election_timeout_min;
+        // Followers refuse a heartbeat with an invalid timing.
+        if is_needed && stretched.validate().is_ok() { stretched } else { self.clone() }
+    }
+
     /// Checks that this timing tolerates `pause`, also at its fastest heartbeat.
     pub(crate) fn check_tolerance(
         &self,

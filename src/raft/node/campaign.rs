@@ -31,6 +31,7 @@ pub(super) struct Campaign {
 #[derive(Debug, Clone)]
 pub(super) struct Round {
     pub(super) ballot: Ballot,
+    pub(super) started: Time,
     /// Requests of this round have this number or a larger one.
     first_request: RequestId,
     answers: Vec<(NodeId, Answer)>,
@@ -99,6 +100,7 @@ impl Round {
         let voters = common.members().iter().filter(|member| member.voter);
         Round {
             ballot,
+            started: common.now,
             first_request: common.next_request,
             answers: voters.map(|member| (member.node.clone(), Answer::Awaited)).collect(),
         }
@@ -128,7 +130,7 @@ impl Round {
         self.count(|answer| matches!(answer, Answer::Refused { reason, .. } if *reason == why))
     }
 
-    fn refused(&self) -> usize {
+    pub(super) fn refused(&self) -> usize {
         self.count(|answer| matches!(answer, Answer::Refused { .. }))
     }
 
@@ -365,7 +367,7 @@ mod tests {
     fn round(ballot: Ballot, answers: &[Answer]) -> Round {
         let voter = |at: usize| NodeId::new(format!("n{at}")).expect("a name");
         let answers = answers.iter().cloned().enumerate().map(|(at, answer)| (voter(at), answer));
-        Round { ballot, first_request: RequestId(1), answers: answers.collect() }
+        Round { ballot, started: Time(0), first_request: RequestId(1), answers: answers.collect() }
     }
 
     const GRANTED: Answer = Answer::Granted { free_at: Time(0) };

@@ -14,8 +14,11 @@ use std::time::Duration;
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
 use super::next::{Next, Victory};
+use super::split_vote::Rivals;
 use crate::raft::event::{Ballot, Outcome, PersistCause, RoundOutcome};
-use crate::raft::message::{CallError, Reason, Reply, RequestBody, RequestId, Verdict};
+use crate::raft::message::{
+    CallError, Identity, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict,
+};
 use crate::raft::quorum::{Tally, within};
 use crate::raft::types::{NodeId, Time};
 
@@ -37,6 +40,7 @@ pub(super) struct Candidate {
     probes: BTreeSet<RequestId>,
     /// The voters that have answered a probe since the deadline was set.
     alive: Vec<NodeId>,
+    rivals: Rivals,
 }
 
 impl Candidate {
@@ -69,6 +73,7 @@ impl Candidate {
             probe_at: common.now + min / 2,
             probes: BTreeSet::new(),
             alive: Vec::new(),
+            rivals: Rivals::default(),
         }
     }
 
@@ -88,7 +93,19 @@ impl Candidate {
         if reply.term > common.hard.term && !reply.verdict.is_granted() {
             return Next::EnterTerm(reply.term);
         }
+
+        if let ReplyBody::Vote { voted_for: Some(rival), .. } = &reply.body
+            && reply.term == common.hard.term
+            && *rival != common.config.node
+        {
+            self.rivals.record(rival, None);
+        }
         self.count(common)
+    }
+
+    /// Records another candidate of this term, whose request this node has refused.
+    pub(super) fn record_rival(&mut self, rival: &Identity) {
+        self.rivals.record(&rival.node, Some(rival.priority));
     }
 
     /// Records a late pre-vote reply, which shows that its sender is reachable.
@@ -156,10 +173,7 @@ impl Candidate {
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Lead(Victory { campaign: self.campaign.clone(), barrier })
             }
-            Tally::Lost => {
-                let retry_at = self.campaign.retry_at(common);
-                self.lose(common, retry_at)
-            }
+            Tally::Lost => self.lose(common, Campaign::retry_at),
             Tally::Won | Tally::Open => {
                 self.schedule_give_up(common);
                 Next::Stay
@@ -185,9 +199,10 @@ impl Candidate {
     /// election timeout, while a new pre-vote is free.
     fn schedule_give_up(&mut self, common: &mut Common) {
         if self.cannot_win(common) && self.give_up_at == Time::NEVER {
+            // Rivals are put in order when they lose, and a random wait here would upset that.
             let timeout = common.timing.round_timeout();
-            let wait = common.draw(timeout / 5, timeout * 3 / 5);
-            self.give_up_at = self.campaign.votes_requested + wait;
+            let longest = if self.rivals.is_empty() { timeout * 3 / 5 } else { timeout / 5 };
+            self.give_up_at = self.campaign.votes_requested + common.draw(timeout / 5, longest);
         }
     }
 
@@ -206,16 +221,17 @@ impl Candidate {
     /// Extends or ends the candidacy at its deadline, and sends the probes and repeats that are
     /// due.
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
-        if common.now >= self.until && self.awaits_disks(common) {
+        if common.now >= self.until && (self.awaits_disks(common) || self.may_be_far(common)) {
             self.until = common.now + self.extension(common);
             self.alive.clear();
         }
 
-        let gives_up = common.now >= self.give_up_at && self.cannot_win(common);
-        if common.now >= self.until || gives_up {
+        if common.now >= self.give_up_at && self.cannot_win(common) {
             // A node that gave up has waited already.
-            let retry_at = if gives_up { common.now } else { self.campaign.retry_at(common) };
-            return self.lose(common, retry_at);
+            return self.lose(common, |_, common| common.now);
+        }
+        if common.now >= self.until {
+            return self.lose(common, Campaign::retry_at);
         }
         if common.now >= self.give_up_at {
             // A late pre-vote reply has made a quorum possible again.
@@ -255,6 +271,14 @@ impl Candidate {
             && self.waited(common) < common.slow_disk_timeout()
     }
 
+    /// Whether the votes of a transfer may still be on their way. It has no pre-vote that would
+    /// have measured the distance, and the former leader waits this long for it.
+    fn may_be_far(&self, common: &Common) -> bool {
+        self.campaign.transfer.is_some()
+            && self.campaign.round.refused() == 0
+            && self.waited(common) < common.handover_timeout()
+    }
+
     /// The time by which the deadline is extended. It grows with the time waited, because a new
     /// term would have to repeat the slow writes.
     fn extension(&self, common: &Common) -> Duration {
@@ -265,10 +289,28 @@ impl Candidate {
         common.now.since(self.campaign.votes_requested)
     }
 
-    fn lose(&mut self, common: &mut Common, retry_at: Time) -> Next {
+    /// Ends the candidacy. `retry_at` gives the time of the next one, unless there are rivals.
+    fn lose(&mut self, common: &mut Common, retry_at: fn(&Campaign, &mut Common) -> Time) -> Next {
         let (outcome, winner) = self.campaign.why_lost(common);
+        let retry_at = if self.rivals.is_empty() {
+            retry_at(&self.campaign, common)
+        } else {
+            self.retry_among_rivals(common, winner.is_some())
+        };
+
         self.campaign.end_round(common, RoundOutcome::NotWon);
         Next::Wait(self.campaign.end(common, outcome, winner, Some(retry_at)))
+    }
+
+    /// When to campaign again after a split vote (`split_vote.rs`). Every candidate counts from the
+    /// time at which it would have given up, however soon its refusals have arrived.
+    fn retry_among_rivals(&self, common: &mut Common, has_winner: bool) -> Time {
+        let took = self.waited(common).max(common.timing.round_timeout() / 5);
+        let delay = self.rivals.delay(common, took, has_winner);
+        if !delay.is_zero() {
+            common.history.yielded = Some((common.hard.term, delay));
+        }
+        self.campaign.votes_requested + took + delay
     }
 
     /// §5.2: another candidate has won this term.

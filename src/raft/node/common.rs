@@ -108,6 +108,10 @@ pub(super) struct History {
     /// This node's place in the last leader's order of succession; 0 campaigns first.
     pub(super) rank: Option<u8>,
     pub(super) attempts: u64,
+    /// The votes that have split since a leader was known (`split_vote.rs`).
+    pub(super) splits: u32,
+    /// The last term in which a vote has split, and how long this node let its rivals go first.
+    pub(super) yielded: Option<(Term, Duration)>,
     /// The length of the last wait for the election deadline. For telemetry only.
     pub(super) waited: Duration,
     /// The pre-votes repeated since the leader appeared to crash; the exponent of their backoff.
@@ -121,6 +125,8 @@ impl History {
             leaderless_since: start,
             rank: None,
             attempts: 0,
+            splits: 0,
+            yielded: None,
             waited: Duration::ZERO,
             evidence_retries: 0,
         }
@@ -131,6 +137,7 @@ impl History {
         self.lost = Some(lost);
         self.rank = rank;
         self.attempts = 0;
+        self.splits = 0;
     }
 }
 

@@ -4,6 +4,7 @@
 //! date, `Draining` waits for the work to end, and `HandedOver` follows `TimeoutNow`.
 
 mod commit;
+mod distance;
 mod ending;
 mod followers;
 mod heartbeats;
@@ -343,6 +344,9 @@ impl Leader {
         }
         follower.time_writes(durable, common.hard.last(), common.now);
         follower.acknowledge(sent, promised, durable, &common.timing);
+        if let Some(sent) = sent {
+            follower.round_trip.record(sent, common.now, reply.processing_time);
+        }
 
         let is_short_grant = promised > Duration::ZERO && promised < self.promise;
         if is_short_grant && let Some(sent) = sent {

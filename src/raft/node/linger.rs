@@ -25,7 +25,8 @@ use crate::raft::types::{Term, Time};
 
 /// How much later the leader may get its stop signal: 500 ms, and time to act on it.
 const SIGNAL_SPREAD: Duration = Duration::from_millis(600);
-/// The wait for a silent leader. With [`SIGNAL_SPREAD`] it stays below a second.
+/// The wait for a silent leader, unless it is far away. With [`SIGNAL_SPREAD`] it stays below a
+/// second.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 /// The bounds of the interval between two questions, which doubles. The first is short because the
 /// leader usually needs just one round of heartbeats to decide.
@@ -94,7 +95,8 @@ impl Common {
         let Some(linger) = &mut self.linger else { return false };
         let Some(leader) = &self.leader else { return false };
 
-        let unanswered_at = linger.signal_due_at.max(self.now) + ANSWER_TIMEOUT;
+        let timeout = ANSWER_TIMEOUT.max(self.timing.round_trip_max * 2);
+        let unanswered_at = linger.signal_due_at.max(self.now) + timeout;
         let leave_at = *linger.leave_at.get_or_insert(unanswered_at.min(linger.limit));
         if self.now >= leave_at {
             return false;

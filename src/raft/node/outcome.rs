@@ -1,4 +1,4 @@
-//! Explains a lost election from the voters' answers, for events only. No decision depends on it.
+//! Explains a lost election from the voters' answers, and finds its winner if they show one.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;

@@ -189,6 +189,8 @@ impl PreCandidate {
             Tally::Open => Next::Stay,
             // E2: a lease grant also forbids this node's own vote, whatever the others answer.
             Tally::Won if has_own_vote => {
+                // A pre-vote waits for no disk, so it has measured the round trip to a quorum.
+                common.allow_for(common.now.since(self.campaign.round.started));
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Vote(self.campaign.clone())
             }

@@ -80,6 +80,15 @@ impl Common {
         }
         vote.finished_at = Some(self.now);
 
+        // After a split vote, the rival that goes first may be between two pre-votes, and this node
+        // refuses those for another round timeout.
+        if let Some((term, delay)) = self.history.yielded
+            && term == self.hard.term
+        {
+            let wait = self.election_timeout(Trigger::ElectionTimeout);
+            return Some(Wait { until: wait.until + self.timing.round_timeout() + delay, ..wait });
+        }
+
         // If no other candidate waits for the vote, campaign after a short random delay. That
         // matters with candidates of release 0.1.1, which never wait for a slow vote. Otherwise
         // give the candidate a whole election timeout to win.

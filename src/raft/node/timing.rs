@@ -7,7 +7,8 @@
 //! The bound on clock drift is independent of the leader: the largest one seen applies.
 //!
 //! `config.timing` is this node's configuration, and `timing` the one in force. That may be faster
-//! than any configured one, because a leader can shorten its heartbeat interval.
+//! than any configured one, because a leader can shorten its heartbeat interval. Its waits for
+//! replies may be longer, because the members are far apart (`leader/distance.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +57,20 @@ impl Common {
     /// that justified that timing did not measure.
     pub(super) fn restore_configured_timing(&mut self) {
         if self.timing.heartbeat < self.config.timing.heartbeat {
-            self.use_own_timing();
+            self.use_own_timing_at(self.known_distance());
+        }
+    }
+
+    /// The round trip to which the timing in force was stretched; zero if it was not.
+    pub(super) fn known_distance(&self) -> Duration {
+        let allowed = self.timing.round_trip_max;
+        if allowed > self.config.timing.round_trip_max { allowed } else { Duration::ZERO }
+    }
+
+    /// Stretches the timing to a round trip that this node has measured while it has no leader.
+    pub(super) fn allow_for(&mut self, round_trip: Duration) {
+        if round_trip > self.timing.round_trip_max {
+            self.timing = Arc::new(self.timing.at_distance(round_trip));
         }
     }
 
@@ -86,8 +100,12 @@ impl Common {
         self.config.timing.election_timeout_min / 2
     }
 
-    pub(super) fn use_own_timing(&mut self) {
-        self.timing = Arc::new(self.own_timing());
+    /// Uses this node's own timing, for members that are `round_trip` apart.
+    pub(super) fn use_own_timing_at(&mut self, round_trip: Duration) {
+        let timing = self.own_timing().at_distance(round_trip);
+        if timing != *self.timing {
+            self.timing = Arc::new(timing);
+        }
     }
 
     /// Keeps the stored `promise_max` at or above every lease grant in force, since a restart must

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Node;
 use super::common::Common;
 use super::request::PendingRequest;
+use super::role::Role;
 use crate::raft::event::PersistCause;
 use crate::raft::message::{Instance, Reason, ReplyBody, Verdict};
 use crate::raft::record::RecordId;
@@ -203,6 +204,12 @@ impl Node {
         };
         if enters_term && request.term > self.common.hard.term {
             self.enter_term(request.term);
+        }
+
+        if let Role::Candidate(own) = &mut self.role
+            && request.term == self.common.hard.term
+        {
+            own.record_rival(&request.from);
         }
 
         match checked {

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use super::distance::RoundTrip;
 use crate::raft::config::Timing;
 use crate::raft::event::LastContact;
 use crate::raft::message::{Reply, RequestId, Willingness};
@@ -30,6 +31,7 @@ pub(crate) struct Progress {
     /// The newest heartbeat is unanswered and will be resent, since the follower replied recently.
     pub(super) awaited: bool,
     newest_reply: RequestId,
+    pub(super) round_trip: RoundTrip,
     /// The newest record on the follower's disk, if that disk is admitted.
     pub(super) durable: Option<RecordId>,
     /// When the follower was first seen to lack a record, after it had stored `durable`.
@@ -80,6 +82,7 @@ impl Progress {
             replied_at: Time::ZERO,
             awaited: false,
             newest_reply: RequestId(0),
+            round_trip: RoundTrip::default(),
             durable: None,
             writing_since: Time::NEVER,
             write_time: Duration::ZERO,

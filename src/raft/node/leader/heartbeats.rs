@@ -21,6 +21,8 @@ impl Leader {
             return;
         }
 
+        self.follow_distance(common);
+
         let interval = common.timing.heartbeat;
         self.next_heartbeat = common.now + interval;
         if common.config.volatile && self.lease.barrier > common.now {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::Leader;
 use super::state::Phase;
-use crate::raft::config::Timing;
 use crate::raft::event::{EventKind, Revocation, TransferCause};
 use crate::raft::message::Willingness;
 use crate::raft::node::common::Common;
@@ -23,7 +22,7 @@ impl Leader {
         after: Willingness,
     ) {
         let work_running = common.working.is_some();
-        let idle_delay = idle_delay(&common.timing);
+        let idle_delay = idle_delay(common);
         self.idleness.change_willingness(common.now, before, after, work_running, idle_delay);
     }
 
@@ -60,7 +59,7 @@ impl Leader {
         }
 
         let now = common.now;
-        let idle_delay = idle_delay(&common.timing);
+        let idle_delay = idle_delay(common);
         // The time before the no-op was committed does not count, since no work could start then.
         let idle_since = self.idleness.since.max(self.lease.committed_at);
         if now.since(idle_since) < idle_delay {
@@ -133,6 +132,9 @@ fn is_idle_or_unfit(common: &Common, willingness: Willingness) -> bool {
 }
 
 /// How long a leader must be idle or unfit, and its successor willing, before a handover.
-fn idle_delay(timing: &Timing) -> Duration {
-    timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
+/// Distance does not lengthen it, since no reply is awaited.
+fn idle_delay(common: &Common) -> Duration {
+    let timing = &common.timing;
+    let round_timeout = common.config.timing.round_timeout();
+    round_timeout.max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }
