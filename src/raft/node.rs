@@ -16,6 +16,7 @@
 //! | message validation | `admission`, `claims` (unknown senders), `starts` (copied disks) |
 //! | bootstrap and disk admission | `bootstrap`, `disks` |
 //! | replication of the record | `log`, `leader/commit` |
+//! | what the driver sets beside the inputs | `controls` |
 
 mod admission;
 mod bootstrap;
@@ -23,6 +24,7 @@ mod campaign;
 mod candidate;
 mod claims;
 mod common;
+mod controls;
 mod disks;
 mod evidence;
 mod follower;
@@ -57,7 +59,7 @@ use crate::raft::event::{
 };
 use crate::raft::message::{RequestId, Willingness};
 use crate::raft::record::HardState;
-use crate::raft::types::{NodeId, Term, Time};
+use crate::raft::types::{Term, Time};
 
 pub(crate) use bootstrap::Consent;
 pub use io::{Input, Output, Persist};
@@ -401,38 +403,9 @@ impl Node {
 }
 
 impl Node {
-    /// Sets the member to which this leader hands over if its work fails and that member is ready;
-    /// otherwise it resigns. If the member is the leader itself, it resigns and campaigns at once.
-    /// The setting lasts for the current leadership.
-    pub(crate) fn set_successor_after_failure(&mut self, successor: Option<NodeId>) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.successor_after_failure = successor;
-        }
-    }
-
-    /// Makes this leader step down without waiting for its last record, and campaign last.
-    pub(crate) fn abandon_commit(&mut self) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.cannot_commit = true;
-        }
-    }
-
     /// Whether this node leads with a stalled disk, and a member with a healthy one can take over.
     pub(crate) fn should_yield_for_stall(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.should_yield_for_stall(&self.common))
-    }
-
-    /// Sets whether a leader stays although it should yield for a stall.
-    pub(crate) fn defer_stall_resignation(&mut self, is_deferred: bool) {
-        self.common.defers_stall_resignation = is_deferred;
-    }
-
-    /// Sets whether the storage hangs in a call other than a write. That counts as a stalled write.
-    pub(crate) fn set_storage_blocked(&mut self, now: Time, is_blocked: bool) {
-        let common = &mut self.common;
-        common.now = common.now.max(now);
-        common.storage.is_blocked = is_blocked;
-        self.campaign_after_obstacle();
     }
 
     fn change_willingness(&mut self, willingness: Willingness, why: Option<String>) {
@@ -475,11 +448,6 @@ impl Node {
         if let Role::Follower(follower) = &mut self.role {
             follower.campaign_after_obstacle(&mut self.common);
         }
-    }
-
-    /// Lets a shutdown complete although the work of `term` is stuck. That releases no lease grant.
-    pub(crate) fn abandon_work(&mut self, term: Term) {
-        self.common.abandoned_work = Some(term);
     }
 
     fn shut_down(&mut self) {

@@ -91,6 +91,11 @@ impl Timing {
         votes.max(travel).max(ROUND_TIMEOUT_MIN).min(self.election_timeout_min)
     }
 
+    /// Whether a round times out sooner than a follower does, which it does not with [`Timing::of`].
+    pub(crate) fn has_short_rounds(&self) -> bool {
+        self.round_timeout() < self.election_timeout_min
+    }
+
     /// Returns the longest round trip with which an election is guaranteed to end (V1).
     pub(crate) fn distance_max(&self) -> Duration {
         self.election_timeout_min / 5
@@ -109,8 +114,7 @@ impl Timing {
             ..self.clone()
         };
 
-        let is_needed = stretched.succession_slot > self.succession_slot
-            && self.round_timeout() < self.election_timeout_min;
+        let is_needed = self.has_short_rounds() && stretched.succession_slot > self.succession_slot;
         // Followers refuse a heartbeat with an invalid timing.
         if is_needed && stretched.validate().is_ok() { stretched } else { self.clone() }
     }

@@ -86,6 +86,25 @@ impl Bootstrap {
         matches!(self.consent, Consent::Withheld(_)) && common.hard.record.is_none()
     }
 
+    pub(super) fn set_consent(&mut self, common: &mut Common, now: Time, consent: Consent) {
+        if common.hard.record.is_some() || self.consent == consent {
+            return;
+        }
+
+        if let Consent::With(members) = &consent {
+            common.config.members.clone_from(members);
+            common.config.join_existing = false;
+        }
+        common.unlisted = match &consent {
+            Consent::Withheld(unlisted) => unlisted.clone(),
+            Consent::Given { .. } | Consent::With(_) => Vec::new(),
+        };
+
+        self.consent = consent;
+        self.empty.clear();
+        self.next_round = now;
+    }
+
     pub(super) fn begin(&mut self, common: &mut Common) {
         if common.config.volatile {
             // Volatile members each build the same record alone. The quarantine still applies (E3).
@@ -298,26 +317,6 @@ impl Bootstrap {
 }
 
 impl Node {
-    /// Sets whether a node without a record may bootstrap. The next tick, due at once, acts on it.
-    pub(crate) fn set_consent(&mut self, now: Time, consent: Consent) {
-        if self.common.hard.record.is_some() || self.bootstrap.consent == consent {
-            return;
-        }
-
-        if let Consent::With(members) = &consent {
-            self.common.config.members.clone_from(members);
-            self.common.config.join_existing = false;
-        }
-        self.common.unlisted = match &consent {
-            Consent::Withheld(unlisted) => unlisted.clone(),
-            Consent::Given { .. } | Consent::With(_) => Vec::new(),
-        };
-
-        self.bootstrap.consent = consent;
-        self.bootstrap.empty.clear();
-        self.bootstrap.next_round = now;
-    }
-
     /// Whether the reply withholds the cluster hash because the request was sent before this node
     /// joined. Such a reply does not indicate another cluster, and the core ignores it.
     pub(crate) fn is_outdated_refusal(&self, reply: &Reply) -> bool {

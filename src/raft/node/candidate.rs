@@ -295,7 +295,7 @@ impl Candidate {
         let retry_at = if self.rivals.is_empty() {
             retry_at(&self.campaign, common)
         } else {
-            self.retry_among_rivals(common, winner.is_some())
+            self.retry_among_rivals(common, outcome == Outcome::Lost)
         };
 
         self.campaign.end_round(common, RoundOutcome::NotWon);
@@ -304,9 +304,9 @@ impl Candidate {
 
     /// When to campaign again after a split vote (`split_vote.rs`). Every candidate counts from the
     /// time at which it would have given up, however soon its refusals have arrived.
-    fn retry_among_rivals(&self, common: &mut Common, has_winner: bool) -> Time {
+    fn retry_among_rivals(&self, common: &mut Common, may_have_lost: bool) -> Time {
         let took = self.waited(common).max(common.timing.round_timeout() / 5);
-        let delay = self.rivals.delay(common, took, has_winner);
+        let delay = self.rivals.delay(common, took, may_have_lost);
         if !delay.is_zero() {
             common.history.yielded = Some((common.hard.term, delay));
         }

@@ -15,13 +15,6 @@ use crate::raft::event::EventKind;
 use crate::raft::types::NodeId;
 
 impl Node {
-    /// Sets whether this node campaigns as soon as it has evidence, which is the default. Otherwise
-    /// it waits for as long as the leader's work could go on. This also applies to a wait that has
-    /// begun.
-    pub(crate) fn set_early_election(&mut self, is_early: bool) {
-        self.common.early_election = is_early;
-    }
-
     /// Whether this node still follows a leader that appears to have crashed.
     pub(crate) fn suspects_leader(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.suspects_leader(&self.common))

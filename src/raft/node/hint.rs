@@ -30,14 +30,23 @@ impl Node {
 }
 
 impl Common {
-    /// The newest hint, unless it is older than an election timeout.
+    /// The newest hint, unless it has outlived [`Common::hint_lifetime`].
     pub(super) fn leader_hint(&self) -> Option<LeaderHint> {
         let (hint, received) = self.leader_hint.as_ref()?;
         let age = hint.age.saturating_add(self.now.since(*received));
-        if age >= self.timing.election_timeout_max {
+        if age >= self.hint_lifetime() {
             return None;
         }
         Some(LeaderHint { age, ..hint.clone() })
+    }
+
+    /// An election timeout, or the time until the next pre-vote can renew the hint if that is
+    /// longer: the voter's lease grant, this node's place among the successors, and the way there
+    /// and back.
+    fn hint_lifetime(&self) -> Duration {
+        let timing = &self.timing;
+        let delay = self.all_slots() + self.unwilling_delay() + timing.round_trip_max * 2;
+        timing.election_timeout_max.max(timing.promise + delay)
     }
 
     /// Keeps the hint of the latest term, and of those the freshest.

@@ -49,27 +49,6 @@ pub(super) struct Linger {
 }
 
 impl Node {
-    /// Makes a later shutdown wait for the leader's work, at most until `limit`. `signalled_at` is
-    /// when the member was told to stop.
-    pub(crate) fn linger_at_shutdown(&mut self, signalled_at: Time, limit: Time) {
-        self.common.linger.get_or_insert(Linger {
-            signal_due_at: signalled_at + SIGNAL_SPREAD,
-            limit,
-            leave_at: None,
-            ask_at: Time::ZERO,
-            ask_interval: ASK_INTERVAL_MIN,
-            deciding_question: None,
-        });
-    }
-
-    /// Makes a lingering follower leave by `limit`, because its process is about to exit.
-    pub(crate) fn limit_linger(&mut self, limit: Time) {
-        if let Some(linger) = &mut self.common.linger {
-            linger.limit = linger.limit.min(limit);
-            linger.leave_at = linger.leave_at.map(|at| at.min(limit));
-        }
-    }
-
     /// When a lingering follower next asks or leaves.
     pub(super) fn linger_deadline(&self) -> Time {
         let Some(linger) = &self.common.linger else { return Time::NEVER };
@@ -129,6 +108,22 @@ impl Common {
 }
 
 impl Linger {
+    pub(super) fn new(signalled_at: Time, limit: Time) -> Linger {
+        Linger {
+            signal_due_at: signalled_at + SIGNAL_SPREAD,
+            limit,
+            leave_at: None,
+            ask_at: Time::ZERO,
+            ask_interval: ASK_INTERVAL_MIN,
+            deciding_question: None,
+        }
+    }
+
+    pub(super) fn leave_by(&mut self, limit: Time) {
+        self.limit = self.limit.min(limit);
+        self.leave_at = self.leave_at.map(|at| at.min(limit));
+    }
+
     /// Schedules the question that follows the one with this id.
     fn schedule_question(&mut self, now: Time, id: RequestId) {
         self.ask_at = now + self.ask_interval;

@@ -1,4 +1,5 @@
-//! Explains a lost election from the voters' answers, and finds its winner if they show one.
+//! Explains a lost election from the voters' answers: whether the vote has split, or a rival may
+//! have won.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;

@@ -84,6 +84,9 @@ impl PreCandidate {
 
         self.campaign.record_reply(common, reply);
         if self.campaign.round.contains(reply.id) {
+            // A pre-vote waits for no disk, so it measures the distance.
+            common.allow_for(common.now.since(self.campaign.round.started));
+
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
                 common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
             }
@@ -142,6 +145,13 @@ impl PreCandidate {
         if reply.term > common.hard.term {
             self.campaign.end_round(common, RoundOutcome::NotWon);
             common.advance_term(reply.term);
+
+            // The voter's candidate may be about to win, and a later term would depose it. The wait
+            // is not worth it if it would be a whole election timeout.
+            if reason == Reason::AlreadyVoted && common.config.timing.has_short_rounds() {
+                self.stage = Stage::Pausing { until: common.now + common.time_to_win() };
+                return Some(Next::Stay);
+            }
             return Some(self.start_round(common));
         }
         None
@@ -189,8 +199,6 @@ impl PreCandidate {
             Tally::Open => Next::Stay,
             // E2: a lease grant also forbids this node's own vote, whatever the others answer.
             Tally::Won if has_own_vote => {
-                // A pre-vote waits for no disk, so it has measured the round trip to a quorum.
-                common.allow_for(common.now.since(self.campaign.round.started));
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Vote(self.campaign.clone())
             }

@@ -4,8 +4,8 @@
 //! Each term needs a write. If rivals start terms faster than the disk writes, no vote arrives in
 //! time. So a node with a slow vote helps nobody into a later term: it refuses pre-votes, and does
 //! not campaign. A quorum that can do without this node is not held up.
-//!
-//! A vote counts as slow once its write has lasted `round_timeout`.
+
+use std::time::Duration;
 
 use super::common::Common;
 use super::request::PendingRequest;
@@ -31,7 +31,7 @@ impl Common {
         // A vote that queues behind an earlier one has been waiting as long as that one.
         let slow_at = match self.unfinished_vote() {
             Some(earlier) => earlier.slow_at,
-            None => self.now + self.timing.round_timeout(),
+            None => self.now + self.slow_write(),
         };
 
         let write = self.storage.covering_write();
@@ -51,10 +51,16 @@ impl Common {
     }
 
     /// Returns whether to refuse this pre-vote for a later term: during a slow vote's write, and
-    /// for one round timeout after it. If the sender is the candidate that got the vote, it has
+    /// briefly after it. If the sender is the candidate that got the vote, it has
     /// stopped waiting for it, so the vote is marked as abandoned.
     pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
         self.time_pending_record();
+        // Nobody waits for the vote of a candidate that has yielded to its rivals.
+        let grace = match self.yielded_for() {
+            Some(_) => Duration::ZERO,
+            None => self.time_to_win(),
+        };
+
         let Some(vote) = &mut self.vote_write else { return false };
         if request.term <= self.hard.term {
             return false;
@@ -63,8 +69,7 @@ impl Common {
 
         match vote.finished_at {
             None => self.now >= vote.slow_at,
-            // The vote must reach the candidate, and its first heartbeat must come back.
-            Some(at) => self.now < at + self.timing.round_timeout(),
+            Some(at) => self.now < at + grace,
         }
     }
 
@@ -79,21 +84,19 @@ impl Common {
             return None;
         }
         vote.finished_at = Some(self.now);
+        let is_abandoned = vote.is_abandoned;
 
-        // After a split vote, the rival that goes first may be between two pre-votes, and this node
-        // refuses those for another round timeout.
-        if let Some((term, delay)) = self.history.yielded
-            && term == self.hard.term
-        {
+        // After a split vote, the rival that goes first may be between two pre-votes.
+        if let Some(delay) = self.yielded_for() {
             let wait = self.election_timeout(Trigger::ElectionTimeout);
-            return Some(Wait { until: wait.until + self.timing.round_timeout() + delay, ..wait });
+            return Some(Wait { until: wait.until + delay, ..wait });
         }
 
         // If no other candidate waits for the vote, campaign after a short random delay. That
         // matters with candidates of release 0.1.1, which never wait for a slow vote. Otherwise
         // give the candidate a whole election timeout to win.
         let is_own = self.hard.voted_for.as_ref() == Some(&self.config.node);
-        if vote.is_abandoned || is_own {
+        if is_abandoned || is_own {
             return Some(Wait::until(Trigger::ElectionTimeout, self.now + self.random_slot()));
         }
         Some(self.election_timeout(Trigger::ElectionTimeout))
@@ -110,11 +113,22 @@ impl Common {
         if is_contender && writes_record && self.unfinished_vote().is_none() {
             self.vote_write = Some(VoteWrite {
                 write: self.storage.covering_write(),
-                slow_at: in_flight.since + self.timing.round_timeout(),
+                slow_at: in_flight.since + self.slow_write(),
                 finished_at: None,
                 is_abandoned: true,
             });
         }
+    }
+
+    /// The time from a vote until its candidate's first heartbeat, unless a write is slow. The
+    /// candidate may have to ask again.
+    pub(super) fn time_to_win(&self) -> Duration {
+        self.slow_write() + self.known_distance() * 2
+    }
+
+    /// The time after which a write counts as slow. Distance does not lengthen it.
+    fn slow_write(&self) -> Duration {
+        self.timing.round_timeout().min(self.config.timing.round_timeout())
     }
 
     fn unfinished_vote(&self) -> Option<&VoteWrite> {

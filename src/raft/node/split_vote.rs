@@ -30,10 +30,16 @@ impl Rivals {
     }
 
     /// How long this node lets its rivals go first, after a candidacy that has lasted `took`.
-    /// `has_winner`: the refusals show that one of them has a quorum.
-    pub(super) fn delay(&self, common: &mut Common, took: Duration, has_winner: bool) -> Duration {
-        let is_last = has_winner || !common.wants_to_lead.is_willing();
-        let place = if is_last { self.0.len() + 1 } else { self.ahead_of(common) };
+    /// `may_have_lost`: one of them may have a quorum, which a new term would depose.
+    pub(super) fn delay(
+        &self,
+        common: &mut Common,
+        took: Duration,
+        may_have_lost: bool,
+    ) -> Duration {
+        // A rival cannot see these reasons, and may wait one place for this node. So wait two.
+        let stands_back = may_have_lost || !common.wants_to_lead.is_willing();
+        let place = self.ahead_of(common) + if stands_back { 2 } else { 0 };
 
         // The candidacy has lasted at least a round trip. A rival needs one for its pre-vote, and
         // may have begun half of one later, and its request needs another half to arrive.
@@ -45,7 +51,7 @@ impl Rivals {
         // release. Chance separates them then, in a range that grows with each split.
         let spread = step.saturating_mul(common.history.splits).min(election_timeout);
         common.history.splits += 1;
-        delay.min(election_timeout) + common.draw(Duration::ZERO, spread)
+        delay.min(election_timeout * 2) + common.draw(Duration::ZERO, spread)
     }
 
     /// The number of rivals that retry before this node. Two candidates that cannot reach each
@@ -56,5 +62,13 @@ impl Rivals {
             (Reverse(priority.unwrap_or(own)), rival) < (Reverse(own), &common.config.node)
         };
         self.0.iter().filter(is_ahead).count()
+    }
+}
+
+impl Common {
+    /// The time for which this node has let its rivals of the current term go first, if it has.
+    pub(super) fn yielded_for(&self) -> Option<Duration> {
+        let (term, delay) = self.history.yielded?;
+        (term == self.hard.term).then_some(delay)
     }
 }

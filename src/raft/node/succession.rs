@@ -35,11 +35,6 @@ impl Wait {
 }
 
 impl Node {
-    /// Sets this node's place in the order of a new cluster's first campaigns; 0 is first.
-    pub(crate) fn set_first_place(&mut self, place: usize) {
-        self.common.first_place = Some(place);
-    }
-
     /// Returns how long this node waited for the last election deadline that it reached.
     pub(crate) fn last_wait(&self) -> Duration {
         self.common.history.waited
@@ -102,8 +97,12 @@ impl Common {
     /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the restart
     /// quarantine (E3).
     pub(super) fn election_timeout(&mut self, trigger: Trigger) -> Wait {
-        let drawn = self.draw_election_timeout();
-        Wait { trigger, until: (self.now + drawn).max(self.after_quarantine()) }
+        let mut timeout = self.draw_election_timeout();
+        // The range of that draw is too narrow to keep distant members apart.
+        if !self.known_distance().is_zero() {
+            timeout += self.timing.succession_slot * self.place_by_name();
+        }
+        Wait { trigger, until: (self.now + timeout).max(self.after_quarantine()) }
     }
 
     pub(super) fn draw_election_timeout(&mut self) -> Duration {
@@ -122,9 +121,14 @@ impl Common {
             return self.election_timeout(Trigger::Startup);
         }
 
-        let place = self.members().iter().position(|member| member.node == self.config.node);
-        let slots = u32::try_from(place.unwrap_or(0) + 1).unwrap_or(u32::MAX);
+        let slots = self.place_by_name() + 1;
         Wait::until(Trigger::Startup, self.now + self.timing.succession_slot * slots)
+    }
+
+    /// This node's position in the record, from 0.
+    fn place_by_name(&self) -> u32 {
+        let place = self.members().iter().position(|member| member.node == self.config.node);
+        u32::try_from(place.unwrap_or(0)).unwrap_or(0)
     }
 
     /// Schedules the first campaign of one of several groups, whose orders differ.
@@ -193,13 +197,14 @@ impl Common {
         if self.wants_to_lead.is_willing() {
             Duration::ZERO
         } else if self.history.attempts == 0 {
-            self.timing.round_timeout()
+            // Distance lengthens the round timeout by more than the slots need.
+            self.timing.round_timeout().min(self.config.timing.round_timeout() + self.all_slots())
         } else {
             self.all_slots()
         }
     }
 
-    fn all_slots(&self) -> Duration {
+    pub(super) fn all_slots(&self) -> Duration {
         self.timing.succession_slot * u32::try_from(self.voters()).unwrap_or(u32::MAX)
     }
 

@@ -53,7 +53,8 @@ impl Node {
     }
 
     /// Returns the leader that a peer named in a vote or pre-vote reply, and the age of the last
-    /// contact with it. Returns `None` if no such report is newer than `election_timeout_max`.
+    /// contact with it. Returns `None` if no such report is newer than `election_timeout_max`, or
+    /// than this node's next pre-vote could be if the members are far apart.
     #[must_use]
     pub fn leader_hint(&self) -> Option<LeaderHint> {
         self.common.leader_hint()
