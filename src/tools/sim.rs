@@ -18,6 +18,20 @@
 //! membership record, D for disks, E for leases, F for fencing tokens, V for liveness. The first
 //! [`Violation`] ends the run. *True time* is the simulator's own clock, which no node can read.
 //!
+//! # Seeds
+//!
+//! In every simulator, the seed also decides how the members are configured:
+//!
+//! | ten billion seeds from | settings | round trips |
+//! |---|---|---|
+//! | `10_000_000_000` | the defaults of `Service` and `hustings run` | steady, equal or uneven, up to the limit of V1 |
+//! | `20_000_000_000` | each other timing of the manual, in turn | the same |
+//! | `30_000_000_000` | the defaults | 1 ms |
+//! | `40_000_000_000` | the defaults | 150 ms |
+//!
+//! These clusters have up to nine members, some with witnesses, and their failovers are timed
+//! (V15). All other seeds run a timing without a pause tolerance, on a near network.
+//!
 //! # Faults
 //!
 //! Each seed of [`swarm`] enables a few of these faults, each with its own random stream:
@@ -55,9 +69,11 @@ pub mod adversary;
 pub mod check;
 mod clock;
 mod cluster;
+mod environment;
 mod figures;
 pub mod graph;
 mod log;
+mod member;
 mod parallel;
 mod rng;
 pub mod shrink;

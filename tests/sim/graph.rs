@@ -76,6 +76,32 @@ fn properties_hold_in_sampled_directed_graphs_of_four_nodes() {
     assert!(survey.connected > 500 / SAMPLE_STEP && disconnected > 800 / SAMPLE_STEP, "{survey:?}");
 }
 
+/// The cases of five nodes, with the settings and distances of the range of seeds from `first`.
+fn of_five_nodes_from(first: u64) -> impl Iterator<Item = Case> {
+    all(Graph::undirected(5)).into_iter().map(move |case| Case { seed: first + case.seed, ..case })
+}
+
+#[test]
+fn properties_hold_in_sampled_graphs_with_real_settings() {
+    // The defaults at any distance, the other timings, and the defaults near and at 150 ms.
+    let ranges = [1, 2, 3, 4].map(|range| of_five_nodes_from(range * 10_000_000_000));
+    let sample: Vec<Case> = ranges.into_iter().flatten().step_by(199 * SAMPLE_STEP + 2).collect();
+
+    let survey = run_and_check(&sample);
+    assert!(survey.connected > 1400 / SAMPLE_STEP && survey.spread.p50 > 0.9, "{survey:?}");
+}
+
+/// `HUSTINGS_SEED=40000000000 cargo test --profile simulate -F sim --test sim graph::survey --
+/// --ignored --nocapture` runs all cases of five nodes with the defaults at 150 ms.
+#[test]
+#[expect(clippy::print_stdout, reason = "the figures are what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SEED"]
+fn survey_of_five_nodes() {
+    let first = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
+    let cases: Vec<Case> = of_five_nodes_from(first.parse().expect("a number")).collect();
+    println!("{:?}", run_and_check(&cases));
+}
+
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn outcomes_do_not_depend_on_the_number_of_threads() {

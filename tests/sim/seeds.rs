@@ -4,9 +4,11 @@
 //! - `adversary` times its faults to break leases.
 //! - `stack` runs complete electors, optionally with an operator who changes the cluster.
 //!
+//! Half of each test's seeds run the shipped defaults: see [`seed_at`].
+//!
 //! `DOSES` multiplies the number of seeds. It is 1 here, and 16 in the optimized `tests/mutants`.
 //!
-//! The long hunt: `cargo run --release --features cli -- sim hunt --net leases --seeds 0..1000000`.
+//! The long hunt: `cargo run --profile simulate --features cli -- sim hunt --net leases --seeds 0..1000000`.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -29,16 +31,26 @@ const THREADS: u64 = 2;
 /// The largest number of seeds that any test runs in the full-stack simulator.
 const SEEDS_MAX: usize = 200 * DOSES as usize;
 
-/// Runs the seed once for all tests.
-fn shared_run(seed: u64) -> &'static Report {
-    static RUNS: [OnceLock<Report>; SEEDS_MAX] = [const { OnceLock::new() }; SEEDS_MAX];
-    RUNS[seed as usize].get_or_init(|| stack::run(seed, Detail::Hash))
+/// The seed of a test's run with this index. Half run the defaults of `Service` and `hustings run`,
+/// a quarter the manual's other timings in turn, and a quarter the core's own fast timing.
+fn seed_at(index: u64) -> u64 {
+    match index % 4 {
+        0 | 2 => 10_000_000_000 + index / 2,
+        1 => 20_000_000_000 + index / 4,
+        _ => index / 4,
+    }
 }
 
-fn shared_run_with_operator(seed: u64) -> &'static (Report, stack::Actions) {
+/// Runs the seed with this index once for all tests.
+fn shared_run(index: u64) -> &'static Report {
+    static RUNS: [OnceLock<Report>; SEEDS_MAX] = [const { OnceLock::new() }; SEEDS_MAX];
+    RUNS[index as usize].get_or_init(|| stack::run(seed_at(index), Detail::Hash))
+}
+
+fn shared_run_with_operator(index: u64) -> &'static (Report, stack::Actions) {
     static RUNS: [OnceLock<(Report, stack::Actions)>; SEEDS_MAX] =
         [const { OnceLock::new() }; SEEDS_MAX];
-    RUNS[seed as usize].get_or_init(|| stack::operate(seed, Detail::Hash))
+    RUNS[index as usize].get_or_init(|| stack::operate(seed_at(index), Detail::Hash))
 }
 
 /// The number of seeds for a slow simulator: few here, and many in the optimized `tests/mutants`.
@@ -57,10 +69,10 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 
 #[test]
 fn random_faults_on_nodes_violate_no_property() {
-    side_by_side(few_or_many(32, 1280), |seeds| {
+    side_by_side(few_or_many(48, 1280), |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
-        for seed in seeds {
+        for seed in seeds.map(seed_at) {
             let report = swarm::run(seed, Bias::None, Detail::Hash);
             assert!(
                 report.violation.is_none(),
@@ -83,7 +95,7 @@ fn adversarial_schedules_violate_no_property() {
     side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let (mut chains, mut exclusive) = (Chains::default(), 0);
-        for seed in seeds {
+        for seed in seeds.map(seed_at) {
             let (report, seen) = adversary::run_counting(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
@@ -106,8 +118,8 @@ fn random_faults_on_electors_violate_no_property() {
     side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
-        for seed in seeds {
-            let report = shared_run(seed);
+        for index in seeds {
+            let (seed, report) = (seed_at(index), shared_run(index));
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
@@ -127,8 +139,8 @@ fn random_faults_on_electors_violate_no_property() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_same_seed_gives_the_same_run_of_electors() {
-    for seed in 0..DOSES * 5 / 4 {
-        let first = shared_run(seed);
+    for index in 0..DOSES * 5 / 4 {
+        let (seed, first) = (seed_at(index), shared_run(index));
         let second = stack::run(seed, Detail::All);
         assert_eq!(
             (first.fingerprint, first.steps),
@@ -145,8 +157,8 @@ fn random_operator_actions_violate_no_property() {
     side_by_side(few_or_many(8, 384), |seeds| {
         let runs = seeds.end - seeds.start;
         let mut actions = stack::Actions::default();
-        for seed in seeds {
-            let (report, ran) = shared_run_with_operator(seed);
+        for index in seeds {
+            let (seed, (report, ran)) = (seed_at(index), shared_run_with_operator(index));
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_OPERATOR=1 HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
@@ -164,12 +176,12 @@ fn random_operator_actions_violate_no_property() {
 #[test]
 #[ignore = "slow: .ci/run runs it"]
 fn the_same_seed_gives_the_same_run_with_a_recovery() {
-    let recovers = |seed: &u64| {
-        let (_, actions) = shared_run_with_operator(*seed);
+    let recovers = |index: &u64| {
+        let (_, actions) = shared_run_with_operator(*index);
         actions.all().any(|(name, count)| name.starts_with("recover") && count > 0)
     };
-    let seed = (0..200).find(recovers).expect("some seed has a recovery");
-    let (first, _) = shared_run_with_operator(seed);
+    let index = (0..200).find(recovers).expect("some seed has a recovery");
+    let (seed, (first, _)) = (seed_at(index), shared_run_with_operator(index));
     let (second, _) = stack::operate(seed, Detail::All);
     assert_eq!((first.fingerprint, first.steps), (second.fingerprint, second.steps), "seed {seed}");
 }
@@ -179,7 +191,10 @@ fn the_same_seed_gives_the_same_run_with_a_recovery() {
 #[ignore = "slow: .ci/run runs it"]
 fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {
-        for seed in 0..DOSES {
+        // A thousand election timeouts of the default timing would only repeat the same commands.
+        let seeds =
+            (0..2 * DOSES).map(|it| if bias == Bias::Losses { it / 2 } else { seed_at(it) });
+        for seed in seeds {
             let story = swarm::story(seed, bias);
             let told =
                 Story::parse("seed", &story).unwrap_or_else(|error| panic!("{error}\n{story}"));
@@ -196,7 +211,7 @@ fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
 /// Volatile storage loses its state in a restart, but its documented guarantees still hold.
 #[test]
 fn random_faults_with_volatile_storage_violate_no_property() {
-    for seed in 0..10 * DOSES {
+    for seed in (0..10 * DOSES).map(seed_at) {
         let report = swarm::run(seed, Bias::Volatile, Detail::Hash);
         assert!(
             report.violation.is_none(),

@@ -92,7 +92,7 @@ fn replay() {
     assert!(report.violation.is_none(), "seed {seed} breaks a property");
 }
 
-/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::hunt -- --ignored --nocapture`
+/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --profile simulate -F sim --test sim swarm::hunt -- --ignored --nocapture`
 /// runs those seeds, and says what the liveness properties measured.
 #[test]
 #[expect(clippy::print_stdout, reason = "the figures are what was asked for")]
@@ -156,7 +156,7 @@ fn bias() -> Bias {
     Bias::ALL.into_iter().find(|bias| bias.code() == code).expect("HUSTINGS_BIAS is a bias")
 }
 
-/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::shrinks -- --ignored --nocapture`
+/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --profile simulate -F sim --test sim swarm::shrinks -- --ignored --nocapture`
 /// prints the short story of a failing seed.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]

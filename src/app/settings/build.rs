@@ -100,11 +100,34 @@ impl Settings {
     fn checked_builder(&self, transport: TransportKind) -> Result<ElectorBuilder, SettingsError> {
         let member = self.member(transport)?;
         let builder = Elector::builder().cluster(&member.cluster).node(&member.id);
-        let builder = optional(builder, self.given_timing()?, ElectorBuilder::timing);
+        let builder = self.with_election(builder)?;
         let builder = self.with_security(builder, &member, transport)?;
         self.check_data(&member)?;
         self.check_journal()?;
         Ok(self.with_options(self.with_members(builder, member)))
+    }
+
+    /// Applies the settings that decide how the member elects. The simulators use this too.
+    pub(crate) fn with_election(
+        &self,
+        mut builder: ElectorBuilder,
+    ) -> Result<ElectorBuilder, SettingsError> {
+        builder = optional(builder, self.given_timing()?, ElectorBuilder::timing);
+        builder = optional(builder, self.fastest_heartbeat, ElectorBuilder::fastest_heartbeat);
+        builder = match self.tolerance() {
+            Some(pause) => builder.tolerate_pauses(pause),
+            // Settings have a tolerance unless the user has turned it off.
+            None => builder.accept_default_timing(),
+        };
+
+        builder = optional(builder, self.start_when, ElectorBuilder::start_when);
+        if self.early_election {
+            builder = builder.early_election();
+        }
+        if self.trust_connection_refused {
+            builder = builder.trust_connection_refused();
+        }
+        Ok(builder)
     }
 
     fn with_security(
@@ -161,16 +184,11 @@ impl Settings {
                 builder = optional(builder, self.$key.clone(), ElectorBuilder::$key);
             )*};
         }
-        pass!(group fastest_heartbeat start_when drain_limit priority failback_after advertise);
+        pass!(group drain_limit priority failback_after advertise);
         pass!(fence_floor journal journal_bytes_max heartbeats_per_trace);
         if let Some(directory) = self.default_journal() {
             builder = builder.journal_in_data_dir(directory);
         }
-        builder = match self.tolerance() {
-            Some(pause) => builder.tolerate_pauses(pause),
-            // Settings have a tolerance unless the user has turned it off.
-            None => builder.accept_default_timing(),
-        };
         builder = optional(builder.volatile(), self.data.clone(), ElectorBuilder::data_dir);
         if let Some(limit) = self.work_timeout.filter(|limit| !limit.is_zero()) {
             builder = builder.work_timeout(limit, OnStall::HandOver);
@@ -180,12 +198,6 @@ impl Settings {
         }
         if self.witness {
             builder = builder.witness();
-        }
-        if self.early_election {
-            builder = builder.early_election();
-        }
-        if self.trust_connection_refused {
-            builder = builder.trust_connection_refused();
         }
         builder
     }

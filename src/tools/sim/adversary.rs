@@ -21,12 +21,13 @@ pub use self::triggers::Chains;
 use self::actions::{Action, Target};
 use self::plans::Reaction;
 use self::triggers::{ChainCounter, Context, TriggerEvent};
+use super::environment::{Distances, Environment};
 use super::rng::Rng;
 use super::swarm::Report;
 use super::{Cluster, Detail};
 use crate::member::elector::StartWhen;
 use crate::raft::config::Timing;
-use crate::raft::types::Time;
+use crate::raft::types::{Time, nanos};
 use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
 /// Simulates the cluster and the targeted faults that `seed` generates, and reports the first
@@ -58,11 +59,11 @@ pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
 /// The limit on reactions in a run. Without one, they could trigger each other endlessly.
 const REACTIONS_MAX: u32 = 120;
 
-/// The limit on node inputs in a run, 100 times the usual number. It ends a run in which a node
-/// keeps ticking without time passing.
-const STEPS_MAX: u64 = 60_000;
+/// The limit on node inputs for each link and each heartbeat interval of a lease. It is far above
+/// the usual number, and ends a run in which a node keeps ticking without time passing.
+const STEPS_MAX: u64 = 3_000;
 
-const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
+const NAMES: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Task {
@@ -81,6 +82,9 @@ struct Adversary {
     tasks: Vec<Task>,
     /// The options of a link without injected faults.
     link: LinkOptions,
+    /// Steady delays, which replace that of `link`.
+    distances: Option<Distances>,
+    steps_max: u64,
     /// The default length of a lease grant, and the unit of all delays here. `longest` and
     /// `shortest` are the limits of what a leader may request.
     promise: Duration,
@@ -101,7 +105,13 @@ impl Adversary {
         let mut rng = Rng::stream(seed, "adversary");
         let nodes = [2, 3, 3, 3, 3, 4, 5, 5][rng.index(8)]; // A repeated value is more likely.
         let drift = [0, 10_000, 50_000, 200_000][rng.index(4)];
-        let timing = timing(&mut rng, drift);
+        let fast = timing(&mut rng, drift);
+
+        let environment = Environment::of(seed);
+        let (nodes, timing) = match &environment {
+            Some(environment) => (environment.members, environment.timing().clone()),
+            None => (nodes, fast),
+        };
         let Ok(mut cluster) = Cluster::new(seed, &NAMES[..nodes], &timing, detail) else {
             unreachable!("the names are valid");
         };
@@ -121,6 +131,7 @@ impl Adversary {
             tail_max: timing.election_timeout_min * 3,
         };
         let promise_min = timing.outlasting(timing.heartbeat + timing.round_trip_max);
+        let heartbeats_per_lease = nanos(timing.promise) / nanos(timing.heartbeat);
         let mut adversary = Adversary {
             reactions: plans::draw(&mut rng),
             reaction_count: 0,
@@ -128,10 +139,12 @@ impl Adversary {
             queue: BinaryHeap::new(),
             tasks: Vec::new(),
             link,
+            distances: None,
+            steps_max: STEPS_MAX * (nodes * nodes) as u64 * heartbeats_per_lease,
             promise: timing.promise,
             longest: timing.promise_max,
             shortest: (promise_min + Duration::from_millis(1)).min(timing.promise),
-            drift: i32::try_from(drift).unwrap_or(0),
+            drift: i32::try_from(timing.drift_ppm).unwrap_or(0),
             trusts_refused: rng.chance(0.1),
             timing_rng: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
             bootstrapped: false,
@@ -139,8 +152,27 @@ impl Adversary {
             counter: ChainCounter::new(nodes, timing.promise),
             rng,
         };
+        if let Some(environment) = environment {
+            adversary.move_to(environment);
+        }
         adversary.set_up();
         adversary
+    }
+
+    /// Configures the members as users do, and places them apart.
+    fn move_to(&mut self, environment: Environment) {
+        self.cluster.configure(&environment.settings);
+        self.trusts_refused = environment.settings.trusts_refused();
+        for witness in environment.witnesses {
+            self.cluster.hosts[witness].is_witness = true;
+        }
+        self.distances = Some(environment.distances);
+    }
+
+    /// Ends the injected faults of a link.
+    fn restore_link(&mut self, from: usize, to: usize) {
+        let delay = self.distances.as_ref().map_or(self.link.delay, |it| it.delay(from, to));
+        *self.cluster.link(from, to) = LinkOptions { delay, ..self.link.clone() };
     }
 
     /// Picks the faults of processes, and each host's disk, application and clock.
@@ -174,7 +206,7 @@ impl Adversary {
             let ppm = self.extreme_rate();
             self.cluster.reset_clock(host, reading, ppm);
             for other in 0..self.cluster.len() {
-                *self.cluster.link(host, other) = self.link.clone();
+                self.restore_link(host, other);
             }
         }
     }
@@ -185,11 +217,11 @@ impl Adversary {
         }
         // Most seeds first wait for a leader, because bootstrap needs all members at once.
         if self.rng.chance(0.9) {
-            let limit = self.promise * 8;
+            let (limit, steps_max) = (self.promise * 8, self.steps_max);
             let has_leader =
                 |cluster: &Cluster| (0..cluster.len()).any(|i| cluster.is_exclusive(i));
             self.cluster
-                .run_until(limit, |cluster| has_leader(cluster) || cluster.steps() >= STEPS_MAX);
+                .run_until(limit, |cluster| has_leader(cluster) || cluster.steps() >= steps_max);
         }
 
         let length = self.promise * (6 + u32::try_from(self.rng.below(14)).unwrap_or(0));
@@ -197,13 +229,11 @@ impl Adversary {
         self.schedule_task(self.cluster.now(), Task::Random);
         while self.cluster.violation().is_none() && self.cluster.now() < end {
             let due = self.queue.peek().map_or(end, |Reverse((time, _))| *time).min(end);
-            self.cluster.run_to(due, STEPS_MAX);
-            if self.cluster.steps() >= STEPS_MAX {
-                let now = self.cluster.now();
-                return self
-                    .cluster
-                    .checker()
-                    .report_err(now, Err(("V10", format!("livelock: {STEPS_MAX} inputs"))));
+            self.cluster.run_to(due, self.steps_max);
+            if self.cluster.steps() >= self.steps_max {
+                let (now, text) =
+                    (self.cluster.now(), format!("livelock: {} inputs", self.steps_max));
+                return self.cluster.checker().report(now, "V10", text);
             }
             self.react_to_triggers();
             if self.cluster.now() >= due {

@@ -26,6 +26,7 @@ use super::adversary::triggers::TriggerEvent;
 use super::check::{Checker, Violation};
 use super::clock::Clock;
 use super::log::{Detail, Log};
+use super::member::MemberSettings;
 use super::rng::Rng;
 use crate::observe::observer::{Observer, Propagator};
 use crate::raft::config::{Config, Timing};
@@ -125,6 +126,8 @@ impl Cluster {
             Host {
                 name: name.clone(),
                 config,
+                elects_early: true,
+                is_witness: false,
                 clock: Clock::new(now, now, 0),
                 disk,
                 user: User::new(seed, at, UserOptions::idle()),
@@ -275,6 +278,14 @@ impl Cluster {
         &mut self.hosts[at].config
     }
 
+    /// Configures the later starts of all hosts like real members with these settings.
+    pub(crate) fn configure(&mut self, settings: &MemberSettings) {
+        for host in &mut self.hosts {
+            settings.apply_to_config(&mut host.config);
+            host.elects_early = settings.elects_early;
+        }
+    }
+
     /// Makes the clock at `at` run `ppm` parts per million fast.
     pub(crate) fn set_rate(&mut self, at: usize, ppm: i32) {
         let now = self.now;
@@ -312,7 +323,8 @@ impl Cluster {
         let local = host.clock.read(self.now);
         let seed = Rng::stream(self.seed, &format!("node {at} start {}", host.starts)).next_u64();
         let mut out = std::mem::take(&mut self.spare_output);
-        let node = Node::new(host.config.clone(), state.clone(), seed, local, &mut out);
+        let mut node = Node::new(host.config.clone(), state.clone(), seed, local, &mut out);
+        node.set_early_election(host.elects_early);
         host.user.forget();
         host.process = Some(Process::new(start_id, node));
         self.log.note(self.now, &host.name, "starts");
@@ -322,6 +334,9 @@ impl Cluster {
         let least = host.config.timing.promise_max;
         self.checker.started(self.now, at, local, &state, least);
         self.apply_output(at, out);
+        if self.hosts[at].is_witness {
+            self.input(at, Input::SetWillingness(Willingness::Witness, None));
+        }
         for to in (0..self.hosts.len()).filter(|to| *to != at) {
             *self.network.connected(at, to) = false;
             self.schedule

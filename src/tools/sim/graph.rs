@@ -18,12 +18,13 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::environment::Environment;
 use super::rng::Rng;
 use super::{Cluster, Detail};
 use crate::raft::config::Timing;
 use crate::raft::node::{Input, Node};
 use crate::raft::types::{Term, Time};
-use crate::tools::sim::cluster::options::{DiskOptions, LinkOptions};
+use crate::tools::sim::cluster::options::DiskOptions;
 
 mod links;
 mod survey;
@@ -45,7 +46,8 @@ pub struct Case {
     pub leader: usize,
     /// A bit mask of the nodes that lack the leader's newest record. The leader's own bit is 0.
     pub stale: u32,
-    /// The seed of delays, timeouts and the moment of the cut.
+    /// The seed of delays, timeouts and the moment of the cut. Its [range](super#seeds) selects
+    /// the members' settings and distances.
     pub seed: u64,
 }
 
@@ -148,19 +150,24 @@ struct Run {
 
 impl Run {
     fn new(case: &Case, rules: &Rules, detail: Detail) -> Run {
-        let timing = Timing::default();
+        let environment = Environment::of(case.seed);
+        let timing = environment.as_ref().map_or_else(Timing::default, |it| it.timing().clone());
         let election_timeout = timing.election_timeout_min;
         let nodes = case.graph.nodes();
         let mut rng = Rng::stream(case.seed, "graph");
         let Ok(mut cluster) = Cluster::new(case.seed, &NAMES[..nodes], &timing, detail) else {
             unreachable!("the names are valid");
         };
-        let delay = election_timeout.mul_f64(0.03);
+        if let Some(environment) = &environment {
+            cluster.configure(&environment.settings);
+        }
+
+        let near = election_timeout.mul_f64(0.03);
         let drift = u64::from(timing.drift_ppm);
         for at in 0..nodes {
             for other in 0..nodes {
-                *cluster.link(at, other) =
-                    LinkOptions { delay: (delay / 5, delay), ..LinkOptions::steady(delay) };
+                let distant = environment.as_ref().map(|it| it.distances.delay(at, other));
+                cluster.link(at, other).delay = distant.unwrap_or((near / 5, near));
             }
             *cluster.disk(at) = DiskOptions::steady(election_timeout.mul_f64(0.02));
             let ppm = i32::try_from(rng.below(2 * drift)).unwrap_or(0)

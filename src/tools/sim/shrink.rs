@@ -150,8 +150,12 @@ impl Search {
 
     fn simplify_setting(&mut self) {
         // Keep the heartbeat interval: the absolute limits of `require` were derived from it.
-        let defaults = Timing::of(self.best.setting.timing.heartbeat);
-        let simplifications: [fn(&mut Setting, &Timing); 5] = [
+        let defaults = match &self.best.setting.settings {
+            Some(settings) => settings.timing().clone(),
+            None => Timing::of(self.best.setting.timing.heartbeat),
+        };
+        let simplifications: [fn(&mut Setting, &Timing); 6] = [
+            |setting, _| setting.witnesses.clear(),
             |setting, _| setting.priorities.clear(),
             |setting, _| setting.trust_refused = false,
             |setting, _| setting.volatile = false,

@@ -52,6 +52,8 @@
 //! - F1 and F2: fencing tokens grow, and a process loses one leadership before it gets the next.
 //!   S1: each term has one leader.
 //! - V1, V2, V6: a leader exists, is not replaced without cause, and is followed.
+//! - V15: in the [seeds](super#seeds) with real settings, the leader is lost at the end, and work
+//!   resumes promptly.
 //! - V13: work that would succeed gets to run. V14: no member reports work that does not run.
 //! - Every call returns within its bound. `shutdown` leaves no task, no lock and no listener behind.
 //! - A stalled member does not report itself healthy. A member reports ready only if a quorum of
@@ -89,18 +91,14 @@ use crate::raft::config::Timing;
 /// first violation of a rule, if any. With [`Detail::All`] the report holds the log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
-    finish(
-        seed,
-        Simulation::new(seed, Plan::draw(seed), Timing::default(), detail),
-        Simulation::simulate,
-    )
+    finish(seed, Simulation::of(seed, Plan::draw(seed), detail), Simulation::simulate)
 }
 
 /// Simulates a cluster that [an operator](self#with-an-operator) changes during faults. Returns the
 /// report, and counts of the operator's actions. The run is unrelated to [`run`] of the same seed.
 #[must_use]
 pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
-    let simulation = Simulation::new(seed, Plan::operated(seed), Timing::default(), detail);
+    let simulation = Simulation::of(seed, Plan::operated(seed), detail);
     let mut actions = Actions::default();
     let report = finish(seed, simulation, |simulation| {
         simulation.simulate();

@@ -89,8 +89,10 @@ impl Story {
     /// - Settings, before all other commands: `nodes a b c`, `founders a b` (the bootstrap members;
     ///   the others can be added), `seed 7`, `timing heartbeat=50ms election=150ms..300ms` (also
     ///   `promise=150ms` and `promise_max=5s` for lease grants, `slot=15ms` for the delay between
-    ///   successors' campaigns, `drift=10000ppm`), `priority a 200`, `trust refused` (a refused
-    ///   connection proves a crash), `volatile` (storage is empty after a restart),
+    ///   successors' campaigns, `drift=10000ppm`), `settings tolerate_pauses=600ms` (instead of
+    ///   `timing`: configures the nodes like real members; alone, with the shipped defaults),
+    ///   `witness c`, `priority a 200`, `trust refused` (a refused connection proves a crash),
+    ///   `volatile` (storage is empty after a restart),
     ///   `stray c cluster=other heartbeat=100ms` (misconfigures c).
     /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
     ///   (its host goes silent), `wipe a` (crashes a and empties its disk), `lose a` (the same, but
@@ -128,7 +130,8 @@ impl Story {
     ///   (terms do not grow), `V5` (no node leads), `V6` (every node that can learn of the leader
     ///   has), `V7 within 1s` (a transfer ends), `V9 within 1s` (a leader whose disk fails
     ///   resigns), `V10` (memory is bounded), `V12 for 1s` (message loss rarely changes the
-    ///   leader), `D2 within 1s` (nodes with wiped disks have regained their vote).
+    ///   leader), `V15 within 3s` (the leader of the mark has a successor, in at most two terms),
+    ///   `D2 within 1s` (nodes with wiped disks have regained their vote).
     /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark` (starts `since mark`).
     /// - Output: `show all`, `show brief` (the default; omits routine events), `show nothing`,
     ///   `show nodes` (prints each node's role once).

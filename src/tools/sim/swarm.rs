@@ -15,6 +15,7 @@ mod mix;
 mod phases;
 
 use super::check::Counts;
+use super::environment::Environment;
 use super::story::command::{Command, Setting};
 use super::story::engine::Engine;
 use super::story::print;
@@ -165,6 +166,7 @@ pub(super) fn script(seed: u64, bias: Bias) -> (Setting, Vec<Command>, Option<Vi
 
 struct Swarm {
     setting: Setting,
+    environment: Option<Environment>,
     engine: Engine,
     chaos: Chaos,
     script: Vec<Command>,
@@ -183,11 +185,12 @@ impl Swarm {
 
     /// Creates a run with no process started, and returns it with its setup commands.
     fn new(seed: u64, bias: Bias, detail: Detail) -> (Swarm, Vec<Command>) {
-        let Mix { setting, setup, chaos } = mix::draw(seed, bias);
+        let environment = Environment::of(seed);
+        let Mix { setting, setup, chaos } = mix::draw(seed, bias, environment.as_ref());
         let Ok(engine) = Engine::new(&setting, detail) else {
             unreachable!("the names are valid");
         };
-        (Swarm { setting, engine, chaos, script: Vec::new() }, setup)
+        (Swarm { setting, environment, engine, chaos, script: Vec::new() }, setup)
     }
 
     /// Executes a command, and adds it to the script.

@@ -21,7 +21,8 @@ use super::{Verdict, jobs_default, parse_jobs};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// One seed, or a range of seeds that excludes END.
+    /// One seed, or a range of seeds that excludes END. Seeds from 10_000_000_000 run the default
+    /// settings at a distance, and those from 20_000_000_000 other settings.
     #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
     seeds: Range<u64>,
     /// How many threads to use [default: one per processor].

@@ -32,10 +32,7 @@ impl ElectorBuilder {
 
     async fn start_one(&mut self) -> Result<Elector, StartError> {
         self.apply_statefulset()?;
-        let mut configs = vec![self.config()?];
-        self.apply_timing(&mut configs)?;
-
-        let electors = self.run(configs).await?;
+        let electors = self.run(vec![self.timed_config()?]).await?;
         electors.into_iter().next().ok_or_else(|| StartError::Driver("it has no group".into()))
     }
 
@@ -221,6 +218,13 @@ impl ElectorBuilder {
             return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
         }
         Ok(advertised)
+    }
+
+    /// Builds the whole configuration of a member with one group.
+    pub(crate) fn timed_config(&self) -> Result<Config, StartError> {
+        let mut config = self.config()?;
+        self.apply_timing(std::slice::from_mut(&mut config))?;
+        Ok(config)
     }
 
     /// Builds the configuration of the group `self.group`. `apply_timing` sets its timing.

@@ -88,7 +88,7 @@ impl ElectorBuilder {
         self
     }
 
-    pub(super) fn elects_early(&self, timing: &Timing) -> bool {
+    pub(crate) fn elects_early(&self, timing: &Timing) -> bool {
         let has_tolerance = self.tolerance.is_some() || timing.is_from_tolerance();
         self.early_election || self.trust_connection_refused || !has_tolerance
     }

@@ -211,7 +211,7 @@ impl Adversary {
     fn heal_all(&mut self) {
         for a in 0..self.cluster.len() {
             for b in 0..self.cluster.len() {
-                *self.cluster.link(a, b) = self.link.clone();
+                self.restore_link(a, b);
             }
         }
     }

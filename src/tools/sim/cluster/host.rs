@@ -36,6 +36,9 @@ pub enum Death {
 pub(crate) struct Host {
     pub(crate) name: NodeId,
     pub(crate) config: Config,
+    /// Whether its node campaigns as soon as it has evidence of the leader's crash.
+    pub(crate) elects_early: bool,
+    pub(crate) is_witness: bool,
     pub(crate) clock: Clock,
     pub(crate) disk: Disk,
     pub(crate) user: User,

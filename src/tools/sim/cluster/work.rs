@@ -18,7 +18,8 @@ impl Cluster {
         let host = &mut self.hosts[index];
         let Some(process) = &host.process else { return };
         let local_now = host.clock.read(self.now);
-        let leadership = process.node.lease().map(|lease| (process.node.term(), lease));
+        let lease = process.node.lease().filter(|_| !host.is_witness);
+        let leadership = lease.map(|lease| (process.node.term(), lease));
         let start_id = process.start_id;
         match host.user.read_guard(local_now, leadership) {
             Some(Intent::Start(term, when)) => {
@@ -94,6 +95,11 @@ impl Cluster {
         } else {
             self.schedule.push(host.clock.when(work.until), SimEvent::WorkWatched(index, start_id));
         }
+    }
+
+    /// Whether work that was told to stop still runs on any host.
+    pub(crate) fn has_cancelled_work(&self) -> bool {
+        self.hosts.iter().any(|host| host.user.work.as_ref().is_some_and(|work| work.cancelled))
     }
 
     /// The latest end of the host's exclusive work, in true time; zero if none runs.

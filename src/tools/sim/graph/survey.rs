@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::{Case, Graph, HORIZON, Outcome};
 use crate::tools::sim::run_parallel;
+use crate::tools::sim::story::require::ELECTION_TERMS_MAX;
 
 /// Returns a scenario for each combination of a graph (the links that survive the partition), an
 /// old leader, and a set of followers that lack that leader's newest membership record.
@@ -165,6 +166,9 @@ impl Survey {
             }
             Outcome { growth, .. } if !connected && *growth > 0 => {
                 format!("terms grew by {growth} although no node is quorum-connected")
+            }
+            Outcome { growth, .. } if *growth > ELECTION_TERMS_MAX => {
+                format!("an election took {growth} terms")
             }
             _ => return,
         };

@@ -25,6 +25,7 @@ pub(super) fn without_node(
         .iter()
         .filter_map(|(node, p)| Some((removal.node(*node)?, *p)))
         .collect();
+    setting.witnesses = removal.nodes(&setting.witnesses).unwrap_or_default();
     let misconfigured = setting.misconfigured.iter().filter_map(|machine| {
         Some(Misconfigured { node: removal.node(machine.node)?, ..machine.clone() })
     });

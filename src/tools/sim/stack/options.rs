@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::tools::sim::environment::Environment;
 use crate::tools::sim::rng::Rng;
 
 /// The behavior of a user's work.
@@ -89,6 +90,7 @@ pub(super) struct Usage {
     pub(super) changes_fitness: bool,
     /// Follows views, events and health.
     pub(super) follows_streams: bool,
+    pub(super) is_witness: bool,
 }
 
 impl Usage {
@@ -108,6 +110,7 @@ impl Usage {
             sends_commands: rng.chance(if varied { 0.4 } else { 0.1 }),
             changes_fitness: varied && rng.chance(0.15),
             follows_streams: rng.chance(0.1),
+            is_witness: false,
         }
     }
 
@@ -117,6 +120,7 @@ impl Usage {
             None => " has no work".to_owned(),
         };
         let others = [
+            (self.is_witness, "is a witness"),
             (!self.again, "once"),
             (self.campaigns, "waits by `campaign`, too"),
             (self.campaigns && self.hands_over > 0.0, "hands over what it got"),
@@ -133,7 +137,7 @@ impl Usage {
 
     /// Whether this user never causes a leadership to end.
     fn is_quiet(&self) -> bool {
-        self.work.is_some_and(WorkKind::lasts)
+        (self.is_witness || self.work.is_some_and(WorkKind::lasts))
             && !self.campaigns
             && !self.sends_commands
             && !self.changes_fitness
@@ -181,8 +185,7 @@ pub(super) struct Options {
     pub(super) on_current_runtime: bool,
     /// An extra delay before the first fault, in which the leader shortens its heartbeat interval.
     pub(super) warm_up: Duration,
-    /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
-    /// without work is a witness there.
+    /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else.
     pub(super) work_timeout: Option<Duration>,
     /// The only faults are restarts, each with a timing of its own.
     pub(super) changes_timing: bool,
@@ -204,13 +207,25 @@ impl Options {
 
     /// Derives the options from the seed: mostly `mixed`, and sometimes only timing changes or
     /// broken work. Each named `Rng::stream` is independent, so one choice does not shift another.
-    pub(super) fn draw(seed: u64) -> Options {
-        if Rng::stream(seed, "changes timing").chance(0.05) {
+    pub(super) fn draw(seed: u64, environment: Option<&Environment>) -> Options {
+        if environment.is_none() && Rng::stream(seed, "changes timing").chance(0.05) {
             let steady = Options::steady(Duration::from_millis(1), Duration::ZERO);
             return Options { changes_timing: true, ..steady };
         }
-        let (options, mut rng) = (Options::mixed(seed), Rng::stream(seed, "broken work"));
-        if rng.chance(0.1) { options.with_broken_work(&mut rng) } else { options }
+
+        let options = Options::mixed(seed, environment.map(|it| it.members));
+        let mut rng = Rng::stream(seed, "broken work");
+        if rng.chance(0.1) {
+            return options.with_broken_work(&mut rng);
+        }
+        options.with_witnesses(environment.map_or(&[], |it| &it.witnesses))
+    }
+
+    pub(super) fn with_witnesses(mut self, witnesses: &[usize]) -> Options {
+        for witness in witnesses {
+            self.usage[*witness] = Usage::WITNESS;
+        }
+        self
     }
 
     /// Work fails, finishes or hangs: on all members alike, or on each in its own way.
@@ -220,7 +235,11 @@ impl Options {
         let witness = rng.chance(0.3).then(|| rng.index(self.members));
         let usage = |at| {
             let kind = everywhere.unwrap_or([Fails, Fails, Hangs, Returns, Watches][rng.index(5)]);
-            Usage { work: (witness != Some(at)).then_some(kind), ..Usage::SIMPLE }
+            if witness == Some(at) {
+                Usage::WITNESS
+            } else {
+                Usage { work: Some(kind), ..Usage::SIMPLE }
+            }
         };
         Options {
             members: self.members,
@@ -234,9 +253,9 @@ impl Options {
     }
 
     /// The options of most seeds: each fault is turned on independently.
-    fn mixed(seed: u64) -> Options {
+    fn mixed(seed: u64, members: Option<usize>) -> Options {
         let mut rng = Rng::stream(seed, "stack mix");
-        let members = [3, 3, 3, 5, 2][rng.index(5)];
+        let members = members.unwrap_or_else(|| [3, 3, 3, 5, 2][rng.index(5)]);
         let varied = rng.chance(0.6);
         let usage = (0..=members).map(|_| Usage::draw(&mut rng, varied)).collect();
         // A probability below `most` in a `share` of the seeds, and zero in the others.
@@ -277,7 +296,7 @@ impl Options {
     /// Options for a run with an operator on `hosts` hosts. Work runs indefinitely and every fault
     /// ends, so that the operator can wait for work to resume.
     pub(super) fn operated(seed: u64, members: usize, hosts: usize) -> Options {
-        let drawn = Options::draw(seed);
+        let drawn = Options::draw(seed, None);
         let mut rng = Rng::stream(seed, "operated work");
         let kinds = [WorkKind::Watches, WorkKind::Ignores, WorkKind::Children, WorkKind::Verifies];
         let usage = |_| Usage { work: Some(kinds[rng.index(kinds.len())]), ..Usage::SIMPLE };
@@ -401,5 +420,7 @@ impl Usage {
         sends_commands: false,
         changes_fitness: false,
         follows_streams: false,
+        is_witness: false,
     };
+    const WITNESS: Usage = Usage { work: None, is_witness: true, ..Usage::SIMPLE };
 }

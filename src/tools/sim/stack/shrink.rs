@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use super::options::Options;
 use super::simulation::{Plan, Simulation};
-use crate::raft::config::Timing;
 use crate::tools::sim::check::Violation;
 use crate::tools::sim::log::Detail;
 
@@ -45,7 +44,7 @@ fn shrink_plan(seed: u64, plan: Plan, runs: usize) -> Option<String> {
 }
 
 fn find_violation(seed: u64, plan: &Plan) -> Option<Violation> {
-    let mut simulation = Simulation::new(seed, plan.clone(), Timing::default(), Detail::Hash);
+    let mut simulation = Simulation::of(seed, plan.clone(), Detail::Hash);
     simulation.simulate();
     let violation = simulation.history.violation();
     simulation.end();
@@ -129,10 +128,12 @@ fn describe(seed: u64, plan: &Plan, violation: &Violation, before: usize, runs: 
         writeln!(text, "# Reduced to {} of {} faults in {runs} runs.\n", plan.faults.len(), before);
     let schedule = plan.schedule.iter().map(ToString::to_string);
     let faults = plan.faults.iter().map(ToString::to_string);
-    for line in plan.options.describe().into_iter().chain(schedule).chain(faults) {
+    let environment = plan.environment.iter().map(ToString::to_string);
+    for line in plan.options.describe().into_iter().chain(environment).chain(schedule).chain(faults)
+    {
         let _ = writeln!(text, "- {line}");
     }
-    let mut simulation = Simulation::new(seed, plan.clone(), Timing::default(), Detail::All);
+    let mut simulation = Simulation::of(seed, plan.clone(), Detail::All);
     simulation.simulate();
     let log = simulation.history.take_log();
     simulation.end();

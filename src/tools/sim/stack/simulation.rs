@@ -6,8 +6,10 @@
 
 mod broken_work;
 mod endure;
+mod failover;
 mod inject;
 mod operator;
+mod plan;
 mod restarts;
 
 use std::collections::BTreeSet;
@@ -15,15 +17,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use self::operator::Operator;
-use super::actions::Schedule;
+pub(super) use self::plan::Plan;
 use super::checker::{Checker, Snapshot};
 use super::disk::{Disk, DiskOptions};
 use super::executor::{DRIVER, Executor, Step, WRITER};
-use super::faults::{self, Fault, FaultKind};
 use super::history::History;
 use super::machine::{Machine, NetworkClock};
 use super::observers::{BlockingObserver, PanickingObserver};
-use super::options::Options;
 use super::transport::{RecordingTransport, Traffic};
 use super::user::Process;
 use crate::host::clock::Clock as Handle;
@@ -36,56 +36,11 @@ use crate::raft::types::{GroupId, NodeId, Time};
 use crate::tools::sim::clock::Clock;
 use crate::tools::sim::log::Detail;
 use crate::tools::sim::rng::Rng;
+use crate::tools::sim::story::command::all_edges;
 use crate::tools::sim::story::require::WRITE_MAX;
 
 /// The limit on polls in a run, which turns an endless loop into a failure.
 const POLLS_MAX: u64 = 3_000_000;
-
-/// The inputs of a run besides its seed.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct Plan {
-    pub(super) options: Options,
-    pub(super) faults: Vec<Fault>,
-    /// The length of the phase with faults.
-    pub(super) length: Duration,
-    /// The operator's actions, or `None` in a run without an operator.
-    pub(super) schedule: Option<Schedule>,
-}
-
-impl Plan {
-    pub(super) fn draw(seed: u64) -> Plan {
-        let options = Options::draw(seed);
-        let (faults, length) = faults::draw(seed, &options, &Timing::default());
-        Plan { options, faults, length, schedule: None }
-    }
-
-    /// A plan with an operator. No fault wipes a disk, or sends forged or replayed requests.
-    pub(super) fn operated(seed: u64) -> Plan {
-        let (schedule, members) = Schedule::draw(seed);
-        let hosts = Operator::names(&schedule, members).len();
-        let options = Options::operated(seed, members, hosts);
-        // Generate faults for all hosts. Each is mapped to a current member when it is due.
-        let everybody = Options { members: hosts, ..options.clone() };
-        let (mut faults, length) = faults::draw(seed, &everybody, &Timing::default());
-        faults
-            .retain(|fault| !matches!(fault.kind, FaultKind::LosesDisk | FaultKind::Flood { .. }));
-        Plan { options, faults, length, schedule: Some(schedule) }
-    }
-
-    fn names(&self) -> Vec<NodeId> {
-        let Options { members, spare, .. } = self.options;
-        if let Some(schedule) = &self.schedule {
-            return Operator::names(schedule, members);
-        }
-        let names = ["a", "b", "c", "d", "e"].into_iter().take(members).chain(spare.then_some("x"));
-        names.filter_map(|name| NodeId::new(name).ok()).collect()
-    }
-
-    /// A plan without faults, with this longest message delay and with slow observers.
-    pub(super) fn steady(delay: Duration, observer_takes: Duration) -> Plan {
-        Plan { options: Options::steady(delay, observer_takes), ..Plan::default() }
-    }
-}
 
 pub(super) struct Simulation {
     pub(super) executor: Executor,
@@ -118,6 +73,12 @@ pub(super) struct Simulation {
 }
 
 impl Simulation {
+    /// A simulation with the timing of the plan.
+    pub(super) fn of(seed: u64, plan: Plan, detail: Detail) -> Simulation {
+        let timing = plan.timing();
+        Simulation::new(seed, plan, timing, detail)
+    }
+
     pub(super) fn new(seed: u64, plan: Plan, timing: Timing, detail: Detail) -> Simulation {
         let options = &plan.options;
         let executor = Executor::new(seed);
@@ -130,6 +91,7 @@ impl Simulation {
 
         let names = plan.names();
         let count = names.len();
+        place_apart(&network, &names, &plan);
         let operator =
             plan.schedule.as_ref().map(|schedule| Operator::new(schedule, options.members, &names));
 
@@ -167,6 +129,8 @@ impl Simulation {
             history: History::new(&executor, count, detail),
             starts: 0,
             seed,
+            // A lease of more heartbeats has more messages, and so does a larger cluster.
+            polls_max: if plan.environment.is_some() { POLLS_MAX * 10 } else { POLLS_MAX },
             timing,
             network,
             traffic: Arc::default(),
@@ -181,7 +145,6 @@ impl Simulation {
             cuts: Vec::new(),
             checker: Checker::new(count),
             faults_over: false,
-            polls_max: POLLS_MAX,
             fastest_heartbeat: None,
             executor,
             plan,
@@ -223,6 +186,7 @@ impl Simulation {
         self.check_good_work_runs();
         if self.history.violation().is_none() {
             self.checker.check_settled(&self.snapshot());
+            self.check_failover();
             self.shut_down_all();
         }
     }
@@ -309,10 +273,9 @@ impl Simulation {
             .without_telemetry()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
-        // Only a builder without a timing adapts its heartbeat.
-        let timing = self.timing_of_start(&mut rng("timing"));
-        let builder = if timing == Timing::default() { builder } else { builder.timing(timing) };
-        let builder = self.with_work_timeout(self.with_members(builder, at), at);
+        let builder = self.with_timing(builder, &mut rng("timing"));
+        let builder = self.with_work_timeout(self.with_members(builder, at));
+        let builder = if options.usage[at].is_witness { builder.witness() } else { builder };
         let builder =
             if options.on_current_runtime { builder.on_current_runtime() } else { builder };
         let builder = match self.fastest_heartbeat {
@@ -325,6 +288,16 @@ impl Simulation {
             .spawn(machine.user, Box::pin(process.clone().start(builder, options.poll_time)));
         self.history.note(&self.names[at], "starts");
         self.processes[at] = Some(process);
+    }
+
+    fn with_timing(&self, builder: ElectorBuilder, rng: &mut Rng) -> ElectorBuilder {
+        if let Some(environment) = &self.plan.environment {
+            return environment.settings.apply_to_builder(builder);
+        }
+
+        // Only a builder without a timing adapts its heartbeat.
+        let timing = self.timing_of_start(rng);
+        if timing == Timing::default() { builder } else { builder.timing(timing) }
     }
 
     /// Configures the members, and the automatic admission of the spare (initial non-member) node.
@@ -411,6 +384,7 @@ impl Simulation {
         self.cuts.clear();
         self.network.heal_all();
         self.network.shape_all(|link| (link.loss, link.duplication) = (0.0, 0.0));
+        place_apart(&self.network, &self.names, &self.plan);
         self.plan.options.loss = 0.0;
         self.blocks.store(false, Ordering::Relaxed);
         for at in 0..self.names.len() {
@@ -501,7 +475,9 @@ impl Simulation {
         loop {
             match self.executor.step() {
                 Step::Polled if self.executor.polls() > self.polls_max => {
-                    return self.history.report("V10", format!("livelock: {POLLS_MAX} polls"));
+                    return self
+                        .history
+                        .report("V10", format!("livelock: {} polls", self.polls_max));
                 }
                 Step::Polled => {}
                 Step::Idle(next) => {
@@ -548,6 +524,15 @@ impl Simulation {
         for at in 0..self.names.len() {
             self.kill(at);
         }
+    }
+}
+
+/// Gives each link the delay of the plan's environment, if it has one.
+fn place_apart(network: &MemoryNetwork, names: &[NodeId], plan: &Plan) {
+    let Some(environment) = &plan.environment else { return };
+    for (from, to) in all_edges(names.len()) {
+        let (shortest, longest) = environment.distances.delay(from, to);
+        network.shape(&names[from], &names[to], |link| link.delay = shortest..longest);
     }
 }
 

@@ -10,6 +10,7 @@ use crate::raft::record::RecordId;
 use crate::raft::types::{NodeId, Term, Time};
 use crate::tools::sim::Death;
 use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
+use crate::tools::sim::member::MemberSettings;
 
 /// The configuration of the cluster, which precedes a story's commands.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -19,6 +20,9 @@ pub(crate) struct Setting {
     pub(crate) founders: Option<usize>,
     pub(crate) seed: u64,
     pub(crate) timing: Timing,
+    /// The settings of real members, from which `timing` was derived.
+    pub(crate) settings: Option<MemberSettings>,
+    pub(crate) witnesses: Vec<usize>,
     /// Pairs of a host's index and its election priority.
     pub(crate) priorities: Vec<(usize, u8)>,
     /// Whether a refused connection proves that the peer has crashed.
@@ -156,6 +160,8 @@ pub(crate) enum Require {
     MemoryBounded,
     /// V12: the leader changes at most once per 1,000 election timeouts of this time.
     FewChanges(Duration),
+    /// V15: the leader of the mark has an exclusive successor within this time and two terms.
+    FailedOver(Duration),
     /// D2: every voter's disk is admitted within this time.
     DisksAdmitted(Duration),
 }

@@ -54,11 +54,17 @@ impl Engine {
             &setting.timing,
             detail,
         )?;
+        if let Some(settings) = &setting.settings {
+            cluster.configure(settings);
+        }
+        for witness in &setting.witnesses {
+            cluster.hosts[*witness].is_witness = true;
+        }
         for (node, priority) in &setting.priorities {
             cluster.config(*node).priority = *priority;
         }
         for host in 0..cluster.len() {
-            cluster.config(host).trust_connection_refused = setting.trust_refused;
+            cluster.config(host).trust_connection_refused |= setting.trust_refused;
             cluster.config(host).volatile = setting.volatile;
         }
         for overrides in &setting.misconfigured {

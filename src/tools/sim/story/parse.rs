@@ -47,11 +47,13 @@ const RUN_UNTIL_LIMIT: Duration = Duration::from_secs(10);
 /// The default duration of a message and of a write.
 const DEFAULT_DELAY: Duration = Duration::from_millis(1);
 
-const SETTINGS: [&str; 8] =
-    ["nodes", "founders", "seed", "timing", "priority", "trust", "volatile", "stray"];
+const SETTINGS: [&str; 10] = [
+    "nodes", "founders", "seed", "timing", "settings", "witness", "priority", "trust", "volatile",
+    "stray",
+];
 
-const COMMANDS: &str = "a command (nodes, founders, seed, timing, priority, trust, volatile, stray, start, restart, crash, vanish, \
-    wipe, lose, restore, pause, shutdown, retime, pace, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
+const COMMANDS: &str = "a command (nodes, founders, seed, timing, settings, witness, priority, trust, volatile, stray, start, \
+    restart, crash, vanish, wipe, lose, restore, pause, shutdown, retime, pace, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
     clock, boot, campaign, resign, transfer, add, remove, proclaim, ask, work, idle, version, faults, calm, inject, run, mark, show, \
     expect, require)";
 
@@ -117,7 +119,20 @@ impl Parser {
         } else if tokens.take("seed") {
             self.setting.seed = tokens.number("a number")?;
         } else if tokens.take("timing") {
+            if self.setting.settings.is_some() {
+                return Err(tokens.reject_last("no `timing`, since `settings` determine it"));
+            }
             self.setting.timing = timing(tokens, Timing::default())?;
+        } else if tokens.take("settings") {
+            if self.setting.settings.is_some() || self.setting.timing != Timing::default() {
+                return Err(tokens.reject_last("only one line of `settings` or `timing`"));
+            }
+            let settings = options::settings(tokens)?;
+            self.setting.timing = settings.timing().clone();
+            self.setting.settings = Some(settings);
+        } else if tokens.take("witness") {
+            let witnesses = self.nodes(tokens)?;
+            self.setting.witnesses.extend(witnesses);
         } else if tokens.take("priority") {
             let node = self.node(tokens)?;
             let priority = tokens.number("a priority, 0 to 255")?;

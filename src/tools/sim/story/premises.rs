@@ -59,10 +59,37 @@ impl Engine {
         needed.iter().all(|at| self.cluster.node(*at).is_some() && reaches_all(*at))
     }
 
+    /// V15: whether `leader` is down, and all other voters run, reach each other and are a quorum.
+    pub(super) fn can_replace(&mut self, leader: usize) -> bool {
+        let hosts = 0..self.cluster.len();
+        let others: Vec<usize> = hosts.filter(|at| *at != leader && self.is_needed(*at)).collect();
+        let open = |a, b| self.cluster.is_open(a, b);
+        let is_connected = |a: &usize| {
+            self.cluster.node(*a).is_some() && others.iter().all(|b| a == b || open(*a, *b))
+        };
+
+        let is_configured_alike =
+            |at: &usize| self.cluster.hosts[*at].config.timing == self.cluster.timing;
+
+        self.cluster.node(leader).is_none()
+            && others.iter().all(is_connected)
+            && others.iter().chain([&leader]).all(is_configured_alike)
+            && self.quorum_connected(&open).is_some()
+            && self.is_calm()
+    }
+
     /// Whether the host is a bootstrap member, or a voter in any record.
     pub(super) fn is_needed(&self, at: usize) -> bool {
         at < self.founders
             || self.memberships().iter().any(|voters| voters.contains(self.cluster.name(at)))
+    }
+
+    /// Whether a node that is no witness can be elected. Otherwise a witness leads, and keeps
+    /// trying to hand over (E12).
+    pub(super) fn can_elect_worker(&self) -> bool {
+        let open = |a, b| self.cluster.is_open(a, b);
+        let mut workers = (0..self.cluster.len()).filter(|at| !self.cluster.hosts[*at].is_witness);
+        workers.any(|at| self.is_quorum_connected(at, &open))
     }
 
     /// A node with two-way links to a majority of nodes that may vote, itself included, whichever

@@ -30,8 +30,16 @@ fn setting(setting: &Setting) -> Vec<String> {
         lines.push(format!("founders {}", setting.nodes[..setting.founders()].join(" ")));
     }
     lines.push(format!("seed {}", setting.seed));
-    lines.push(format!("timing {}", timing(&setting.timing)));
+    lines.push(match &setting.settings {
+        Some(settings) => {
+            let pairs = settings.given.iter().map(|(key, value)| format!(" {key}={value}"));
+            format!("settings{}", pairs.collect::<String>())
+        }
+        None => format!("timing {}", timing(&setting.timing)),
+    });
+
     let names = setting.names();
+    lines.extend(setting.witnesses.iter().map(|at| format!("witness {}", names[*at])));
     lines.extend(
         setting
             .priorities
@@ -295,6 +303,7 @@ fn require(require: Require) -> String {
         Require::Resigned(limit) => format!("require V9 within {}", duration(limit)),
         Require::MemoryBounded => "require V10".to_owned(),
         Require::FewChanges(length) => format!("require V12 for {}", duration(length)),
+        Require::FailedOver(limit) => format!("require V15 within {}", duration(limit)),
         Require::DisksAdmitted(limit) => format!("require D2 within {}", duration(limit)),
     }
 }

@@ -4,10 +4,12 @@
 //!
 //! The premises are in `premises.rs`. `settled` means that a leader was found and not disturbed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::command::Require;
 use super::engine::Engine;
+use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::record::Record;
 use crate::raft::types::{NodeId, Term};
@@ -20,6 +22,11 @@ const STATE_SIZE_MAX: usize = 256 * 1024;
 /// V1: the slowest write that the rule covers, and how many such writes may delay an election.
 pub(crate) const WRITE_MAX: Duration = Duration::from_secs(8);
 const WRITES_PER_ELECTION: u32 = 5;
+
+/// V15: the terms of a failover. The first may split.
+pub(crate) const FAILOVER_TERMS_MAX: u64 = 2;
+/// V1: the terms of any election on a stable network. Candidates from before may take more.
+pub(crate) const ELECTION_TERMS_MAX: u64 = 4;
 
 impl Engine {
     pub(super) fn require(&mut self, require: Require) {
@@ -34,6 +41,7 @@ impl Engine {
             Require::Resigned(limit) => self.require_resignation(limit),
             Require::MemoryBounded => self.require_bounded_memory(),
             Require::FewChanges(length) => self.require_few_changes(length),
+            Require::FailedOver(limit) => self.require_failover(limit),
             Require::DisksAdmitted(limit) => self.require_admitted(limit),
         }
     }
@@ -64,8 +72,7 @@ impl Engine {
 
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
         let start = self.cluster.now();
-        let has_leader = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
-        let found = self.cluster.run_until(longest, has_leader);
+        let (found, terms) = self.await_leader(longest);
         let took = self.cluster.now().since(start);
         self.cluster.run_for(limit.saturating_sub(took));
         if !applies || self.has_violation() {
@@ -76,10 +83,13 @@ impl Engine {
             self.settled = false;
             return;
         }
-        self.settled = found && write.is_zero();
+        self.settled = found && write.is_zero() && self.can_elect_worker();
         if !found {
             let text = format!("no exclusive leader within {longest:?}: {}", self.roles());
             return self.report(property, text);
+        }
+        if terms > ELECTION_TERMS_MAX && self.can_elect_worker() {
+            return self.report(property, format!("an election took {terms} terms"));
         }
         if !self.settled {
             return;
@@ -90,6 +100,39 @@ impl Engine {
             self.figures.healed = self.figures.healed.or(recovery_time);
         } else {
             self.figures.settled = self.figures.settled.or(recovery_time);
+        }
+    }
+
+    /// Runs until a leader is exclusive, for at most `limit`. Returns whether one is, and the number
+    /// of terms that have had a candidate meanwhile.
+    fn await_leader(&mut self, limit: Duration) -> (bool, u64) {
+        let mut terms = BTreeSet::new();
+        let found = self.cluster.run_until(limit, |cluster| {
+            let nodes = (0..cluster.len()).filter_map(|at| cluster.node(at));
+            terms.extend(nodes.filter(|node| node.role() == Role::Candidate).map(Node::term));
+            (0..cluster.len()).any(|at| cluster.is_exclusive(at))
+        });
+        (found, terms.len() as u64)
+    }
+
+    /// V15: the leader of the mark is gone, and a successor is exclusive within `limit`.
+    fn require_failover(&mut self, limit: Duration) {
+        let lost = self.marked.as_ref().and_then(|marked| marked.first().copied());
+        let Some((leader, _)) = lost.filter(|(at, _)| self.can_replace(*at)) else {
+            return self.cluster.run_for(limit);
+        };
+
+        let (found, terms) = self.await_leader(limit);
+        if self.has_violation() {
+            return;
+        }
+
+        let leader = self.cluster.name(leader);
+        if !found {
+            let text = format!("{leader} has no successor within {limit:?}: {}", self.roles());
+            self.report("V15", text);
+        } else if terms > FAILOVER_TERMS_MAX {
+            self.report("V15", format!("the failover from {leader} took {terms} terms"));
         }
     }
 
@@ -230,6 +273,10 @@ impl Engine {
             );
             return self.report("V7", text);
         }
+        let terms = self.highest_term().0 - term.0;
+        if applies && terms > 1 && !self.has_violation() {
+            return self.report("V7", format!("a transfer in {term} took {terms} terms"));
+        }
         self.settled = applies && self.cluster.leaders().len() == 1;
     }
 
@@ -312,6 +359,10 @@ impl Engine {
             let text = format!("the disk of {} is still not admitted", self.cluster.name(at));
             self.report("D2", text);
         }
+    }
+
+    fn highest_term(&self) -> Term {
+        self.terms().into_iter().flatten().max().unwrap_or_default()
     }
 
     fn terms(&self) -> Vec<Option<Term>> {

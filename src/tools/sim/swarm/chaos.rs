@@ -230,6 +230,9 @@ impl Swarm {
                 vec![Command::Input(at, input)]
             }
             Add | Remove => self.change_members(action),
+            // After a long pause the forged record may have the id of a real one. The request is
+            // then a member's lie, which no node can detect.
+            Forge if self.environment.is_some() && self.engine.cluster.is_paused(at) => Vec::new(),
             Forge => self.forge_request(at),
         }
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::Bias;
 use crate::member::elector::StartWhen;
 use crate::raft::types::{Time, nanos};
-use crate::tools::sim::cluster::options::UserOptions;
+use crate::tools::sim::cluster::options::{LinkOptions, UserOptions};
+use crate::tools::sim::environment::Distances;
 use crate::tools::sim::rng::Rng;
-use crate::tools::sim::story::command::{Edge, micros};
+use crate::tools::sim::story::command::{Command, Edge, LinkChange, all_edges, micros};
 
 /// A random application, whose work may start late, outlast its cancellation, finish or never run.
 pub(super) fn user(election_timeout: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
@@ -42,4 +43,22 @@ pub(super) fn reading(rng: &mut Rng) -> Time {
 
 pub(super) fn edges_of(at: usize, hosts: usize) -> Vec<Edge> {
     (0..hosts).filter(|other| *other != at).flat_map(|other| [(at, other), (other, at)]).collect()
+}
+
+/// The commands that give every link its delay from `distances`, and the other options of `link`.
+pub(super) fn distant_links(
+    distances: &Distances,
+    hosts: usize,
+    link: &LinkOptions,
+) -> Vec<Command> {
+    let command = |edges: Vec<Edge>| {
+        let delay = distances.delay(edges[0].0, edges[0].1);
+        Command::Links(edges, LinkChange::Options(LinkOptions { delay, ..link.clone() }))
+    };
+    if distances.is_equal() {
+        return vec![command(all_edges(hosts))];
+    }
+
+    let pairs = all_edges(hosts).into_iter().filter(|(a, b)| a < b);
+    pairs.map(|(a, b)| command(vec![(a, b), (b, a)])).collect()
 }

@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use super::Bias;
 use super::chaos::{ACTIONS, Action, Chaos};
-use super::draw::{rate, reading, user};
+use super::draw::{distant_links, rate, reading, user};
 use crate::raft::config::Timing;
 use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
+use crate::tools::sim::environment::Environment;
 use crate::tools::sim::rng::Rng;
 use crate::tools::sim::story::command::{
     Command, DiskChange, LinkChange, Misconfigured, Setting, all_edges, micros,
 };
 
-const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
+const NAMES: [&str; 9] = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
 /// Hosts that are not bootstrap members.
 const SPARES: [&str; 2] = ["x", "y"];
 
@@ -27,9 +28,13 @@ pub(super) struct Mix {
     pub(super) chaos: Chaos,
 }
 
-pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
+pub(super) fn draw(seed: u64, bias: Bias, environment: Option<&Environment>) -> Mix {
     let mut rng = Rng::stream(seed, "mix");
-    let setting = setting(seed, bias, &mut rng);
+    let base = match environment {
+        Some(environment) => setting_of(environment),
+        None => fast_setting(&mut rng),
+    };
+    let setting = complete_setting(Setting { seed, ..base }, bias, &mut rng);
     let election_timeout = setting.timing.election_timeout_min;
     let nodes = setting.founders();
     let disk = disk(election_timeout, bias, &mut rng);
@@ -45,14 +50,15 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     let interval = election_timeout.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
     let length = election_timeout * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
 
-    let mut setup = vec![
-        Command::Links(
-            all_edges(setting.names().len()),
-            LinkChange::Options(link(election_timeout, &mut rng)),
-        ),
+    let (hosts, link) = (setting.names().len(), link(election_timeout, &mut rng));
+    let mut setup = match environment {
+        Some(environment) => distant_links(&environment.distances, hosts, &link),
+        None => vec![Command::Links(all_edges(hosts), LinkChange::Options(link))],
+    };
+    setup.extend([
         Command::Disk((0..setting.names().len()).collect(), DiskChange::Options(disk.clone())),
         Command::Faults(faults(election_timeout, bias, &mut rng)),
-    ];
+    ]);
     setup.extend(
         (0..nodes).map(|at| Command::Work(vec![at], user(election_timeout, bias, &mut rng))),
     );
@@ -68,7 +74,19 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     Mix { setting, setup, chaos }
 }
 
-fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
+/// The members and settings of a cluster as users run it.
+fn setting_of(environment: &Environment) -> Setting {
+    Setting {
+        nodes: names(environment.members),
+        timing: environment.timing().clone(),
+        settings: Some(environment.settings.clone()),
+        witnesses: environment.witnesses.clone(),
+        ..Setting::new()
+    }
+}
+
+/// Random members, and a random timing without a pause tolerance.
+fn fast_setting(rng: &mut Rng) -> Setting {
     let mut timing = Timing::of(Duration::from_millis([50, 50, 50, 10, 200][rng.index(5)]));
     if rng.chance(0.4) {
         timing.promise_max = micros(timing.promise.mul_f64(1.0 + 2.0 * rng.fraction()));
@@ -77,14 +95,28 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
         timing.drift_ppm = [1_000, 50_000][rng.index(2)];
     }
 
-    let nodes = NAMES[..[3, 3, 3, 5, 5, 2, 4, 7, 6][rng.index(9)]]
-        .iter()
-        .map(ToString::to_string)
-        .collect();
-    let mut setting = Setting { nodes, seed, timing, ..Setting::new() };
+    let nodes = names([3, 3, 3, 5, 5, 2, 4, 7, 6][rng.index(9)]);
+    Setting { nodes, timing, ..Setting::new() }
+}
+
+fn names(count: usize) -> Vec<String> {
+    NAMES[..count].iter().map(ToString::to_string).collect()
+}
+
+/// Adds priorities, the trust in refused connections, the kind of storage, and spare hosts.
+fn complete_setting(mut setting: Setting, bias: Bias, rng: &mut Rng) -> Setting {
     setting.priorities =
         (0..setting.nodes.len()).map(|at| (at, 50 + (rng.below(100) & 0x7f) as u8)).collect();
-    setting.trust_refused = rng.chance(0.15);
+    match &setting.settings {
+        Some(settings) => {
+            setting.trust_refused = settings.trusts_refused();
+            // Most users set no priority.
+            if rng.chance(0.6) {
+                setting.priorities.clear();
+            }
+        }
+        None => setting.trust_refused = rng.chance(0.15),
+    }
     setting.volatile = bias == Bias::Volatile;
 
     // A third of the spares are misconfigured, with another cluster name or a slower timing.
@@ -100,7 +132,7 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
             1 => {
                 // Keep the drift bound: a misconfiguration does not change the clocks.
                 let drift_ppm = setting.timing.drift_ppm;
-                let slower = Timing::of(setting.timing.heartbeat * 2);
+                let slower = Timing::of(micros(setting.timing.election_timeout_min * 2 / 3));
                 machine.timing = Some(Timing { drift_ppm, ..slower });
             }
             _ => continue,

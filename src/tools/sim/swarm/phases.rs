@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::draw::edges_of;
+use super::draw::{distant_links, edges_of};
 use super::{Swarm, Violated};
 use crate::raft::message::RequestBody;
 use crate::raft::node::Input;
@@ -26,20 +26,21 @@ impl Swarm {
     pub(super) fn run_phases(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         self.start_founders(setup)?;
         self.run_chaos()?;
-        self.execute(Command::Calm)?;
+        self.calm()?;
         self.hold_partition()?;
         if self.chaos.rng.chance(0.3) {
             self.isolate_all()?;
         }
         self.heal()?;
         self.disturb_lightly()?;
+        self.time_failovers()?;
         self.fail_over_on_slow_disks()
     }
 
     pub(super) fn chaos_and_heal(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         self.start_founders(setup)?;
         self.run_chaos()?;
-        self.execute(Command::Calm)?;
+        self.calm()?;
         self.heal()
     }
 
@@ -48,6 +49,22 @@ impl Swarm {
             self.execute(command)?;
         }
         self.execute(Command::Start((0..self.engine.founders).collect()))
+    }
+
+    /// Ends the faults. The distances between the members remain.
+    fn calm(&mut self) -> Result<(), Violated> {
+        self.execute(Command::Calm)?;
+        let Some(environment) = &self.environment else { return Ok(()) };
+
+        let hosts = self.engine.cluster.len();
+        let links = distant_links(&environment.distances, hosts, &LinkOptions::default());
+        links.into_iter().try_for_each(|command| self.execute(command))?;
+
+        // Work that is slow to stop holds the leadership, which is no part of an election's time.
+        while self.engine.cluster.has_cancelled_work() {
+            self.run_for(self.engine.election_timeout)?;
+        }
+        Ok(())
     }
 
     /// Applies a fixed partition in which a node reaches a quorum: a leader must emerge and stay.
@@ -68,6 +85,10 @@ impl Swarm {
                 }
                 break;
             }
+        }
+        // The other seeds may have a restart quarantine of several election timeouts.
+        if self.environment.is_some() {
+            self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 4)))?;
         }
         self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;
         self.execute(Command::Require(Require::LeaderKnown))?;
@@ -143,7 +164,8 @@ impl Swarm {
                     self.execute(Command::Start(vec![other]))?;
                     self.require_same_leader(4)?;
                 }
-                4 => self.hand_over(leader, other)?,
+                // A witness would hand the leadership back.
+                4 if !self.setting.witnesses.contains(&other) => self.hand_over(leader, other)?,
                 5 => self.fail_disk(leader)?,
                 // The first host that is not a bootstrap member starts.
                 6 if nodes < self.engine.cluster.len() => {
@@ -186,6 +208,30 @@ impl Swarm {
         self.execute(Command::Start(vec![other]))?;
         self.require_same_leader(8)?;
         self.execute(Command::Require(Require::DisksAdmitted(self.engine.election_timeout * 12)))
+    }
+
+    /// V15: with fast disks, the leader dies twice, and each time returns once it is replaced.
+    fn time_failovers(&mut self) -> Result<(), Violated> {
+        let Some(environment) = &self.environment else { return Ok(()) };
+        let mut rng = Rng::stream(self.setting.seed, "failovers");
+        let election_timeout = self.engine.election_timeout;
+        let write = Duration::from_millis(1);
+        let limit = environment.failover_max(write);
+
+        let hosts = (0..self.engine.cluster.len()).collect();
+        self.execute(Command::Disk(hosts, DiskChange::Write(write)))?;
+        for _ in 0..2 {
+            self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 3)))?;
+            self.run_for(micros(rng.between((Duration::ZERO, self.setting.timing.heartbeat))))?;
+            let Some((leader, _)) = self.engine.cluster.leaders().first().copied() else { break };
+
+            self.execute(Command::Mark)?;
+            let death = if rng.chance(0.5) { Death::Killed } else { Death::Vanished };
+            self.execute(Command::Kill(vec![leader], death))?;
+            self.execute(Command::Require(Require::FailedOver(limit)))?;
+            self.execute(Command::Start(vec![leader]))?;
+        }
+        self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 4)))
     }
 
     /// V1: the leader dies while some disks are slow, and perhaps while they write a record.
@@ -257,7 +303,7 @@ impl Swarm {
         self.execute(Command::Disk(vec![leader], DiskChange::Options(full)))?;
         self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"full"))))?;
         self.execute(Command::Require(Require::Resigned(election_timeout / 5)))?;
-        self.execute(Command::Calm)?;
+        self.calm()?;
         self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 10)))
     }
 
@@ -266,7 +312,7 @@ impl Swarm {
         let election_timeout = self.engine.election_timeout;
         let boots =
             setup.into_iter().filter(|command| matches!(command, Command::Boot(..))).collect();
-        self.execute(Command::Calm)?;
+        self.calm()?;
         self.start_founders(boots)?;
         self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;
         let delay = election_timeout.mul_f64(0.03);
@@ -275,10 +321,12 @@ impl Swarm {
             delay: (micros(delay / 5), micros(delay)),
             ..LinkOptions::steady(delay)
         };
-        self.execute(Command::Links(
-            all_edges(self.engine.cluster.len()),
-            LinkChange::Options(lossy),
-        ))?;
+        let hosts = self.engine.cluster.len();
+        let links = match &self.environment {
+            Some(environment) => distant_links(&environment.distances, hosts, &lossy),
+            None => vec![Command::Links(all_edges(hosts), LinkChange::Options(lossy))],
+        };
+        links.into_iter().try_for_each(|command| self.execute(command))?;
         self.execute(Command::Require(Require::FewChanges(election_timeout * 1000)))
     }
 }

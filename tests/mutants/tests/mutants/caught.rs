@@ -4,6 +4,7 @@
 //! `table.md` is printed from this: `HUSTINGS_REWRITE=1 cargo test -p hustings-mutants --test mutants
 //! the_table`.
 
+use std::ops::Range;
 use std::process::{Command, Stdio};
 
 use hustings::config::Timing;
@@ -22,15 +23,17 @@ struct Notice {
 enum Net {
     /// Simulations of the state machine alone, with this bias and up to this many seeds.
     Swarm(Bias, u64),
+    /// The same with the shipped defaults, between distant members.
+    Shipped(u64),
     /// Simulations of complete electors, with up to this many seeds.
     Stack(u64),
     Test(&'static str),
 }
 
 /// Simulates nodes with the fault on. Returns the first failing seed and the violated property.
-fn caught(mutant: Mutant, bias: Bias, seeds: u64) -> Option<(u64, &'static str)> {
+fn caught(mutant: Mutant, bias: Bias, mut seeds: Range<u64>) -> Option<(u64, &'static str)> {
     switch(&[mutant]);
-    let caught = (0..seeds).find_map(|seed| {
+    let caught = seeds.find_map(|seed| {
         let report = swarm::run(seed, bias, Detail::Hash);
         report.violation.map(|violation| (seed, violation.property))
     });
@@ -60,7 +63,7 @@ macro_rules! seeds {
         $(
             #[test]
             fn $name() {
-                let found = caught(Mutant::$mutant, Bias::$bias, $seeds);
+                let found = caught(Mutant::$mutant, Bias::$bias, 0..$seeds);
                 let Some((seed, property)) = found else { panic!("not caught by {} seeds", $seeds) };
                 assert!([$($property),+].contains(&property), "seed {seed} caught it as {property}");
             }
@@ -69,6 +72,31 @@ macro_rules! seeds {
         const BY_SEEDS: &[Notice] = &[$(Notice {
             mutant: Mutant::$mutant,
             net: Net::Swarm(Bias::$bias, $seeds),
+            properties: &[$($property),+],
+        },)*];
+    };
+}
+
+/// The first seed that runs the shipped defaults.
+const SHIPPED: u64 = 10_000_000_000;
+
+macro_rules! shipped {
+    ($($name:ident: $mutant:ident, $seeds:literal, [$($property:literal),+];)*) => {
+        mod by_shipped_defaults {
+            use super::*;
+            $(
+                #[test]
+                fn $name() {
+                    let found = caught(Mutant::$mutant, Bias::None, SHIPPED..SHIPPED + $seeds);
+                    let Some((seed, property)) = found else { panic!("not caught by {} seeds", $seeds) };
+                    assert!([$($property),+].contains(&property), "seed {seed} caught it as {property}");
+                }
+            )*
+        }
+
+        const BY_SHIPPED: &[Notice] = &[$(Notice {
+            mutant: Mutant::$mutant,
+            net: Net::Shipped($seeds),
             properties: &[$($property),+],
         },)*];
     };
@@ -195,6 +223,11 @@ seeds! {
 }
 
 // Faults of the driver, the elector and the transport. The rows are as above, without a bias.
+shipped! {
+    a_split_vote_without_an_order: SplitVoteUnordered, 200, ["V1", "V15"];
+    a_distance_that_is_ignored: DistanceIgnored, 24, ["V1", "V6", "V15"];
+}
+
 stack! {
     a_loss_that_is_not_told: LossNotTold, 300, ["F2", "bounded"];
     work_that_never_expires: WorkNeverExpires, 300, ["E1", "E11"];
@@ -304,7 +337,7 @@ fn every_fault_has_a_test() {
 }
 
 fn notices() -> impl Iterator<Item = &'static Notice> {
-    BY_SEEDS.iter().chain(BY_STACK).chain(BY_TESTS)
+    BY_SEEDS.iter().chain(BY_SHIPPED).chain(BY_STACK).chain(BY_TESTS)
 }
 
 #[test]
@@ -322,6 +355,7 @@ fn the_table_lists_the_test_of_each_fault() {
             Net::Swarm(bias, seeds) => {
                 format!("swarm with {}, {seeds} seeds: ", format!("{bias:?}").to_lowercase())
             }
+            Net::Shipped(seeds) => format!("swarm with the shipped defaults, {seeds} seeds: "),
             Net::Stack(seeds) => format!("stack, {seeds} seeds: "),
             Net::Test(test) => format!("`{test}`"),
         };

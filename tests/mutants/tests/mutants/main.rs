@@ -35,6 +35,7 @@ const DOSES: u64 = 16;
 
 #[path = "../../../sim"]
 mod long {
+    mod distance;
     mod graph;
     mod idle;
     mod seeds;

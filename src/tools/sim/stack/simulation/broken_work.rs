@@ -7,12 +7,10 @@ use crate::member::elector::{ElectorBuilder, OnStall, RETRY_MAX};
 use crate::tools::sim::stack::options::WorkKind;
 
 impl Simulation {
-    /// Makes the member hand over when its work hangs, and makes it a witness if it has no work.
-    pub(super) fn with_work_timeout(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
-        let options = &self.plan.options;
-        let Some(limit) = options.work_timeout else { return builder };
-        let builder = builder.work_timeout(limit, OnStall::HandOver);
-        if options.usage[at].work.is_none() { builder.witness() } else { builder }
+    /// Makes the member hand over when its work hangs.
+    pub(super) fn with_work_timeout(&self, builder: ElectorBuilder) -> ElectorBuilder {
+        let Some(limit) = self.plan.options.work_timeout else { return builder };
+        builder.work_timeout(limit, OnStall::HandOver)
     }
 
     /// Checks V13 (src/properties.md): work that would succeed runs after at most one attempt by

@@ -24,8 +24,10 @@ use crate::tools::sim::stack::user::Process;
 
 /// The interval at which the operator polls the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// The limit of any wait of the operator, counted from the end of the last fault.
+/// The limit of any wait of the operator, counted from the end of the last fault. With a long
+/// lease it is [`WAIT_TIMEOUTS_MAX`] election timeouts.
 const WAIT_MAX: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUTS_MAX: u32 = 20;
 /// The name of the `StatefulSet` and of its service.
 const SET: &str = "pod";
 
@@ -148,6 +150,7 @@ impl Simulation {
         self.run(self.timeouts(8));
         if self.history.violation().is_none() {
             self.checker.check_settled(&self.snapshot());
+            self.check_failover();
             self.shut_down_all();
         }
     }
@@ -308,12 +311,13 @@ impl Session<'_> {
     /// violation of the liveness rule V1 (`src/properties.md`).
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) -> Outcome {
         let begin = self.simulation.executor.now();
+        let limit = WAIT_MAX.max(self.simulation.timeouts(WAIT_TIMEOUTS_MAX));
         while !holds(self) {
-            if self.simulation.executor.now() > begin.max(self.operator().faults_end) + WAIT_MAX {
+            if self.simulation.executor.now() > begin.max(self.operator().faults_end) + limit {
                 let during = self.operator().busy.map_or("first start", Action::name);
                 let members = self.describe();
                 let text =
-                    format!("{during}: timed out after {WAIT_MAX:?} waiting for {what}; {members}");
+                    format!("{during}: timed out after {limit:?} waiting for {what}; {members}");
                 self.simulation.history.report("V1", text);
                 return Err(Failed);
             }

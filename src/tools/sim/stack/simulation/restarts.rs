@@ -16,6 +16,11 @@ impl Simulation {
     /// client of `hustings run` may be. A single member is exempt: its lease has no end, and
     /// `hustings run` waits for a lock instead.
     pub(super) fn leave_orphans(&self, process: &Process) {
+        // That setting declares that work dies with its process. `hustings run` refuses it.
+        if self.plan.environment.as_ref().is_some_and(|it| it.settings.trusts_refused()) {
+            return;
+        }
+
         for group in process.groups() {
             let lead = group.elector().and_then(|elector| elector.leadership());
             let Some(lead) = lead.filter(|lead| lead.is_exclusive()) else { continue };

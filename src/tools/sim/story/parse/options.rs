@@ -1,4 +1,5 @@
-//! Parses the arguments of `link`, `disk`, `faults`, `work` and `require` in a simulator script.
+//! Parses the arguments of `settings`, `link`, `disk`, `faults`, `work` and `require` in a
+//! simulator script.
 
 use std::time::Duration;
 
@@ -6,6 +7,7 @@ use super::Parsed;
 use super::tokens::{Tokens, duration, probability};
 use crate::member::elector::StartWhen;
 use crate::tools::sim::cluster::options::UserOptions;
+use crate::tools::sim::member::{MemberSettings, is_election_key};
 use crate::tools::sim::story::command::Require;
 use crate::tools::sim::story::keys::{Field, Key, Keyed};
 
@@ -33,6 +35,22 @@ fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
     Some(())
 }
 
+/// Parses the settings of real members, as `key=value` pairs.
+pub(super) fn settings(tokens: &mut Tokens<'_>) -> Parsed<MemberSettings> {
+    const KEYS: &str = "a setting of the election, such as tolerate_pauses=600ms";
+    let mut given = Vec::new();
+    while !tokens.is_at_end() {
+        let (key, value) = tokens.pair(KEYS)?;
+        if !is_election_key(key) {
+            return Err(tokens.reject_last(KEYS));
+        }
+        given.push((key, value));
+    }
+
+    MemberSettings::new(&given)
+        .map_err(|error| tokens.reject_last(&format!("settings that work ({error})")))
+}
+
 /// Parses the application's work: `[elected] hold 500ms [after 0ms..50ms] [for 1s]`. `elected`
 /// starts it without waiting for former leases, `hold` is how long it keeps running once told to
 /// stop, `after` delays its start, and `for` makes it end by itself.
@@ -53,7 +71,8 @@ pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
 /// Parses a rule of `src/properties.md` to check: `V1 within 1s`, `V2 for 1s`, `V3 since mark`.
 /// `marked` says whether the script has had a `mark` command, to which `since mark` refers.
 pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> {
-    const PROPERTIES: &str = "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, D2)";
+    const PROPERTIES: &str =
+        "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, V15, D2)";
     let property = tokens.word(PROPERTIES)?;
     Ok(match property {
         "V1" => Require::LeaderElected("V1", within(tokens)?),
@@ -76,6 +95,8 @@ pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> 
         "V9" => Require::Resigned(within(tokens)?),
         "V10" => Require::MemoryBounded,
         "V12" => Require::FewChanges(lasting(tokens)?),
+        "V15" if !marked => return Err(tokens.reject_last("a mark that was set above")),
+        "V15" => Require::FailedOver(within(tokens)?),
         "D2" => Require::DisksAdmitted(within(tokens)?),
         _ => return Err(tokens.reject_last(PROPERTIES)),
     })

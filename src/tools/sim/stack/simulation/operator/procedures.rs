@@ -240,7 +240,8 @@ impl Session<'_> {
         let (wiped, kept) = members.split_at(count);
         if !kept.is_empty() {
             self.restart_wiped(wiped);
-            self.pause(if are_pods { PODS_WIPED_FOR } else { WIPED_FOR })?;
+            let wiped_for = if are_pods { PODS_WIPED_FOR } else { WIPED_FOR };
+            self.pause(wiped_for.max(self.simulation.timeouts(5)))?;
         }
 
         // Stop all members, and recover from the newest disk or from none.
