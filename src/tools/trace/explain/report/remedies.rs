@@ -62,8 +62,8 @@ impl Cause {
                  between them: `hustings stats` suggests a value."
             }
             Cause::SplitVote => {
-                "if this happens often, give each member a different `priority`, and keep \
-                 `succession_slot` above one round trip plus one disk write."
+                "if this happens often, raise `timing.succession_slot` on all members to one round \
+                 trip plus one disk write."
             }
             Cause::NoQuorum => "bring {} back: an election starts as soon as a quorum is running.",
             Cause::Unknown => {
