@@ -122,6 +122,9 @@ impl GroupMut<'_> {
     fn update_consent(&mut self, now: Time) {
         let Group { node, diagnosis, .. } = &mut *self.group;
         if node.hard_state().record.is_none() {
+            let has_unheard_caller = self.io.inbox.admission().has_unheard_caller();
+            self.io.bootstrap.extend_listening(now, has_unheard_caller);
+
             let holders = diagnosis.record_holders();
             let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
             node.set_consent(now, consent);

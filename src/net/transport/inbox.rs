@@ -26,7 +26,7 @@ mod responder;
 pub(crate) use admission::Admission;
 use admission::Lane;
 #[cfg(feature = "grpc")]
-pub(in crate::net::transport) use admission::RateLimit;
+pub(in crate::net::transport) use admission::{RateLimit, UnheardCaller};
 #[cfg(feature = "grpc")]
 pub(in crate::net::transport) use responder::NumberedReply;
 pub(crate) use responder::Responder;

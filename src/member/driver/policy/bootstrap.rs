@@ -12,13 +12,18 @@ use crate::raft::node::{Consent, Node};
 use crate::raft::record::Record;
 use crate::raft::types::{NodeId, Time};
 
-/// The longest time to listen. An added member redials often enough to be heard within it.
+/// The longest time to listen for connections. An added member redials often enough to connect
+/// within it.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
+/// The listening is extended in steps of this length.
+const EXTENSION_STEP: Duration = Duration::from_millis(10);
 
 /// The bootstrap state that all groups of a member share.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
     listen_until: Time,
+    /// The latest end of an extended listening period.
+    listen_limit: Time,
     /// An `AddressRule` (from `admit` or a `StatefulSet`) maps unlisted nodes to addresses, so they
     /// may have joined an earlier cluster. Finding them needs DNS lookups, so listening takes
     /// longer. One may still lead on lease grants from disks that are now lost, so a bootstrap
@@ -44,8 +49,11 @@ struct Sibling {
 impl Bootstrap {
     /// Starts the listening period. Call when the transport has started.
     pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
+        let listen_until = now + Bootstrap::listen_time(timing, has_rule);
         Bootstrap {
-            listen_until: now + Bootstrap::listen_time(timing, has_rule),
+            listen_until,
+            // One election timeout for a caller's handshakes, and one until it campaigns.
+            listen_limit: listen_until + timing.election_timeout_min * 2,
             has_rule,
             sibling: None,
             has_holder: false,
@@ -60,6 +68,21 @@ impl Bootstrap {
             LISTEN_TIME_WITH_RULE
         } else {
             timing.election_timeout_min.min(LISTEN_TIME_MAX)
+        }
+    }
+
+    /// Goes on listening while a caller has connected and not sent a request: a distant member
+    /// needs several round trips for that. Once the period has ended, it does not begin again.
+    pub(crate) fn extend_listening(&mut self, now: Time, has_unheard_caller: bool) {
+        if now < self.listen_until {
+            return;
+        }
+
+        // A member that has a sibling knows its cluster, whose followers connect and send nothing.
+        if has_unheard_caller && self.sibling.is_none() && now < self.listen_limit {
+            self.listen_until = now + EXTENSION_STEP;
+        } else {
+            self.listen_limit = Time::ZERO;
         }
     }
 

@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use crate::raft::config::Config;
+use crate::raft::config::{Config, RECONNECT_BACKOFF};
 use crate::raft::types::NodeId;
 
 /// The first pause between attempts. It doubles up to [`PAUSE_MAX`].
@@ -19,8 +19,10 @@ const JITTER_MIN: f64 = 0.8;
 /// After this time without a contact, the next one gets the shortest pause again. It is longer
 /// than [`PAUSE_MAX`], so that two members whose handshakes fail do not keep prompting each other.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
-/// The time allowed to connect to a peer and send it a request while it listens for a cluster.
-const CONTACT_TIME: Duration = Duration::from_millis(250);
+/// The bounds on the time allowed to connect to a peer while it listens for a cluster. The upper
+/// one covers the longest round trip of the recommended tolerance.
+const CONTACT_TIME_MIN: Duration = Duration::from_millis(250);
+const CONTACT_TIME_MAX: Duration = Duration::from_millis(600);
 
 /// The settings that decide when a pause may exceed `GrpcConfig::backoff_max`.
 #[derive(Debug, Clone, Copy)]
@@ -36,10 +38,14 @@ pub(super) struct Pacing {
 impl Pacing {
     /// `listen_time` is how long a member with an empty disk waits for contact.
     pub(super) fn new(config: &Config, listen_time: Duration) -> Pacing {
+        // The peer accepts a connection one round trip after its first segment has arrived, and
+        // then listens until it gets a request.
+        let contact_time = config.timing.distance_max().saturating_add(RECONNECT_BACKOFF);
+        let contact_time = contact_time.clamp(CONTACT_TIME_MIN, CONTACT_TIME_MAX);
         Pacing {
             lease: config.timing.promise,
             has_joined: config.join_existing,
-            bootstrap_pause: listen_time.saturating_sub(CONTACT_TIME),
+            bootstrap_pause: listen_time.saturating_sub(contact_time),
         }
     }
 }

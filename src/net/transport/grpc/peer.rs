@@ -31,13 +31,17 @@ use crate::raft::types::{NodeId, TraceContext};
 /// The cap on `backoff_max` as a pause between attempts: a peer that restarts without its disk
 /// waits only a second for contact before it bootstraps a cluster.
 const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The timeout of a connection attempt, in multiples of `backoff_max`.
-const ATTEMPT_PAUSES: u32 = 8;
+/// The timeout of a connection attempt, in multiples of `backoff_max`. By default it just exceeds
+/// the longest round trip of the recommended tolerance, which TCP's handshake takes.
+const ATTEMPT_PAUSES: u32 = 10;
 /// The maximum number of concurrent attempts, so that a hanging one does not delay the next. The
 /// extra six are the first five, which start sooner, and the long attempt.
 const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 6;
 /// One attempt at a time gets this multiple of the timeout, to reach a slow or distant peer.
-const LONG_ATTEMPT_FACTOR: u32 = 8;
+const LONG_ATTEMPT_FACTOR: u32 = 16;
+/// While no lease is at stake, attempts are rare, and each gets up to this multiple. Behind a local
+/// proxy, all round trips of the handshakes count against the timeout.
+const PATIENT_ATTEMPT_FACTOR: u32 = 4;
 /// The least timeouts of a connection attempt and of a reconnect, however small `backoff_max` is.
 const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const RECONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(50);
@@ -303,7 +307,8 @@ impl Peer {
         let addresses = addresses.map_err(|error| connect_error(&error))?;
 
         let call = async {
-            let link = self.attempt(addresses, 1).await.map_err(|error| connect_error(&error))?;
+            let link = self.attempt(addresses, deadline).await;
+            let link = link.map_err(|error| connect_error(&error))?;
             link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
         };
         tokio::time::timeout(deadline, call).await.unwrap_or(Err(CallError::Timeout))
@@ -534,16 +539,27 @@ impl Peer {
 
         let peer = self.clone();
         let is_long = attempts.long.as_ref().is_none_or(AbortHandle::is_finished);
-        let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
-        let attempt = attempts.running.spawn(async move { peer.attempt(addresses, factor).await });
+        let limit = self.attempt_timeout(is_long, is_urgent);
+        let attempt = attempts.running.spawn(async move { peer.attempt(addresses, limit).await });
         if is_long {
             attempts.long = Some(attempt);
         }
     }
 
-    /// Connects to one of the addresses, with the connect timeout multiplied by `factor`.
-    async fn attempt(&self, addresses: Vec<SocketAddr>, factor: u32) -> io::Result<Link> {
-        let limit = (self.backoff_max * ATTEMPT_PAUSES).max(ATTEMPT_TIMEOUT_MIN) * factor;
+    fn attempt_timeout(&self, is_long: bool, is_urgent: bool) -> Duration {
+        let short = (self.backoff_max * ATTEMPT_PAUSES).max(ATTEMPT_TIMEOUT_MIN);
+        match self.pacing {
+            _ if is_long => short * LONG_ATTEMPT_FACTOR,
+            // A lease lasts five of the longest round trips with which a leader is elected.
+            Some(Pacing { lease, .. }) if !is_urgent => {
+                lease.clamp(short, short * PATIENT_ATTEMPT_FACTOR)
+            }
+            _ => short,
+        }
+    }
+
+    /// Connects to one of the addresses, with the connect timeout `limit`.
+    async fn attempt(&self, addresses: Vec<SocketAddr>, limit: Duration) -> io::Result<Link> {
         let connect = |address| {
             let to = self.to.clone();
             let traffic = self.inbox.traffic().clone();

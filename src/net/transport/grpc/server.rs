@@ -55,8 +55,11 @@ use crate::observe::observer::HandoverNote;
 use crate::raft::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::raft::types::{NodeId, TraceContext};
 
-/// The timeout for the TLS handshake, and again for the bytes that identify the protocol.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
+/// The timeout for the TLS handshake, which takes a round trip. A member that is too far away must
+/// still connect, to measure and report its distance.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+/// The timeout for the bytes that identify the protocol, which follow the handshake at once.
+const PREFACE_MAX: Duration = Duration::from_secs(2);
 /// The interval and timeout of keepalive pings.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The maximum concurrent requests on one connection, for all groups. Further ones queue.
@@ -111,6 +114,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
             return;
         }
 
+        let unheard = inbox.admission().expect_request();
         let peers = client.server().peers().clone();
         let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
         let (stream, caller) = match accepted {
@@ -127,14 +131,17 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
         let session = Session { inbox, peers, caller, refusals: Mutex::default() };
         // `OFFER` is HTTP/2's `PREFACE` followed by a private setting that asks for frames.
-        match tokio::time::timeout(HANDSHAKE_MAX, framed.begins_with(OFFER)).await {
-            Ok(Ok(true)) => frame_server::serve(framed, session, client.clone()).await,
-            Ok(Ok(false)) if framed.unread().starts_with(PREFACE) => {
-                serve_http2(framed.into_stream(), session, client.clone()).await;
-            }
+        match tokio::time::timeout(PREFACE_MAX, framed.begins_with(OFFER)).await {
+            Ok(Ok(true)) => frame_server::serve(framed, session, client.clone(), unheard).await,
             Ok(Ok(false)) => {
-                // Boxed, to keep the future of a member's connection small.
-                Box::pin(serve_http1(framed.into_stream(), session, client.clone())).await;
+                // Only members offer frames: probes and the CLI use HTTP.
+                drop(unheard);
+                if framed.unread().starts_with(PREFACE) {
+                    serve_http2(framed.into_stream(), session, client.clone()).await;
+                } else {
+                    // Boxed, to keep the future of a member's connection small.
+                    Box::pin(serve_http1(framed.into_stream(), session, client.clone())).await;
+                }
             }
             Ok(Err(_)) | Err(_) => {}
         }

@@ -171,6 +171,8 @@ pub(super) async fn send(
     let result = tokio::time::timeout(limit.saturating_sub(began.elapsed()), async {
         let connect = |to| async move { Net::default().connect(to).await };
         let stream = race::first(found, connect).await?;
+        // Otherwise the request may wait a round trip for the preface to be acknowledged.
+        stream.set_nodelay()?;
         let stream = security.connect_any(stream, &address).await?;
 
         let request = Request::builder()

@@ -28,6 +28,15 @@ pub(crate) struct Admission {
     traffic: Arc<Traffic>,
     driver_gauges: Arc<DriverGauges>,
     clock: Clock,
+    /// Each [`UnheardCaller`] holds a clone, so the reference count counts them.
+    unheard: Arc<()>,
+}
+
+/// Marks an inbound connection that may be a member's, until its first request is answered.
+#[cfg(feature = "grpc")]
+#[derive(Debug)]
+pub(in crate::net::transport) struct UnheardCaller {
+    _count: Arc<()>,
 }
 
 #[derive(Debug, Default)]
@@ -123,7 +132,18 @@ impl Admission {
             traffic,
             clock,
             state: Mutex::default(),
+            unheard: Arc::default(),
         }
+    }
+
+    #[cfg(feature = "grpc")]
+    pub(in crate::net::transport) fn expect_request(&self) -> UnheardCaller {
+        UnheardCaller { _count: self.unheard.clone() }
+    }
+
+    /// Whether a caller has connected that may yet show itself to be a member.
+    pub(crate) fn has_unheard_caller(&self) -> bool {
+        Arc::strong_count(&self.unheard) > 1
     }
 
     pub(in crate::net::transport) fn clock(&self) -> &Clock {

@@ -20,7 +20,7 @@ use super::super::error::{status_of_handle, status_of_wire};
 use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use super::client::{BytePermit, Client, RequestPermit};
 use super::{KEEPALIVE, REFUSAL_DELAY, Session};
-use crate::net::transport::inbox::{NumberedReply, Responder};
+use crate::net::transport::inbox::{NumberedReply, Responder, UnheardCaller};
 use crate::net::wire::{Envelope, WireError, parse_addresses};
 use crate::observe::observer::HandoverNote;
 use crate::raft::message::{Reply, Request};
@@ -33,7 +33,12 @@ const OUTGOING_LEN_MAX: usize = 16 * 1024;
 const DELAYED_MAX: usize = 256;
 
 /// Accepts an offer of frames, and serves until the connection ends.
-pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Client>) {
+pub(super) async fn serve(
+    mut framed: Framed,
+    session: Session,
+    client: Arc<Client>,
+    unheard: UnheardCaller,
+) {
     // Only members offer frames: probes and the CLI use HTTP.
     session.peers.notify_connected(&session.caller);
 
@@ -43,6 +48,7 @@ pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Clie
         framed,
         session,
         client,
+        unheard: Some(unheard),
         decoder: Decoder::new(),
         encoder: Encoder::new(),
         context: TraceContext::NONE,
@@ -64,6 +70,8 @@ struct FrameServer {
     framed: Framed,
     session: Session,
     client: Arc<Client>,
+    /// Held until the first reply, which shows that the driver has seen a request.
+    unheard: Option<UnheardCaller>,
     decoder: Decoder<Request>,
     encoder: Encoder<Reply>,
     /// The trace context of the next request.
@@ -193,6 +201,7 @@ impl FrameServer {
         while !self.is_full()
             && let Poll::Ready(Some((call, reply))) = self.answers.poll_recv(context)
         {
+            self.unheard = None;
             if self.session.may_reply_now(reply.as_ref()) {
                 self.write_answer((call, reply));
             } else if self.delayed.len() < DELAYED_MAX {
