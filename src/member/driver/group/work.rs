@@ -66,7 +66,10 @@ impl Group {
     /// When every reachable member should have replied to a new leader.
     pub(in crate::member::driver) fn replies_due_at(&self) -> Time {
         let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
-        established + self.node.timing().round_timeout()
+
+        // The leader has measured only the members that have replied, which may be the near ones.
+        let timing = self.node.timing();
+        established + timing.round_timeout().max(timing.distance_max())
     }
 
     /// When work may start, failed work is handed over, a failure is forgotten, or a requested
