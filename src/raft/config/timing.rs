@@ -128,6 +128,15 @@ impl Timing {
         self.lease_of(self.promise).saturating_sub(reserved)
     }
 
+    /// Returns a pause tolerance, in whole seconds, with which a leader is elected at `round_trip`,
+    /// and survives the same pause as with this timing on a near network.
+    pub(crate) fn tolerance_at(&self, round_trip: Duration) -> Duration {
+        // After a pause, three round trips make a new connection, and one renews the lease.
+        let for_pause = self.tolerated_pause().saturating_add(round_trip.saturating_mul(4));
+        let needed = for_pause.max(round_trip.saturating_mul(5));
+        Duration::from_secs(needed.as_secs().saturating_add(1))
+    }
+
     /// Returns the heartbeat interval for which [`Timing::of`] allows `round_trip`, in 10 ms steps.
     pub(crate) fn heartbeat_for(round_trip: Duration) -> Duration {
         const STEP: u64 = 10;

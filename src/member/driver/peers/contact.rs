@@ -2,7 +2,7 @@
 //! pre-vote.
 //!
 //! The distance tells a far peer from a dead one, since its replies do arrive, but too late to
-//! renew a lease.
+//! renew a lease, or to count in an election.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::{Peer, Peers, other_members};
 use crate::observe::observer::condition::{PeerCause, PeerState};
+use crate::raft::config::Timing;
 use crate::raft::node::Node;
 use crate::raft::quorum::quorum;
 use crate::raft::record::MEMBERS_MAX;
@@ -33,12 +34,25 @@ struct Distance {
     round_trips: [Duration; 2],
     permitted: Duration,
     measured_at: Time,
+    /// The arrival of the first of the consecutive replies that were too slow for an election.
+    slow_since: Option<Time>,
+    /// Even a pre-vote that was sent an election timeout after `slow_since` was that slow. No
+    /// single pause explains this, since all replies that a pause delays arrive at its end.
+    is_steadily_slow: bool,
 }
 
 impl Distance {
+    fn round_trip(&self) -> Duration {
+        self.round_trips[0].min(self.round_trips[1])
+    }
+
+    fn is_excessive(&self) -> bool {
+        self.is_steadily_slow || self.far_cause().is_some()
+    }
+
     /// Returns [`PeerCause::Far`] if both round trips are too long.
     fn far_cause(&self) -> Option<PeerCause> {
-        let round_trip = self.round_trips[0].min(self.round_trips[1]);
+        let round_trip = self.round_trip();
         let permitted = self.permitted;
         (round_trip > permitted).then_some(PeerCause::Far { round_trip, permitted })
     }
@@ -104,25 +118,39 @@ impl Peers {
         self.record_outcome(now, asked, cause);
     }
 
-    /// Records the round trip of a pre-vote, and the longest one that the timing permits.
+    /// Records the round trip of a pre-vote, and compares it with those that `timing` permits.
     pub(crate) fn record_distance(
         &mut self,
         now: Time,
         name: &NodeId,
         round_trip: Duration,
-        permitted: Duration,
+        timing: &Timing,
     ) {
+        let resumed_at = self.resumed_at;
         let Some(peer) = self.row_mut(name) else { return };
         if let Some(reach) = &mut peer.reach {
             reach.add_round_trip(round_trip);
         }
-
-        let was_far = peer.far_cause().is_some();
         let Some(contact) = &mut peer.contact else { return };
-        let older = contact.distance.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
-        let distance = Distance { round_trips: [older, round_trip], permitted, measured_at: now };
+        let former = contact.distance;
+
+        // A stall of this process delays replies too, so the count starts again after one.
+        let since = former.and_then(|distance| distance.slow_since).unwrap_or(now).max(resumed_at);
+        let is_slow = round_trip > timing.distance_max();
+        let has_lasted = now.since(since) >= timing.election_timeout_min + round_trip;
+
+        let older = former.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
+        let distance = Distance {
+            round_trips: [older, round_trip],
+            permitted: timing.round_trip_limit(),
+            measured_at: now,
+            slow_since: is_slow.then_some(since),
+            is_steadily_slow: is_slow && has_lasted,
+        };
         contact.distance = Some(distance);
-        self.contact_changed |= distance.far_cause().is_some() != was_far;
+
+        let verdicts = |it: Distance| (it.far_cause().is_some(), it.is_steadily_slow);
+        self.contact_changed |= verdicts(distance) != former.map(verdicts).unwrap_or_default();
     }
 
     pub(crate) fn expire_distances(&mut self, now: Time, leader_stable_at: Time) {
@@ -139,7 +167,7 @@ impl Peers {
     /// When the next excessive distance expires.
     pub(crate) fn distance_expires_at(&self, leader_stable_at: Time) -> Time {
         let distances = self.rows.iter().filter_map(|peer| peer.contact.as_ref()?.distance);
-        let far = distances.filter(|distance| distance.far_cause().is_some());
+        let far = distances.filter(Distance::is_excessive);
         far.map(|distance| distance.expires_at(leader_stable_at)).min().unwrap_or(Time::NEVER)
     }
 
@@ -150,6 +178,26 @@ impl Peers {
 
         let count = other_members(node).count() + 1;
         if count - far.len() < quorum(count) { far } else { Vec::new() }
+    }
+
+    /// Returns the members that steadily answer too late for an election, if a quorum needs them.
+    pub(crate) fn too_far_to_elect(&self, node: &Node) -> Vec<PeerState> {
+        let permitted = node.timing().distance_max();
+        let mut far = Vec::new();
+        let mut near = 1;
+        for name in other_members(node) {
+            let Some(contact) = self.contact(name) else { continue };
+            match contact.distance {
+                Some(distance) if distance.is_steadily_slow => {
+                    let cause = PeerCause::Far { round_trip: distance.round_trip(), permitted };
+                    far.push(self.state_with(name, cause));
+                }
+                _ => near += usize::from(contact.cause == PeerCause::Answers),
+            }
+        }
+
+        let quorum = quorum(other_members(node).count() + 1);
+        if near < quorum && near + far.len() >= quorum { far } else { Vec::new() }
     }
 
     /// Returns the nodes that have an address and are not in the configured member list.

@@ -225,8 +225,8 @@ impl GroupMut<'_> {
         to: &NodeId,
         round_trip: Duration,
     ) {
-        let permitted = self.group.node.timing().round_trip_limit();
-        self.group.peers.record_distance(self.io.clock.now(), to, round_trip, permitted);
+        let Group { node, peers, .. } = &mut *self.group;
+        peers.record_distance(self.io.clock.now(), to, round_trip, node.timing());
     }
 
     /// Records a *stray* reply: `who` answered a request that was meant for `asked`.

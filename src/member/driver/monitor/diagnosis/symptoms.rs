@@ -15,7 +15,7 @@ use crate::member::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::member::driver::policy::standby::NoWork;
 use crate::observe::observer::condition::{ConditionKind, PeerCause, PeerState, Severity};
 use crate::observe::observer::{ApplicationFault, WorkFailure};
-use crate::raft::config::Timing;
+use crate::raft::config::{TOLERANCE_MAX, Timing};
 use crate::raft::event::{Alarm, Event, EventKind, Outcome};
 use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Term, Time};
@@ -169,7 +169,7 @@ impl Symptoms {
         findings.extend(self.slowness(node));
         findings.extend(self.stalled_replication(node));
         findings.extend(self.leaderlessness(node, peers));
-        findings.extend(distance(node, peers, self.stalled_at.is_some()));
+        findings.extend(self.distance(node, peers, holders));
         if self.disk_admission_impossible {
             findings.push(Finding::new(ConditionKind::DiskAdmissionImpossible));
         }
@@ -339,6 +339,44 @@ impl Symptoms {
         let campaigns = format!("{} campaign{plural} since a leader was known", self.campaigns);
         Some(finding.about(peers.unresponsive_or_all(node)).with_detail(campaigns))
     }
+
+    /// Returns `TooFar` if no leader could renew its lease in time, or if the distance keeps one
+    /// from being elected. The detail names a setting that would work.
+    fn distance(&self, node: &Node, peers: &Peers, holders: &[NodeId]) -> Option<Finding> {
+        let timing = &node.config().timing;
+        let mut far = peers.too_far(node);
+        // Stalls lengthen round trips too, and a member knows only of its own.
+        let may_be_stall = !far.is_empty() && self.stalled_at.is_some();
+
+        // A tolerance lets a leader last at a distance at which its election is not certain.
+        if far.is_empty() && timing.is_from_tolerance() && self.awaits_election(node, holders) {
+            far = peers.too_far_to_elect(node);
+        }
+
+        let round_trips = far.iter().filter_map(|peer| match peer.cause {
+            PeerCause::Far { round_trip, .. } => Some(round_trip),
+            _ => None,
+        });
+        let round_trip = round_trips.max()?;
+        let advice = if may_be_stall {
+            format!(
+                "this process has stalled, which delays replies; {}",
+                stalls::remedy(round_trip)
+            )
+        } else {
+            distance_remedy(timing, round_trip)
+        };
+        Some(Finding::new(ConditionKind::TooFar).about(far).with_detail(advice))
+    }
+
+    /// Whether this node is a member, or about to bootstrap, and knows of no leader.
+    fn awaits_election(&self, node: &Node, holders: &[NodeId]) -> bool {
+        let is_member = match node.hard_state().record {
+            Some(_) => is_listed(node),
+            None => holders.is_empty() && !node.config().join_existing,
+        };
+        is_member && !self.is_rejected && node.leader().is_none() && !self.has_broken_link()
+    }
 }
 
 /// Whether two such writes in a row reach `storage_stall`, at which a node stops campaigning.
@@ -346,24 +384,23 @@ fn is_close_to_stalling(node: &Node, write: Duration) -> bool {
     write >= node.config().storage_stall / 2
 }
 
-/// Returns `TooFar` if no leader could renew its lease in time, with a timing that would work.
-fn distance(node: &Node, peers: &Peers, has_stalled: bool) -> Option<Finding> {
-    let far = peers.too_far(node);
-    let round_trips = far.iter().filter_map(|peer| match peer.cause {
-        PeerCause::Far { round_trip, .. } => Some(round_trip),
-        _ => None,
-    });
-    let round_trip = round_trips.max()?;
-
-    // Stalls lengthen round trips too, and a member knows only of its own.
-    let advice = if has_stalled {
-        format!("this process has stalled, which delays replies; {}", stalls::remedy(round_trip))
-    } else {
+/// Returns the setting with which members work at this distance.
+fn distance_remedy(timing: &Timing, round_trip: Duration) -> String {
+    if !timing.is_from_tolerance() {
         let heartbeat = Timing::heartbeat_for(round_trip).as_millis();
-        format!(
+        return format!(
             "if those members stall, set `tolerate_pauses` as `hustings why` advises; if the network \
              is that slow, all members need a `heartbeat` of {heartbeat}ms"
-        )
-    };
-    Some(Finding::new(ConditionKind::TooFar).about(far).with_detail(advice))
+        );
+    }
+
+    // A `heartbeat` would replace the tolerance.
+    let tolerance = timing.tolerance_at(round_trip);
+    if tolerance > TOLERANCE_MAX {
+        return "no value of `tolerate_pauses` covers such a round trip".to_owned();
+    }
+    format!(
+        "for such round trips, set `tolerate_pauses` to {}s on all members",
+        tolerance.as_secs()
+    )
 }
