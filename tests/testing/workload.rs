@@ -1,6 +1,7 @@
 //! A service with a continuous consumer, a 2 s job, a long nightly run and a monthly job, all of
 //! which need a database. It is judged by what its jobs have recorded.
 
+mod distance;
 mod failures;
 mod handovers;
 mod health;

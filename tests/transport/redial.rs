@@ -1,5 +1,6 @@
 //! How often members dial over a broken link, and how soon they use it again. In virtual time.
 
+mod distance;
 mod names;
 mod network;
 

@@ -11,7 +11,7 @@ use hustings::sim::sockets::{Answer, Connection, Listening, Sockets};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 const BUFFER_LEN: usize = 4096;
 
@@ -48,6 +48,10 @@ struct State {
     relays: BTreeMap<Path, JoinSet<io::Result<()>>>,
     dials: BTreeMap<Path, u32>,
     connection_cost: Duration,
+    /// The one-way delay of every link.
+    delay: Duration,
+    /// A local proxy accepts each connection at once, and then makes the distant one.
+    has_sidecar: bool,
     last_seed: u64,
     names: BTreeMap<String, u16>,
     lookup_times: Vec<Duration>,
@@ -81,6 +85,20 @@ impl Network {
 
     pub(super) fn set_connection_cost(&self, cost: Duration) {
         self.state().connection_cost = cost;
+    }
+
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        self.state().delay = round_trip / 2;
+    }
+
+    /// Holds back all bytes for `length`, and returns when they pass again.
+    pub(super) async fn pause(&self, length: Duration) {
+        let _held = self.proxy.lock().await;
+        sleep(length).await;
+    }
+
+    pub(super) fn set_sidecar(&self, has_sidecar: bool) {
+        self.state().has_sidecar = has_sidecar;
     }
 
     /// Waits for `span`, and returns the number of connections that each path began meanwhile.
@@ -124,18 +142,37 @@ impl Network {
         *self.state().dials.entry(path).or_default() += 1;
         let fault = self.state().faults.get(&path).copied();
         match fault {
-            Some(Fault::Refused) => return Err(io::ErrorKind::ConnectionRefused.into()),
+            Some(Fault::Refused) => {
+                self.shake_hands(path.1).await?;
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
             Some(Fault::Dropped) => return pending().await,
             _ => {}
         }
 
-        let mut state = self.state();
-        if state.listeners.get(&path.1).is_none_or(mpsc::UnboundedSender::is_closed) {
-            return Err(io::ErrorKind::ConnectionRefused.into());
+        if !self.state().has_sidecar {
+            self.shake_hands(path.1).await?;
         }
         let (client, near) = tokio::io::duplex(BUFFER_LEN);
-        state.relays.entry(path).or_default().spawn(self.clone().relay(path, near, fault));
+        self.state().relays.entry(path).or_default().spawn(self.clone().relay(path, near, fault));
         Ok(Box::new(client))
+    }
+
+    /// Takes the round trip of TCP's handshake, as the client sees it.
+    async fn shake_hands(&self, port: u16) -> io::Result<()> {
+        self.travel(Instant::now()).await;
+        let is_refused =
+            self.state().listeners.get(&port).is_none_or(mpsc::UnboundedSender::is_closed);
+        self.travel(Instant::now()).await;
+        if is_refused { Err(io::ErrorKind::ConnectionRefused.into()) } else { Ok(()) }
+    }
+
+    /// Waits until a segment arrives.
+    async fn travel(&self, sent: Instant) {
+        let delay = self.state().delay;
+        if !delay.is_zero() {
+            sleep_until(sent + delay).await;
+        }
     }
 
     async fn relay(
@@ -161,15 +198,30 @@ impl Network {
             _ => {}
         }
 
-        let (mut far, server) = tokio::io::duplex(BUFFER_LEN);
-        self.state().listeners[&path.1].send(server).map_err(io::Error::other)?;
-        if fault == Some(Fault::RepliesLost) {
-            return tokio::io::copy(&mut near, &mut far).await.map(drop);
+        if self.state().has_sidecar {
+            self.shake_hands(path.1).await?;
         }
+
+        // The server learns of the connection with the last segment of the handshake.
+        let (mut far, server) = tokio::io::duplex(BUFFER_LEN);
+        let accept = async {
+            self.travel(Instant::now()).await;
+            self.state().listeners[&path.1].send(server).map_err(io::Error::other)?;
+            pending().await
+        };
+        if fault == Some(Fault::RepliesLost) {
+            return tokio::select! {
+                biased;
+                refused = accept => refused,
+                ended = tokio::io::copy(&mut near, &mut far) => ended.map(drop),
+            };
+        }
+
         let (from_client, to_client) = tokio::io::split(near);
         let (from_server, to_server) = tokio::io::split(far);
         tokio::select! {
             biased;
+            refused = accept => refused,
             ended = self.forward(path, from_client, to_server) => ended,
             ended = self.forward(path, from_server, to_client) => ended,
         }
@@ -181,19 +233,40 @@ impl Network {
         mut from: impl AsyncRead + Unpin,
         mut to: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
-        let mut bytes = vec![0; BUFFER_LEN];
-        loop {
-            let len = from.read(&mut bytes).await?;
-            // A cut also hides the end of a connection.
-            if self.state().faults.contains_key(&path) {
-                return pending().await;
-            }
-            if len == 0 {
-                return Ok(());
-            }
+        let (sender, mut in_flight) = mpsc::unbounded_channel();
+        let read = async {
+            let mut bytes = vec![0; BUFFER_LEN];
+            loop {
+                let len = from.read(&mut bytes).await?;
+                // A cut also hides the end of a connection.
+                if self.state().faults.contains_key(&path) {
+                    return pending().await;
+                }
 
-            drop(self.proxy.lock().await);
-            to.write_all(&bytes[..len]).await?;
+                sender.send((Instant::now(), bytes[..len].to_vec())).map_err(io::Error::other)?;
+                if len == 0 {
+                    return pending().await;
+                }
+            }
+        };
+        let write = async {
+            while let Some((sent, bytes)) = in_flight.recv().await {
+                self.travel(sent).await;
+                if bytes.is_empty() {
+                    break;
+                }
+
+                drop(self.proxy.lock().await);
+                // Bytes in the other direction still arrive after their sender has closed.
+                let _ = to.write_all(&bytes).await;
+            }
+            Ok(())
+        };
+
+        tokio::select! {
+            biased;
+            failed = read => failed,
+            ended = write => ended,
         }
     }
 
