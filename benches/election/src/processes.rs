@@ -4,6 +4,7 @@
 //! machine's monotonic clock. With several groups, the slowest group counts.
 
 pub mod pauses;
+mod relay;
 mod system;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -20,7 +21,7 @@ use hustings::types::Time;
 use rustix::process::{Pid, Signal, kill_process};
 
 use self::pauses::{Cost, golden_fraction};
-pub use self::system::{Report, System};
+pub use self::system::{Addresses, Report, System};
 use crate::ports;
 use crate::spans::EXPORTED_WITHIN;
 use crate::usage::Usage;
@@ -119,7 +120,7 @@ struct Activity {
 pub struct Cluster {
     system: Box<dyn System>,
     dir: PathBuf,
-    addresses: Vec<String>,
+    addresses: Addresses,
     members: Vec<Child>,
     /// For each group, the time and the winner of its latest election.
     leaders: Vec<(Time, usize)>,
@@ -148,23 +149,34 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Starts three members, and waits until one leads.
+    /// Starts three members, and waits until one leads. With a `round_trip`, they reach each other
+    /// through relays that add it.
     ///
     /// # Errors
     /// A process cannot be started, or no leader is elected.
-    pub fn start(system: impl System + 'static) -> Result<Cluster, Failure> {
+    pub fn start(
+        system: impl System + 'static,
+        round_trip: Option<Duration>,
+    ) -> Result<Cluster, Failure> {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let dir = format!("hustings-benches-{}-{number}", std::process::id());
         let dir = std::env::temp_dir().join(dir);
         std::fs::create_dir_all(&dir)?;
 
+        let listening: Vec<String> = NAMES.iter().map(|_| ports::free()).collect();
+        let advertise = |address: &String| match round_trip {
+            Some(round_trip) => relay::start(address, round_trip),
+            None => Ok(address.clone()),
+        };
+        let advertised = listening.iter().map(advertise).collect::<Result<_, _>>()?;
+
         let (sender, lines) = channel();
         let mut cluster = Cluster {
             dir,
             leaders: vec![(Time::ZERO, 0); system.groups()],
             system: Box::new(system),
-            addresses: NAMES.iter().map(|_| ports::free()).collect(),
+            addresses: Addresses { listening, advertised },
             members: Vec::new(),
             configured_heartbeat: None,
             adapted_heartbeat: None,
@@ -363,7 +375,8 @@ impl Cluster {
     /// time depends on the age of the last heartbeat, so trials must cover the whole interval.
     fn shift_phase(&mut self) {
         self.trials += 1;
-        let window = PHASE_WINDOW.max(self.heartbeat().unwrap_or_default());
+        let heartbeat = self.heartbeat().or(self.system.heartbeat());
+        let window = PHASE_WINDOW.max(heartbeat.unwrap_or_default());
         self.read_for(window.mul_f64(golden_fraction(self.trials)));
     }
 

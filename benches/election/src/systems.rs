@@ -9,7 +9,7 @@ use hustings::types::Time;
 use serde_json::Value;
 
 use crate::ports;
-use crate::processes::{Failure, NAMES, Report, System};
+use crate::processes::{Addresses, Failure, NAMES, Report, System};
 
 /// hustings, run as the program `member`.
 ///
@@ -49,12 +49,16 @@ impl System for Hustings {
         if uses_tls { make_certificates(&dir.join("tls")) } else { Ok(()) }
     }
 
-    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &Addresses, dir: &Path) -> Command {
         let program = self.settings.iter().find_map(|setting| setting.strip_prefix("program="));
         let settings = self.settings.iter().filter(|setting| !setting.starts_with("program="));
 
+        // A member listens on its own address in the list.
+        let mut peers = addresses.advertised.clone();
+        peers[index].clone_from(&addresses.listening[index]);
+
         let mut command = Command::new(program.unwrap_or(self.program));
-        command.arg(NAMES[index]).arg(dir).arg(peer_list(addresses)).args(settings);
+        command.arg(NAMES[index]).arg(dir).arg(peer_list(&peers)).args(settings);
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.collector);
         command.env("OTEL_METRICS_EXPORTER", "none").env("RUST_LOG", "error");
         command
@@ -140,36 +144,44 @@ done"#;
 /// etcd, run as the program `etcd` on PATH.
 #[derive(Debug, Clone, Copy)]
 pub struct Etcd {
-    /// The election timeout in milliseconds, with heartbeats five times as often; else the defaults,
-    /// which are 1000 and 100.
+    /// The election timeout in milliseconds, 1000 by default. The heartbeat interval is a fifth of
+    /// it, and at most the default of 100.
     pub timeout: Option<u64>,
 }
 
 impl System for Etcd {
-    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &Addresses, dir: &Path) -> Command {
         let mut command = Command::new("etcd");
         let url = |address: &String| format!("http://{address}");
-        let peers = url(&addresses[index]);
+        let listening = url(&addresses.listening[index]);
+        let advertised = url(&addresses.advertised[index]);
         let clients = url(&ports::free());
 
         command.args(["--log-outputs", "stdout", "--name", NAMES[index]]);
         command.arg("--data-dir").arg(dir.join(NAMES[index]));
-        command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
+        command.args(["--listen-peer-urls", &listening]);
+        command.args(["--initial-advertise-peer-urls", &advertised]);
         command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
-        let members =
-            NAMES.iter().zip(addresses).map(|(name, address)| format!("{name}={}", url(address)));
+        let members = NAMES.iter().zip(&addresses.advertised);
+        let members = members.map(|(name, address)| format!("{name}={}", url(address)));
         command.args(["--initial-cluster", &members.collect::<Vec<_>>().join(",")]);
 
-        if let Some(timeout) = self.timeout {
+        if let Some((timeout, heartbeat)) = self.timeout.zip(self.heartbeat()) {
             command.args(["--election-timeout", &timeout.to_string()]);
-            command.args(["--heartbeat-interval", &(timeout / 5).max(1).to_string()]);
+            command.args(["--heartbeat-interval", &heartbeat.as_millis().to_string()]);
         }
         command
+    }
+
+    fn heartbeat(&self) -> Option<Duration> {
+        self.timeout.map(|timeout| Duration::from_millis((timeout / 5).clamp(1, 100)))
     }
 
     fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)> {
         let report = if line.contains(" became leader at term ") {
             Report::Leads
+        } else if let Some((_, term)) = line.split_once(" became candidate at term ") {
+            Report::Term(term.split('"').next()?.parse().ok()?)
         } else if line.contains(" became follower at term ") {
             Report::StepsDown
         } else if line.contains(" elected leader ") || line.contains(" changed leader ") {
@@ -199,10 +211,10 @@ pub struct Hashicorp {
 }
 
 impl System for Hashicorp {
-    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &Addresses, dir: &Path) -> Command {
         let mut command = Command::new("hashicorp-node");
-        command.args(["--id", NAMES[index], "--listen", &addresses[index]]);
-        command.args(["--peers", &peer_list(addresses)]);
+        command.args(["--id", NAMES[index], "--listen", &addresses.listening[index]]);
+        command.args(["--peers", &peer_list(&addresses.advertised)]);
         command.arg("--data").arg(dir.join(NAMES[index]));
         if let Some(timeout) = self.timeout {
             command.args(["--heartbeat-timeout", &format!("{timeout}ms")]);

@@ -12,6 +12,7 @@
 //! | `borne[=TRIES]` | the longest pause of the leader that causes no disruption (5 tries) |
 //! | `pauses[=N] [up-to=MS]` | disruption by pauses of the leader, a follower or all (100, of up to 2 s) |
 //! | `throttle[=SECONDS]` | disruption while the leader runs for 25 ms in every 100 ms (60 s) |
+//! | `distance=MS ..` | failover at each of these round trips, after `kill` and `stop` by default |
 //!
 //! SYSTEM is `hustings` (the default), optionally with [settings](Hustings), as in
 //! `hustings,fastest=50,tls`. Or it is `etcd` or `hashicorp`, optionally with a timeout in
@@ -24,9 +25,17 @@
 //! To measure the cost of telemetry (off, on without a provider, and exported), pass
 //! `hustings,fastest=50,off hustings,fastest=50 hustings,fastest=50,traced`.
 //!
+//! With `distance`, members reach each other through relays that delay all bytes, and every system
+//! has a cluster at each distance. All run side by side. To compare at the default tolerance, pass
+//! `hustings,tolerate=2000 etcd=2200`. That is the least timeout with which etcd always bears a
+//! pause of 2 s: the age of its last heartbeat and the phase of its timer take up to 100 ms each.
+//!
+//! The word `then` begins another measurement, with arguments of its own.
+//!
 //! A trial starts once the leader has adapted its heartbeat interval. If `HUSTINGS_JSON` names a
 //! file, each trial is appended to it as a line of JSON.
 
+mod distance;
 mod pauses;
 
 use std::fs::File;
@@ -50,7 +59,8 @@ const FAULTS: [(&str, Fault); 4] = [
 /// A short run of every scenario, for `cargo test --benches`.
 const SMOKE_TEST_ARGUMENTS: &str = "1 idle=1 borne=1 pauses=3 up-to=100 throttle=1 kill stop term transfer \
                      hustings,heartbeat=200,fastest=200,traced hustings,heartbeat=200,groups=40 \
-                     hustings,tolerate=300,elected,traced=own";
+                     hustings,tolerate=300,elected,traced=own \
+                     then 1 distance=20 kill hustings,tolerate=300";
 
 #[derive(Default)]
 struct Options {
@@ -65,17 +75,32 @@ struct Options {
     pauses: Option<u32>,
     pause_max: Option<Duration>,
     throttle: Option<Duration>,
+    round_trips: Vec<Duration>,
 }
 
 fn main() -> Result<(), Failure> {
-    let options = Options::parse(hustings_benches::arguments(SMOKE_TEST_ARGUMENTS))?;
     let collector = Collector::start()?;
-    let start = |name: &String| start(name, &collector);
+    let arguments = hustings_benches::arguments(SMOKE_TEST_ARGUMENTS);
+    for words in arguments.split(|word| word == "then") {
+        let options = Options::parse(words.to_vec())?;
+        if options.round_trips.is_empty() {
+            measure_on_loopback(&options, &collector)?;
+        } else if options.is_saturated {
+            saturated(|| distance::print_failovers(&options, &collector))?;
+        } else {
+            distance::print_failovers(&options, &collector)?;
+        }
+    }
+    Ok(())
+}
+
+fn measure_on_loopback(options: &Options, collector: &Collector) -> Result<(), Failure> {
+    let start = |name: &String| start(name, collector, None);
     let mut clusters = options.systems.iter().map(start).collect::<Result<Vec<_>, _>>()?;
 
     let mut measure = || {
         if let Some(length) = options.idle {
-            idle(&options, &mut clusters, length);
+            idle(options, &mut clusters, length);
         }
         if let Some(tries) = options.tolerance_tries {
             pauses::print_tolerance(&options.systems, &mut clusters, tries)?;
@@ -87,7 +112,7 @@ fn main() -> Result<(), Failure> {
         if let Some(length) = options.throttle {
             pauses::print_throttle_costs(&options.systems, &mut clusters, length)?;
         }
-        failovers(&options, &mut clusters, &collector)
+        failovers(options, &mut clusters, collector)
     };
     if options.is_saturated { saturated(measure) } else { measure() }
 }
@@ -114,8 +139,12 @@ impl Options {
         let is_paused = options.tolerance_tries.is_some()
             || options.pauses.is_some()
             || options.throttle.is_some();
+        let is_distant = !options.round_trips.is_empty();
+        if is_distant && (is_paused || options.idle.is_some()) {
+            return Err("distance=MS measures only failovers: run the other scenarios apart".into());
+        }
         if options.faults.is_empty() && options.idle.is_none() && !is_paused {
-            options.faults.extend(FAULTS);
+            options.faults.extend(if is_distant { &FAULTS[..2] } else { &FAULTS });
         }
         if options.systems.is_empty() {
             options.parse_word("hustings")?;
@@ -131,6 +160,10 @@ impl Options {
             Some("pauses") => self.pauses = Some(number_or(100)?.try_into()?),
             Some("up-to") => self.pause_max = Some(Duration::from_millis(number_or(2000)?)),
             Some("throttle") => self.throttle = Some(Duration::from_secs(number_or(60)?)),
+            Some("distance") => {
+                let round_trip = number(word)?.ok_or("distance=MS needs the round trip")?;
+                self.round_trips.push(Duration::from_millis(round_trip));
+            }
             _ => {
                 let fewer = word.rsplit_once(':').and_then(|(it, of)| Some((it, of.parse().ok()?)));
                 self.systems.push(fewer.map_or(word, |(system, _)| system).to_owned());
@@ -164,15 +197,22 @@ fn number(word: &str) -> Result<Option<u64>, Failure> {
     Ok(number.map(NonZeroU64::get))
 }
 
-fn start(system: &str, collector: &Collector) -> Result<Cluster, Failure> {
+fn start(
+    system: &str,
+    collector: &Collector,
+    round_trip: Option<Duration>,
+) -> Result<Cluster, Failure> {
     match system.split([',', '=']).next() {
-        Some("hustings") if !system.starts_with("hustings=") => Cluster::start(Hustings {
-            program: env!("CARGO_BIN_EXE_member"),
-            settings: system.split(',').skip(1).map(str::to_owned).collect(),
-            collector: collector.endpoint.clone(),
-        }),
-        Some("etcd") => Cluster::start(Etcd { timeout: number(system)? }),
-        Some("hashicorp") => Cluster::start(Hashicorp { timeout: number(system)? }),
+        Some("hustings") if !system.starts_with("hustings=") => {
+            let hustings = Hustings {
+                program: env!("CARGO_BIN_EXE_member"),
+                settings: system.split(',').skip(1).map(str::to_owned).collect(),
+                collector: collector.endpoint.clone(),
+            };
+            Cluster::start(hustings, round_trip)
+        }
+        Some("etcd") => Cluster::start(Etcd { timeout: number(system)? }, round_trip),
+        Some("hashicorp") => Cluster::start(Hashicorp { timeout: number(system)? }, round_trip),
         _ => Err(format!("{system} is no system: hustings[,SETTING..], etcd[=MS], hashicorp[=MS]")
             .into()),
     }
@@ -219,8 +259,7 @@ fn failovers(
         return Ok(());
     }
 
-    let open = |path| File::options().create(true).append(true).open(path);
-    let mut lines = std::env::var_os("HUSTINGS_JSON").map(open).transpose()?;
+    let mut lines = json_file()?;
     let columns = MILESTONES.map(|(name, _)| name).join(" | ");
     println!(
         "| ms, p50 / p99 of {} | | {columns} | trials | over one term | heartbeat | syncs | disk | elected, ratio |",
@@ -310,6 +349,12 @@ fn row(trials: &[Trial]) -> String {
     let repeated = terms().next().map(|_| terms().filter(|terms| *terms > 1).count().to_string());
     let counts = [trials.len().to_string(), repeated.unwrap_or_default()];
     times.chain(counts).chain([heartbeat, syncs, disk]).collect::<Vec<_>>().join(" | ")
+}
+
+/// Opens the file that `HUSTINGS_JSON` names, if any.
+fn json_file() -> std::io::Result<Option<File>> {
+    let open = |path| File::options().create(true).append(true).open(path);
+    std::env::var_os("HUSTINGS_JSON").map(open).transpose()
 }
 
 fn json(system: &str, fault_name: &str, is_saturated: bool, trial: &Trial) -> serde_json::Value {

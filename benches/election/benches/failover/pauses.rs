@@ -79,7 +79,7 @@ pub(crate) fn print_throttle_costs(
     Ok(())
 }
 
-fn in_parallel<T: Send>(
+pub(crate) fn in_parallel<T: Send>(
     clusters: &mut [Cluster],
     measure: impl Fn(&mut Cluster) -> Result<T, Failure> + Sync,
 ) -> Result<Vec<T>, Failure> {

@@ -21,7 +21,7 @@ pub trait System: Send {
     /// Returns the command that starts or restarts the member at `index` of
     /// [`NAMES`](super::NAMES). Only its standard output is read, because reading takes CPU time
     /// from the election.
-    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command;
+    fn command(&self, index: usize, addresses: &Addresses, dir: &Path) -> Command;
 
     /// Parses a line of a member's output into its time, group number and report.
     fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)>;
@@ -29,6 +29,11 @@ pub trait System: Send {
     /// Returns the number of election groups on each member.
     fn groups(&self) -> usize {
         1
+    }
+
+    /// Returns the heartbeat interval of a system whose members do not report it.
+    fn heartbeat(&self) -> Option<Duration> {
+        None
     }
 
     /// Whether this is hustings, which reports all milestones and accepts transfer requests.
@@ -45,6 +50,15 @@ pub trait System: Send {
     fn adapts_heartbeat(&self) -> bool {
         false
     }
+}
+
+/// The members' addresses, in the order of [`NAMES`](super::NAMES).
+#[derive(Debug, Clone)]
+pub struct Addresses {
+    /// The address on which each member listens.
+    pub listening: Vec<String>,
+    /// The address at which the others reach it: the same, or that of a relay.
+    pub advertised: Vec<String>,
 }
 
 /// An event that a member prints.
@@ -68,7 +82,7 @@ pub enum Report {
     TransferReturned,
     /// A disk sync, with its duration.
     Syncs(Duration),
-    /// The term in which the member was elected.
+    /// The term in which the member was elected, or campaigns.
     Term(u64),
     /// The heartbeat interval with which the member started.
     Timing(Duration),
