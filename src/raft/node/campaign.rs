@@ -145,7 +145,7 @@ impl Round {
     }
 
     /// When `needed` voters will be free to vote; `None` if expiring lease grants are not enough.
-    fn free_at(&self, needed: usize) -> Option<Time> {
+    pub(super) fn free_at(&self, needed: usize) -> Option<Time> {
         let mut times: Vec<Time> =
             self.answers.iter().filter_map(|(_, answer)| answer.may_grant_at()).collect();
         // The `needed`-th smallest.

@@ -196,13 +196,27 @@ impl PreCandidate {
         let has_own_vote =
             self.campaign.round.answer_of(me).is_some_and(|answer| answer.is_granted());
         match self.campaign.round.tally() {
-            Tally::Open => Next::Stay,
+            Tally::Open => {
+                self.shorten_distant_round(common);
+                Next::Stay
+            }
             // E2: a lease grant also forbids this node's own vote, whatever the others answer.
             Tally::Won if has_own_vote => {
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Vote(self.campaign.clone())
             }
             Tally::Won | Tally::Lost => self.lose(common),
+        }
+    }
+
+    /// Ends the round as soon as the lease grants that prevent a quorum have expired. At a distance
+    /// it would otherwise wait several round trips for the lost leader's answer.
+    fn shorten_distant_round(&mut self, common: &Common) {
+        if let Stage::Asking { until } = &mut self.stage
+            && !common.known_distance().is_zero()
+            && let Some(free_at) = self.campaign.round.free_at(common.quorum())
+        {
+            *until = free_at.max(common.now).min(*until);
         }
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
+use crate::raft::config::Timing;
 use crate::raft::event::{Role, Trigger};
 use crate::raft::message::{Identity, Reason, Willingness};
 use crate::raft::types::{Term, Time};
@@ -192,16 +193,19 @@ impl Common {
     }
 
     /// The extra delay of an unwilling node, which lets willing ones campaign first: a round
-    /// timeout for the first attempt, and one slot per voter for later ones.
+    /// timeout for the first attempt, and one slot per voter for later ones. Distance adds at most
+    /// two round trips, since this node may be the only one that can win.
     pub(super) fn unwilling_delay(&self) -> Duration {
         if self.wants_to_lead.is_willing() {
-            Duration::ZERO
-        } else if self.history.attempts == 0 {
-            // Distance lengthens the round timeout by more than the slots need.
-            self.timing.round_timeout().min(self.config.timing.round_timeout() + self.all_slots())
-        } else {
-            self.all_slots()
+            return Duration::ZERO;
         }
+
+        let voters = u32::try_from(self.voters()).unwrap_or(u32::MAX);
+        let delay = |timing: &Timing| match self.history.attempts {
+            0 => timing.round_timeout(),
+            _ => timing.succession_slot * voters,
+        };
+        delay(&self.timing).min(delay(&self.config.timing) + self.known_distance() * 2)
     }
 
     pub(super) fn all_slots(&self) -> Duration {

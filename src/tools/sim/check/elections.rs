@@ -406,7 +406,9 @@ fn check_unchanged(step: &Step<'_>, property: &'static str) -> CheckResult {
     let Snapshot { role, leader, deadline, state, .. } = before;
     let same =
         node.hard_state() == state && node.role() == *role && node.leader() == leader.as_ref();
-    if same && (node.deadline() == *deadline || step.now >= *deadline) {
+    // A draining leader stops waiting for its successor when that one's lease grant has expired.
+    let has_drained = node.lease().is_some_and(|it| it.revoked) && node.deadline() == step.now;
+    if same && (node.deadline() == *deadline || step.now >= *deadline || has_drained) {
         return Ok(());
     }
     let after = (node.role(), node.leader(), node.deadline(), node.hard_state());

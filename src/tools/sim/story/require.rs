@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::command::Require;
+use super::command::{Edge, Require, all_edges};
 use super::engine::Engine;
 use crate::raft::event::Role;
 use crate::raft::node::Node;
@@ -23,10 +23,19 @@ const STATE_SIZE_MAX: usize = 256 * 1024;
 pub(crate) const WRITE_MAX: Duration = Duration::from_secs(8);
 const WRITES_PER_ELECTION: u32 = 5;
 
-/// V15: the terms of a failover. The first may split.
-pub(crate) const FAILOVER_TERMS_MAX: u64 = 2;
 /// V1: the terms of any election on a stable network. Candidates from before may take more.
 pub(crate) const ELECTION_TERMS_MAX: u64 = 4;
+
+/// V15: the terms of a failover between `hosts` whose messages take up to `delay`. The first may
+/// split. If a detour is faster than a direct link, the leader cannot measure how far apart its
+/// followers are, and the second may split too.
+pub(crate) fn failover_terms_max(hosts: usize, delay: impl Fn(usize, usize) -> Duration) -> u64 {
+    let has_detour = |(from, to): &Edge| {
+        let mut others = (0..hosts).filter(|via| via != from && via != to);
+        others.any(|via| delay(*from, via) + delay(via, *to) < delay(*from, *to))
+    };
+    if all_edges(hosts).iter().any(has_detour) { 3 } else { 2 }
+}
 
 impl Engine {
     pub(super) fn require(&mut self, require: Require) {
@@ -128,10 +137,11 @@ impl Engine {
         }
 
         let leader = self.cluster.name(leader);
+        let delay = |from, to| self.cluster.network.link(from, to).delay.1;
         if !found {
             let text = format!("{leader} has no successor within {limit:?}: {}", self.roles());
             self.report("V15", text);
-        } else if terms > FAILOVER_TERMS_MAX {
+        } else if terms > failover_terms_max(self.cluster.len(), delay) {
             self.report("V15", format!("the failover from {leader} took {terms} terms"));
         }
     }

@@ -132,6 +132,8 @@ pub(super) struct Chaos {
     pub(super) bias: Bias,
     /// The options of an undisturbed disk.
     pub(super) disk: DiskOptions,
+    /// How long after the end of the faults a delayed message may still arrive.
+    pub(super) delay_max: Duration,
     pub(super) weights: Vec<(Action, u64)>,
     /// The mean time between two actions.
     pub(super) interval: Duration,

@@ -51,6 +51,7 @@ pub(super) fn draw(seed: u64, bias: Bias, environment: Option<&Environment>) -> 
     let length = election_timeout * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
 
     let (hosts, link) = (setting.names().len(), link(election_timeout, &mut rng));
+    let delay_max = if link.tail > 0.0 { link.tail_max } else { Duration::ZERO };
     let mut setup = match environment {
         Some(environment) => distant_links(&environment.distances, hosts, &link),
         None => vec![Command::Links(all_edges(hosts), LinkChange::Options(link))],
@@ -70,7 +71,7 @@ pub(super) fn draw(seed: u64, bias: Bias, environment: Option<&Environment>) -> 
     }
 
     let (rng, scheduled) = (Rng::stream(seed, "chaos"), BTreeMap::new());
-    let chaos = Chaos { bias, disk, weights, interval, length, rng, scheduled };
+    let chaos = Chaos { bias, disk, delay_max, weights, interval, length, rng, scheduled };
     Mix { setting, setup, chaos }
 }
 

@@ -88,7 +88,8 @@ impl Swarm {
         }
         // The other seeds may have a restart quarantine of several election timeouts.
         if self.environment.is_some() {
-            self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 4)))?;
+            let limit = self.chaos.delay_max + election_timeout * 4;
+            self.execute(Command::Require(Require::LeaderElected("V1", limit)))?;
         }
         self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;
         self.execute(Command::Require(Require::LeaderKnown))?;

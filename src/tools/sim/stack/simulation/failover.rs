@@ -5,7 +5,7 @@ use crate::member::elector::Elector;
 use crate::tools::sim::rng::Rng;
 use crate::tools::sim::stack::disk::DiskOptions;
 use crate::tools::sim::stack::user::Process;
-use crate::tools::sim::story::require::FAILOVER_TERMS_MAX;
+use crate::tools::sim::story::require::failover_terms_max;
 
 impl Simulation {
     /// Kills or isolates the leader of a healthy cluster, and requires work to resume promptly.
@@ -35,7 +35,8 @@ impl Simulation {
         }
 
         let terms = self.history.highest_term() - term;
-        if terms > FAILOVER_TERMS_MAX {
+        let delay = |from, to| environment.distances.delay(from, to).1;
+        if terms > failover_terms_max(self.names.len(), delay) {
             self.history.report("V15", format!("a failover took {terms} terms"));
         }
     }

@@ -208,7 +208,10 @@ pub(super) fn link_advice(one: &Name, other: &Name, problem: &Problem, is_custom
             "check the link between {one} and {other}: the addresses that they have for each \
              other, firewalls and routes."
         ),
-        Problem::TooFar => "reduce the latency, or give all members the setting that their `too_far` message suggests.".to_owned(),
+        Problem::TooFar => {
+            "reduce the latency, or give all members the setting that `too_far` suggests."
+                .to_owned()
+        }
         Problem::Tls => format!("check the certificates of {one} and {other}, and their CA."),
         _ => format!(
             "compare the cluster name, peer addresses and timing of {one} with those of {other}."
