@@ -5,6 +5,7 @@
 
 mod contention;
 mod disks;
+mod distance;
 mod durability;
 mod extremes;
 mod leadership;

@@ -169,9 +169,6 @@ impl Bootstrap {
 
     /// Handles a probe's reply: adopts the record in it, or notes whether its sender is empty.
     pub(super) fn receive_reply(&mut self, common: &mut Common, reply: &Reply) {
-        if reply.id < self.first_request {
-            return;
-        }
         if reply.id < self.rounds[0] {
             // The sender is too far away for this timing. Longer rounds outlast its next reply.
             return common.allow_for(common.timing.round_timeout() * 2);

@@ -26,6 +26,8 @@ use crate::raft::types::{NodeId, Time};
 pub(super) struct Claim {
     by: NodeId,
     id: RecordId,
+    /// The sender also claims to lead.
+    is_heartbeat: bool,
 }
 
 #[derive(Debug)]
@@ -64,7 +66,8 @@ impl Claims {
             RequestBody::TimeoutNow | RequestBody::Resign => (None, None),
         };
 
-        let unverified = |id| SenderError::Unverified(Claim { by: by.clone(), id });
+        let is_heartbeat = matches!(request.body, RequestBody::AppendEntries { .. });
+        let unverified = |id| SenderError::Unverified(Claim { by: by.clone(), id, is_heartbeat });
         if !common.is_known_member(by) {
             // A node without a record has nothing to compare a claim with.
             let last = common.hard.last();
@@ -120,6 +123,11 @@ impl Claims {
         self.probes.contains(&reply.id.0)
             && common.is_known_member(&reply.from.node)
             && is_informative
+    }
+
+    /// Whether the reply is to a probe that the heartbeat of an unverified leader has prompted.
+    pub(super) fn is_about_leader(&self, reply: &Reply) -> bool {
+        self.probes.contains(&reply.id.0) && self.newest.as_ref().is_some_and(|it| it.is_heartbeat)
     }
 
     /// Handles a member's reply to a probe. Returns its record if that is newer and acceptable.

@@ -69,6 +69,9 @@ pub(super) struct Common {
     /// A leader does not resign for a stalled disk, because the work has runs to finish.
     pub(super) defers_stall_resignation: bool,
     pub(super) handover: Option<Handover>,
+    /// The members to which this node, while it had no work to run, has failed to hand over since
+    /// its last handover that succeeded. The latest is last.
+    pub(super) failed_successors: Vec<NodeId>,
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
     pub(super) stopping: bool,
@@ -203,6 +206,7 @@ impl Common {
             abandoned_work: None,
             defers_stall_resignation: false,
             handover: None,
+            failed_successors: Vec::new(),
             wants_to_lead: Willingness::Willing,
             stopping: false,
             linger: None,

@@ -2,7 +2,9 @@
 //! step acts on the change.
 //!
 //! A simulator of the bare state machine misses whatever it does not call here. The core simulator
-//! calls `set_early_election`, and the full-stack simulator runs the driver itself.
+//! calls `set_early_election`, and the full-stack simulator runs the driver itself. It has no fault
+//! that leads to `abandon_commit`, `set_storage_blocked`, `abandon_work` or `limit_linger`, so only
+//! scripted tests of electors reach those.
 
 use super::Node;
 use super::bootstrap::Consent;

@@ -46,9 +46,17 @@ impl Common {
     }
 
     pub(super) fn end_handover(&mut self, outcome: TransferOutcome) {
-        if let Some(Handover { to, .. }) = self.handover.take() {
-            self.emit(EventKind::TransferEnded { to, outcome });
+        let Some(Handover { to, .. }) = self.handover.take() else { return };
+
+        // V13: a leader without work will try again. The successor may not reach a quorum, so the
+        // others get their turn first.
+        if outcome == TransferOutcome::Completed {
+            self.failed_successors.clear();
+        } else if !self.wants_to_lead.is_willing() {
+            self.failed_successors.retain(|failed| *failed != to);
+            self.failed_successors.push(to.clone());
         }
+        self.emit(EventKind::TransferEnded { to, outcome });
     }
 
     pub(super) fn handover_deadline(&self) -> Time {

@@ -321,6 +321,11 @@ impl Node {
     /// D1: handles a member's report of a newer start of this node's disk.
     fn receive_newer_start(&mut self, reply: &Reply) {
         match self.common.learn_newer_start(reply) {
+            // The leader was added after this disk was copied, and members will not confirm it to an
+            // outdated start. So this node can follow it only with a new disk id.
+            NewerStartAction::Continue if self.claims.is_about_leader(reply) => {
+                self.common.renew_disk();
+            }
             NewerStartAction::Continue => {}
             // Neither vote nor lead until this node has a new disk id (`starts.rs`).
             NewerStartAction::Suspend => {

@@ -55,22 +55,31 @@ impl Common {
     /// stopped waiting for it, so the vote is marked as abandoned.
     pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
         self.time_pending_record();
-        // Nobody waits for the vote of a candidate that has yielded to its rivals.
-        let grace = match self.yielded_for() {
-            Some(_) => Duration::ZERO,
-            None => self.time_to_win(),
-        };
-
         let Some(vote) = &mut self.vote_write else { return false };
         if request.term <= self.hard.term {
             return false;
         }
         vote.is_abandoned |= self.hard.voted_for.as_ref() == Some(&request.from.node);
 
+        let slow_at = vote.slow_at;
         match vote.finished_at {
-            None => self.now >= vote.slow_at,
-            Some(at) => self.now < at + grace,
+            None => self.now >= slow_at,
+            Some(at) => self.now < at + self.grace_after_write(at.since(slow_at)),
         }
+    }
+
+    /// How long pre-votes are refused after a slow vote whose write was `overdue` by this much.
+    fn grace_after_write(&self, overdue: Duration) -> Duration {
+        // Nobody waits for the vote of a candidate that has yielded to its rivals.
+        if self.yielded_for().is_some() {
+            return Duration::ZERO;
+        }
+
+        // Other voters may finish a little later. At a distance, a pre-vote that is granted just
+        // before that would depose their candidate when it has won.
+        let for_other_disks =
+            if self.known_distance().is_zero() { Duration::ZERO } else { overdue / 2 };
+        self.time_to_win() + for_other_disks
     }
 
     /// Handles a finished write. If it held a slow vote, returns when a follower should campaign.

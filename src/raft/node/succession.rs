@@ -212,6 +212,13 @@ impl Common {
         self.timing.succession_slot * u32::try_from(self.voters()).unwrap_or(u32::MAX)
     }
 
+    /// Whether this node is the first successor, or was a candidate of this term and has not
+    /// yielded to a rival.
+    pub(super) fn has_first_turn(&self) -> bool {
+        let was_candidate = self.hard.voted_for.as_ref() == Some(&self.config.node);
+        self.rank() == Some(0) || (was_candidate && self.yielded_for().is_none())
+    }
+
     /// This node's rank. It is valid only in the term of the leader that assigned it.
     fn rank(&self) -> Option<u8> {
         let lost = self.history.lost.as_ref()?;

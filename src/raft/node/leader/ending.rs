@@ -45,7 +45,7 @@ impl Leader {
         let now = common.now;
         let ready = match to {
             Some(to) => self.followers.get(to).filter(|follower| follower.is_ready(last, now)),
-            None => self.followers.successor(last, now),
+            None => self.followers.successor_avoiding(&common.failed_successors, last, now),
         };
         let mut reachable = targets.filter(|follower| follower.is_reachable(now));
         let willing = reachable.clone().find(|follower| follower.is_willing_and_admitted());

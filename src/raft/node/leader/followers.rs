@@ -372,8 +372,22 @@ impl Followers {
 
     /// The best successor that is up to date, in contact and able to lead.
     pub(super) fn successor(&self, last: Option<RecordId>, now: Time) -> Option<&Progress> {
+        self.successor_avoiding(&[], last, now)
+    }
+
+    /// Like [`Followers::successor`], but of the willing followers, those in `failed` come last, in
+    /// that order.
+    pub(super) fn successor_avoiding(
+        &self,
+        failed: &[NodeId],
+        last: Option<RecordId>,
+        now: Time,
+    ) -> Option<&Progress> {
         let ready = self.0.iter().filter(|progress| progress.is_ready(last, now));
-        ready.max_by_key(|progress| progress.succession_key(last, now))
+        ready.max_by_key(|progress| {
+            let turn = Reverse(failed.iter().position(|node| *node == progress.node));
+            (progress.is_willing(), turn, progress.succession_key(last, now))
+        })
     }
 }
 
