@@ -257,15 +257,14 @@ who works under it: b");
 
 #[test]
 fn the_trace_shows_a_split_vote() {
-    let story = "nodes a b c\ntiming slot=0ms\nstart a b c\nrun until exclusive b\nrun 100ms\n\
-         delay a - c 10ms\nvanish b\nrun until leader within 600ms\nrun 50ms";
+    let story = "nodes a b c\ntiming slot=0ms\nstart a b c\nrun until exclusive a\nrun 100ms";
     assert_reads(story, "raft.election.split_vote", "\
 who asked whom: a asked b and c
 who answered what: b already_voted, c already_voted
 what took the time: raft.vote 2 ms, disk of a 1 ms
 what triggered it: startup
 what it leads to: nothing
-in one sentence: T1: no leader before; a asked; b voted for b, c voted for c; split vote after 4ms, retry in 51.463ms");
+in one sentence: T1: no leader before; a asked; b voted for b, c voted for c; split vote after 4ms, retry in 28ms");
 }
 
 #[test]

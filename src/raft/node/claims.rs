@@ -109,8 +109,13 @@ impl Claims {
 
         self.newest = Some(claim);
         self.probes = first..common.next_request.0;
-        let longest = common.timing.election_timeout_max * 2;
-        self.backoff = (self.backoff * 2).clamp(common.probe_interval(), longest);
+        // An outdated start takes a new disk id only on a reply to these probes, so it waits just
+        // longer than the longest round trip.
+        let longest = match common.newer_start.known_since {
+            Some(_) => common.timing.election_timeout_min / 4,
+            None => common.timing.election_timeout_max * 2,
+        };
+        self.backoff = (self.backoff * 2).min(longest).max(common.probe_interval());
         self.next_round = common.now + self.backoff;
         self.denied_by.clear();
         self.alarm_if_denied(common);

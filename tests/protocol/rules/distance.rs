@@ -24,6 +24,7 @@ fn leader(timing: Timing) -> Bench {
 /// Answers a round of heartbeats after each of these round trips, and returns the timing of the next.
 fn timing_after(a: &mut Bench, round_trips: &[Duration]) -> Timing {
     for round_trip in round_trips {
+        a.pass(ms(1));
         let heartbeats = a.round();
         a.pass(*round_trip);
         heartbeats.iter().for_each(|heartbeat| drop(a.ack(heartbeat)));
