@@ -41,6 +41,8 @@ pub(super) struct Candidate {
     /// The voters that have answered a probe since the deadline was set.
     alive: Vec<NodeId>,
     rivals: Rivals,
+    /// When this node knew that it has not won, if it then waited to learn whether a rival has.
+    lost_at: Option<Time>,
 }
 
 impl Candidate {
@@ -74,6 +76,7 @@ impl Candidate {
             probes: BTreeSet::new(),
             alive: Vec::new(),
             rivals: Rivals::default(),
+            lost_at: None,
         }
     }
 
@@ -173,6 +176,7 @@ impl Candidate {
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Lead(Victory { campaign: self.campaign.clone(), barrier })
             }
+            Tally::Lost if self.awaits_last_refusals(common) => Next::Stay,
             Tally::Lost => self.lose(common, Campaign::retry_at),
             Tally::Won | Tally::Open => {
                 self.schedule_give_up(common);
@@ -206,6 +210,19 @@ impl Candidate {
         }
     }
 
+    /// Whether to wait briefly for the answers that show if a rival has won. They arrive nearly
+    /// together, and without them every candidate of a split vote would stand back for a winner.
+    fn awaits_last_refusals(&mut self, common: &Common) -> bool {
+        let is_unclear = self.campaign.why_lost(common) == (Outcome::Lost, None);
+        if !is_unclear || self.rivals.is_empty() || self.campaign.transfer.is_some() {
+            return false;
+        }
+
+        let lost_at = *self.lost_at.get_or_insert(common.now);
+        self.give_up_at = lost_at + lost_at.since(self.campaign.votes_requested) / 8;
+        common.now < self.give_up_at
+    }
+
     /// Whether the voters that answered the pre-vote can no longer make a quorum.
     fn cannot_win(&self, common: &Common) -> bool {
         let Campaign { round, transfer, .. } = &self.campaign;
@@ -226,7 +243,8 @@ impl Candidate {
             self.alive.clear();
         }
 
-        if common.now >= self.give_up_at && self.cannot_win(common) {
+        let gives_up = common.now >= self.give_up_at && self.cannot_win(common);
+        if gives_up && !self.awaits_last_refusals(common) {
             // A node that gave up has waited already.
             return self.lose(common, |_, common| common.now);
         }
@@ -305,12 +323,13 @@ impl Candidate {
     /// When to campaign again after a split vote (`split_vote.rs`). Every candidate counts from the
     /// time at which it would have given up, however soon its refusals have arrived.
     fn retry_among_rivals(&self, common: &mut Common, may_have_lost: bool) -> Time {
-        let took = self.waited(common).max(common.timing.round_timeout() / 5);
+        let waited = self.lost_at.unwrap_or(common.now).since(self.campaign.votes_requested);
+        let took = waited.max(common.timing.round_timeout() / 5);
         let delay = self.rivals.delay(common, took, may_have_lost);
         if !delay.is_zero() {
             common.history.yielded = Some((common.hard.term, delay));
         }
-        self.campaign.votes_requested + took + delay
+        (self.campaign.votes_requested + took + delay).max(common.now)
     }
 
     /// §5.2: another candidate has won this term.
