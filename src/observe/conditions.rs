@@ -107,7 +107,7 @@ kinds! {
         "no leader is known",
     /// Round trips to other members are too long for the timing.
     TooFar "too_far" Page Waits
-        "round trips between members are too long for the timing, so no leader can keep its lease",
+        "round trips between members are too long for the timing, so no leader is elected or keeps its lease",
     /// The disk of this node is slow.
     StorageSlow "storage_slow" Ticket Waits
         "the disk of this node is slow, and elections wait for it",

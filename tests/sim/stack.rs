@@ -19,6 +19,14 @@ fn seeds_that_once_gave_false_violations_pass() {
     }
 }
 
+/// The other member has only the witness's old address, so every handover to it fails. The leader
+/// also stretches its timing while its group is steady.
+#[test]
+fn a_distant_witness_that_has_moved_leads_long_enough_to_be_added_again() {
+    let (report, _) = stack::operate(10_000_001_212, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// Shrinking produces a script only for a seed that violates a property.
 #[test]
 fn shrinking_a_passing_seed_gives_no_story() {

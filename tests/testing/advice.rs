@@ -111,6 +111,22 @@ async fn a_long_partition_is_no_reason_for_a_long_tolerance() {
     assert_eq!(advised_seconds(&advice), None, "{advice}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn stats_advises_a_tolerance_only_beyond_the_longest_round_trip() {
+    for (one_way, advised) in [(250 * MS, None), (350 * MS, Some(4))] {
+        let journals = tempfile::tempdir().expect("a directory");
+        let cluster = start(Some(2 * SECOND), journals.path()).await;
+        cluster.leader().await;
+
+        cluster.network().shape_all(|link| link.delay = one_way..one_way + MS);
+        sleep(70 * SECOND).await;
+
+        let advice = stats(&stop(cluster, journals.path()).await).advice().join("\n");
+        assert_eq!(advised_seconds(&advice), advised, "{advice}");
+        assert_eq!(advice.contains("is long enough"), advised.is_none(), "{advice}");
+    }
+}
+
 /// Returns the log and the journals of a cluster in which these members were paused once.
 async fn pause_members(
     tolerance: Option<Duration>,

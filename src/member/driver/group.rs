@@ -73,6 +73,8 @@ pub(super) struct Steady {
     pub(super) policy_deadline: Time,
     /// The core changes this without an event, as at the end of a quarantine.
     pub(super) willingness: Willingness,
+    /// It also stretches its timing to the distance without one, which moves deadlines.
+    pub(super) round_trip_max: Duration,
 }
 
 /// The settings that all groups of a driver share.

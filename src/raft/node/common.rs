@@ -57,8 +57,9 @@ pub(super) struct Common {
     /// The leader that this node follows, or itself. Every event carries it, and the role.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
-    /// A leader that only a peer is in contact with, and when the peer reported it.
-    pub(super) leader_hint: Option<(LeaderHint, Time)>,
+    /// A leader that only a peer is in contact with, when the peer reported it, and the length of
+    /// the peer's lease grant, which may exceed this node's own.
+    pub(super) leader_hint: Option<(LeaderHint, Time, Duration)>,
     pub(super) history: History,
     pub(super) peers: Vec<Peer>,
     pub(super) newer_start: NewerStartState,

@@ -32,9 +32,9 @@ impl Node {
 impl Common {
     /// The newest hint, unless it has outlived [`Common::hint_lifetime`].
     pub(super) fn leader_hint(&self) -> Option<LeaderHint> {
-        let (hint, received) = self.leader_hint.as_ref()?;
+        let (hint, received, granted_for) = self.leader_hint.as_ref()?;
         let age = hint.age.saturating_add(self.now.since(*received));
-        if age >= self.hint_lifetime() {
+        if age >= self.hint_lifetime(*granted_for) {
             return None;
         }
         Some(LeaderHint { age, ..hint.clone() })
@@ -43,19 +43,22 @@ impl Common {
     /// An election timeout, or the time until the next pre-vote can renew the hint if that is
     /// longer: the voter's lease grant, this node's place among the successors, and the way there
     /// and back.
-    fn hint_lifetime(&self) -> Duration {
+    fn hint_lifetime(&self, granted_for: Duration) -> Duration {
         let timing = &self.timing;
         let delay = self.all_slots() + self.unwilling_delay() + timing.round_trip_max * 2;
-        timing.election_timeout_max.max(timing.promise + delay)
+        timing.election_timeout_max.max(timing.promise.max(granted_for).saturating_add(delay))
     }
 
     /// Keeps the hint of the latest term, and of those the freshest.
     pub(super) fn remember_leader_hint(&mut self, reply: &Reply) {
-        let ReplyBody::Vote { leader_hint: Some(hint), .. } = &reply.body else { return };
+        let ReplyBody::Vote { leader_hint: Some(hint), remainder, .. } = &reply.body else {
+            return;
+        };
         let key = |hint: &LeaderHint| (hint.term, Reverse(hint.age));
         let is_better = self.leader_hint().is_none_or(|known| key(hint) > key(&known));
         if is_better && hint.leader != self.config.node {
-            self.leader_hint = Some((hint.clone(), self.now));
+            let granted_for = hint.age.saturating_add(*remainder);
+            self.leader_hint = Some((hint.clone(), self.now, granted_for));
         }
     }
 }

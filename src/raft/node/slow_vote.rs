@@ -77,9 +77,10 @@ impl Common {
 
         // Other voters may finish a little later. At a distance, a pre-vote that is granted just
         // before that would depose their candidate when it has won.
-        let for_other_disks =
-            if self.known_distance().is_zero() { Duration::ZERO } else { overdue / 2 };
-        self.time_to_win() + for_other_disks
+        if self.known_distance().is_zero() {
+            return self.time_to_win();
+        }
+        self.time_to_win() + (overdue / 2).min(self.timing.election_timeout_min / 2)
     }
 
     /// Handles a finished write. If it held a slow vote, returns when a follower should campaign.

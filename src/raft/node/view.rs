@@ -190,6 +190,16 @@ impl Node {
         leader.can_transfer(&self.common, to)
     }
 
+    /// Whether the timing in force is stretched to a measured round trip.
+    pub(crate) fn is_distant(&self) -> bool {
+        !self.common.known_distance().is_zero()
+    }
+
+    /// Whether this node, while it had no work to run, has failed to hand over to that member.
+    pub(crate) fn has_failed_handover_to(&self, node: &NodeId) -> bool {
+        self.common.failed_successors.contains(node)
+    }
+
     /// Whether this node leads, and that voter is in contact and able to campaign. Unlike
     /// [`Node::can_transfer`], this also answers while the work drains.
     pub(crate) fn reaches(&self, voter: &NodeId) -> bool {

@@ -130,7 +130,11 @@ impl GroupMut<'_> {
         };
 
         // Running work must end now. Without any, there is time to wait for a better successor.
+        // A failed handover is not repeated at once: the remedy may be a change of members.
+        let led_for = node.lease().map(|lease| now.since(lease.committed_at));
+        let is_new = led_for < Some(node.timing().election_timeout_min);
         let successor = match succession::best(node, &self.group.peers) {
+            Some(to) if !works && is_new && node.has_failed_handover_to(&to) => None,
             Some(to) if works || self.is_final_choice(Some(&to)) => Some(to),
             _ if may_try && !works => self.next_on_standby(),
             _ => None,

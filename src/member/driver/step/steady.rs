@@ -11,7 +11,7 @@
 //!
 //! | a change of | is noticed because |
 //! |---|---|
-//! | the core | it emits an event, asks for a disk write, or changes its willingness to lead |
+//! | the core | it emits an event, asks for a disk write, or changes its willingness or distance |
 //! | the work or a waiting call | it arrives as a command, which goes to `Driver::with_group` |
 //! | a peer or a certificate | `needs_diagnosis` polls for it in each short step |
 //! | the time | [`Steady::until`] has passed |
@@ -95,7 +95,13 @@ impl GroupMut<'_> {
 
         let policy_deadline = group.policy_deadline(now);
         let until = policy_deadline.min(group.diagnosis.jobs_due_at());
-        Some(Steady { until, policy_deadline, willingness: group.node.willingness() })
+        let round_trip_max = group.node.timing().round_trip_max;
+        Some(Steady {
+            until,
+            policy_deadline,
+            willingness: group.node.willingness(),
+            round_trip_max,
+        })
     }
 
     /// Whether the group is still steady after the core's step, whose output is in `io.out`.
@@ -104,6 +110,7 @@ impl GroupMut<'_> {
             && self.io.out.events.is_empty()
             && self.io.out.persist.is_none()
             && self.group.node.willingness() == steady.willingness
+            && self.group.node.timing().round_trip_max == steady.round_trip_max
     }
 
     /// The short step: [`GroupMut::process_output`] for an output that has only messages.

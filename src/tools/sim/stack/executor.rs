@@ -98,6 +98,8 @@ impl Lane {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Polled,
+    /// A task has panicked by itself, as on a failed assertion. The panic hook has printed why.
+    Panicked,
     /// No task is ready before this time.
     Idle(Time),
 }
@@ -256,6 +258,7 @@ impl Executor {
             catch_unwind(AssertUnwindSafe(|| Pin::as_mut(&mut future).poll(&mut context)));
 
         let has_ended = !matches!(outcome, Ok(Poll::Pending));
+        let is_bug = outcome.is_err_and(|payload| payload.downcast_ref() != Some(&ON_PURPOSE));
         if has_ended {
             let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
             let is_body = self.core().tasks.remove(&id).is_some_and(|task| task.is_body);
@@ -270,7 +273,7 @@ impl Executor {
         core.running = None;
         let (now, lane) = (core.now, &mut core.lanes[lane.0]);
         (lane.polled_at, lane.busy_until) = (now, now + lane.poll_time);
-        Step::Polled
+        if is_bug { Step::Panicked } else { Step::Polled }
     }
 
     /// Picks a random woken task whose lane is free, and takes its future out to be polled.
@@ -418,7 +421,10 @@ impl Drop for Until {
     }
 }
 
+/// The payload of the panics that a simulation injects.
+const ON_PURPOSE: &str = "on purpose";
+
 /// Panics without running the panic hook, so that nothing is printed.
 pub(super) fn panic_quietly() -> ! {
-    std::panic::resume_unwind(Box::new("on purpose"))
+    std::panic::resume_unwind(Box::new(ON_PURPOSE))
 }

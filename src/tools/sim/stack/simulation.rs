@@ -480,6 +480,7 @@ impl Simulation {
                         .report("V10", format!("livelock: {} polls", self.polls_max));
                 }
                 Step::Polled => {}
+                Step::Panicked => return self.history.report("V1", "a task has panicked".into()),
                 Step::Idle(next) => {
                     let next = next.min(end);
                     self.on_idle(next);

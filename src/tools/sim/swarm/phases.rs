@@ -88,7 +88,9 @@ impl Swarm {
         }
         // The other seeds may have a restart quarantine of several election timeouts.
         if self.environment.is_some() {
-            let limit = self.chaos.delay_max + election_timeout * 4;
+            // A witness lets the other members go first, even if none of them can win.
+            let timeouts = if self.setting.witnesses.is_empty() { 4 } else { 5 };
+            let limit = self.chaos.delay_max + election_timeout * timeouts;
             self.execute(Command::Require(Require::LeaderElected("V1", limit)))?;
         }
         self.execute(Command::Require(Require::LeaderElected("V1", election_timeout * 10)))?;

@@ -319,9 +319,13 @@ impl Symptoms {
             && peers.unresponsive_or_all(node).iter().any(|peer| peer.cause != PeerCause::Answers);
         let (kind, grace) = if is_unreachable {
             // A round can time out while the voters are in a pause that the timing tolerates. So
-            // wait for the rest of the election timeout.
+            // wait for the rest of the election timeout. Distance must not shorten that.
             let timing = node.timing();
-            (ConditionKind::NoQuorum, timing.election_timeout_min - timing.round_timeout())
+            let round = match node.is_distant() {
+                true => node.config().timing.round_timeout(),
+                false => timing.round_timeout(),
+            };
+            (ConditionKind::NoQuorum, timing.election_timeout_min.saturating_sub(round))
         } else if node.hard_state().record.is_some() && self.leaderless_since.is_some() {
             (ConditionKind::NoLeader, node.timing().election_timeout_max * 10)
         } else {

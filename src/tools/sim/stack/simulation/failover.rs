@@ -1,6 +1,6 @@
 //! Times a failover of whole electors (V15 in `src/properties.md`).
 
-use super::Simulation;
+use super::{Simulation, all_edges};
 use crate::member::elector::Elector;
 use crate::tools::sim::rng::Rng;
 use crate::tools::sim::stack::disk::DiskOptions;
@@ -15,6 +15,11 @@ impl Simulation {
         let Some(leader) = self.leader().filter(|at| self.history.works_at(*at)) else { return };
         if !self.can_time_failover() || self.history.violation().is_some() {
             return;
+        }
+
+        // Of two copies of a request only one is answered, which loses the reply to the other.
+        for (from, to) in all_edges(self.names.len()) {
+            self.network.shape(&self.names[from], &self.names[to], |link| link.duplication = 0.0);
         }
 
         let term = self.history.highest_term();

@@ -58,8 +58,8 @@ impl Cause {
                  proxy. Meanwhile, `hustings transfer` moves leadership off that link."
             }
             Cause::ShortTimeouts => {
-                "raise the heartbeat interval (`heartbeat`) on all members, or reduce the latency \
-                 between them: `hustings stats` suggests a value."
+                "raise `tolerate_pauses` on all members, or `heartbeat` if you set the timing \
+                 yourself: `hustings stats` suggests a value. Or reduce the latency between them."
             }
             Cause::SplitVote => {
                 "if this happens often, raise `timing.succession_slot` on all members to one round \

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::remedies::pause_advice;
+use crate::raft::config::Timing;
 use crate::tools::trace::agents::{Request, TaskStats};
 use crate::tools::trace::explain::diagnosis::pauses;
 use crate::tools::trace::explain::timeline::{
@@ -340,11 +341,14 @@ impl Stats {
         let timeout_ms = timeout.as_micros().div_ceil(1000);
 
         // Distance slows most round trips of a link. If only a few are slow, they met a pause.
+        // Elections work up to a fifth of the timeout (V1).
         let mut medians = self.latency.values().filter_map(|link| link.percentile(50));
-        if medians.any(|median| heartbeat_ms_for(median.min(trip)) * 3 > timeout_ms) {
+        if medians.any(|median| median.min(trip) * 5 > timeout) {
             format!(
-                "{measured}: too long for an election timeout of {timeout_ms} ms. \
-                 Use a heartbeat interval of {} ms (the setting `heartbeat`)",
+                "{measured}: too long for an election timeout of {timeout_ms} ms; set \
+                 `tolerate_pauses` to {}s on all members. If you set the timing yourself, use a \
+                 heartbeat interval of {} ms (the setting `heartbeat`)",
+                Timing::default().tolerance_at(trip).as_secs(),
                 heartbeat_ms_for(trip)
             )
         } else if trip > timeout * 3 / 4 {
