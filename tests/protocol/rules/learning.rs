@@ -224,6 +224,23 @@ fn a_leader_hint_ages_even_when_repeated() {
     assert_eq!(a.node.leader_hint(), None);
 }
 
+/// The node asks again only when the voter's grant ends.
+#[test]
+fn a_leader_hint_lasts_as_long_as_a_lease_that_is_longer_than_its_own() {
+    let mut a = abc().start();
+    let pre_votes = a.become_pre_candidate();
+    let leader_hint = Some(LeaderHint { leader: node("c"), term: Term(5), age: 10 * MS });
+    let body = ReplyBody::Vote { remainder: 990 * MS, record: None, leader_hint, voted_for: None };
+    let reply = a.reply(&pre_votes[0], 5, refused(Reason::LeaderAlive), body);
+    a.step(Input::Reply(reply));
+
+    advance_clock(&mut a, 990 * MS);
+    assert!(a.node.leader_hint().is_some());
+
+    advance_clock(&mut a, 200 * MS);
+    assert_eq!(a.node.leader_hint(), None);
+}
+
 /// Advances the clock, and gives the node an unrelated input so that it sees the new time.
 fn advance_clock(a: &mut Bench, duration: Duration) {
     a.pass(duration);
