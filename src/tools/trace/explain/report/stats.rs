@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::remedies::pause_advice;
-use crate::raft::config::Timing;
 use crate::tools::trace::agents::{Request, TaskStats};
 use crate::tools::trace::explain::diagnosis::pauses;
 use crate::tools::trace::explain::timeline::{
@@ -348,7 +347,7 @@ impl Stats {
                 "{measured}: too long for an election timeout of {timeout_ms} ms; set \
                  `tolerate_pauses` to {}s on all members. If you set the timing yourself, use a \
                  heartbeat interval of {} ms (the setting `heartbeat`)",
-                Timing::default().tolerance_at(trip).as_secs(),
+                (trip * 5).as_secs() + 1,
                 heartbeat_ms_for(trip)
             )
         } else if trip > timeout * 3 / 4 {
