@@ -95,7 +95,9 @@ fn adversarial_schedules_violate_no_property() {
     side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let (mut chains, mut exclusive) = (Chains::default(), 0);
-        for seed in seeds.map(seed_at) {
+        // Some sequences are too rare with a long lease, so the fast timing keeps all its seeds.
+        let of_members = seeds.clone().map(seed_at).filter(|seed| *seed >= 10_000_000_000);
+        for seed in seeds.chain(of_members) {
             let (report, seen) = adversary::run_counting(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
