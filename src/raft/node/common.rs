@@ -7,15 +7,14 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
+use super::hint::ReceivedHint;
 use super::io::Output;
 use super::linger::Linger;
 use super::slow_vote::VoteWrite;
 use super::storage::Storage;
 use crate::raft::config::{Config, Timing};
 use crate::raft::event::{Alarm, Event, EventKind, LostLeader, PersistCause, Role};
-use crate::raft::message::{
-    Identity, Instance, LeaderHint, Request, RequestBody, RequestId, Willingness,
-};
+use crate::raft::message::{Identity, Instance, Request, RequestBody, RequestId, Willingness};
 use crate::raft::promise::Promises;
 use crate::raft::quorum::quorum;
 use crate::raft::record::{HardState, Member, Record};
@@ -57,9 +56,7 @@ pub(super) struct Common {
     /// The leader that this node follows, or itself. Every event carries it, and the role.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
-    /// A leader that only a peer is in contact with, when the peer reported it, and the length of
-    /// the peer's lease grant, which may exceed this node's own.
-    pub(super) leader_hint: Option<(LeaderHint, Time, Duration)>,
+    pub(super) leader_hint: Option<ReceivedHint>,
     pub(super) history: History,
     pub(super) peers: Vec<Peer>,
     pub(super) newer_start: NewerStartState,

@@ -8,6 +8,16 @@ use super::Node;
 use super::common::Common;
 use super::role::Role;
 use crate::raft::message::{LeaderHint, Reply, ReplyBody};
+use crate::raft::types::Time;
+
+/// A leader that only a peer is in contact with.
+#[derive(Debug)]
+pub(super) struct ReceivedHint {
+    hint: LeaderHint,
+    received: Time,
+    /// The length of the peer's lease grant, which may exceed this node's own.
+    granted_for: Duration,
+}
 
 impl Node {
     /// The hint to send to peers. Its age counts from the last *direct* contact with the leader, so
@@ -32,7 +42,7 @@ impl Node {
 impl Common {
     /// The newest hint, unless it has outlived [`Common::hint_lifetime`].
     pub(super) fn leader_hint(&self) -> Option<LeaderHint> {
-        let (hint, received, granted_for) = self.leader_hint.as_ref()?;
+        let ReceivedHint { hint, received, granted_for } = self.leader_hint.as_ref()?;
         let age = hint.age.saturating_add(self.now.since(*received));
         if age >= self.hint_lifetime(*granted_for) {
             return None;
@@ -58,7 +68,8 @@ impl Common {
         let is_better = self.leader_hint().is_none_or(|known| key(hint) > key(&known));
         if is_better && hint.leader != self.config.node {
             let granted_for = hint.age.saturating_add(*remainder);
-            self.leader_hint = Some((hint.clone(), self.now, granted_for));
+            self.leader_hint =
+                Some(ReceivedHint { hint: hint.clone(), received: self.now, granted_for });
         }
     }
 }

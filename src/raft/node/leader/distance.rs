@@ -40,7 +40,7 @@ impl RoundTrip {
 }
 
 impl Leader {
-    /// Adapts the timing to the farthest voter that is in contact.
+    /// Adapts the timing to the farthest follower that is in contact, which may be about to vote.
     pub(super) fn follow_distance(&self, common: &mut Common) {
         let in_contact = self.followers.iter().filter(|it| it.promised_until > common.now);
         let Some(farthest) = in_contact.filter_map(|it| it.round_trip.get()).max() else { return };
