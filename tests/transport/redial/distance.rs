@@ -338,3 +338,20 @@ async fn a_cluster_that_works_beyond_the_limit_stays_healthy() {
         stop_all(members).await;
     }
 }
+
+/// A first round may time out before the distance is known, although every member answers.
+#[tokio::test(start_paused = true)]
+async fn a_distant_first_start_reports_no_lost_quorum() {
+    for link in [ms(150), ms(300), ms(400), LIMIT].into_iter().flat_map(Link::each) {
+        let site = Site::new(link);
+        let members = site.start_all(&PORTS).await;
+
+        let is_elected = || {
+            let mut conditions = members.iter().flat_map(Elector::conditions);
+            assert!(conditions.all(|it| it.kind != ConditionKind::NoQuorum), "{link:?}");
+            leader(&members).is_some()
+        };
+        site.within(site.tolerance * 10, "a leader", is_elected).await;
+        stop_all(members).await;
+    }
+}
