@@ -60,6 +60,7 @@ impl Engine {
     }
 
     /// V15: whether `leader` is down, and all other voters run, reach each other and are a quorum.
+    /// Witnesses alone are not enough, since no work can resume on them.
     pub(super) fn can_replace(&mut self, leader: usize) -> bool {
         let hosts = 0..self.cluster.len();
         let others: Vec<usize> = hosts.filter(|at| *at != leader && self.is_needed(*at)).collect();
@@ -74,7 +75,7 @@ impl Engine {
         self.cluster.node(leader).is_none()
             && others.iter().all(is_connected)
             && others.iter().chain([&leader]).all(is_configured_alike)
-            && self.quorum_connected(&open).is_some()
+            && self.can_elect_worker()
             && self.is_calm()
     }
 

@@ -19,13 +19,20 @@ use crate::tools::sim::Cluster;
 /// size in an idle cluster of seven.
 const STATE_SIZE_MAX: usize = 256 * 1024;
 
-/// V1: the slowest write that the rule covers, and how many such writes may delay an election.
+/// V1: the slowest write that the rule covers.
 pub(crate) const WRITE_MAX: Duration = Duration::from_secs(8);
-const WRITES_PER_ELECTION: u32 = 5;
+/// V1: how many such writes may delay an election between near members.
+const NEAR_WRITES_MAX: u32 = 5;
+/// V1: the writes beside those of the votes: the last record of the former leader, and the first of
+/// the new one, on the leader and then on a quorum.
+const RECORD_WRITES: u32 = 3;
 
-/// V1: the terms of any election on a stable network, with fast disks and with slow ones.
+/// V1: the terms of any election on a stable network with fast disks.
 pub(crate) const ELECTION_TERMS_MAX: u64 = 4;
-const SLOW_ELECTION_TERMS_MAX: u64 = 6;
+/// V1: the same with slow disks, and with slow disks at a distance for which the timing cannot be
+/// stretched, because it has no tolerance.
+const SLOW_TERMS_MAX: u32 = 6;
+const UNSTRETCHED_TERMS_MAX: u32 = 12;
 
 /// V15: the terms of a failover between `hosts` whose messages take up to `delay`. The first may
 /// split. If a detour is faster than a direct link, the leader cannot measure how far apart its
@@ -73,12 +80,13 @@ impl Engine {
         can_bootstrap || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
 
-    /// V1 and V11: an exclusive leader emerges within `limit`, plus five writes on slow disks.
+    /// V1 and V11: an exclusive leader emerges within `limit`, plus some writes on slow disks.
     fn require_leader(&mut self, property: &'static str, limit: Duration) {
         let write = self.slowest_write().unwrap_or_default();
         let applies =
             self.can_elect() && self.is_calm_except_for_slow_disks() && write <= WRITE_MAX;
-        let longest = if applies { limit + write * WRITES_PER_ELECTION } else { limit };
+        let (slow_terms_max, writes_max) = self.slow_election_limits();
+        let longest = if applies { limit + write * writes_max } else { limit };
 
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
         let start = self.cluster.now();
@@ -98,7 +106,7 @@ impl Engine {
             let text = format!("no exclusive leader within {longest:?}: {}", self.roles());
             return self.report(property, text);
         }
-        let terms_max = if write.is_zero() { ELECTION_TERMS_MAX } else { SLOW_ELECTION_TERMS_MAX };
+        let terms_max = if write.is_zero() { ELECTION_TERMS_MAX } else { slow_terms_max.into() };
         if terms > terms_max && self.can_elect_worker() {
             return self.report(property, format!("an election took {terms} terms"));
         }
@@ -112,6 +120,20 @@ impl Engine {
         } else {
             self.figures.settled = self.figures.settled.or(recovery_time);
         }
+    }
+
+    /// V1: the most terms and writes of an election on slow disks. Distant voters can begin a new
+    /// term just before a slow candidate wins, and each term costs a write.
+    fn slow_election_limits(&mut self) -> (u32, u32) {
+        let slot = self.cluster.timing.succession_slot;
+        let mut edges = all_edges(self.cluster.len()).into_iter();
+        if edges.all(|(from, to)| self.cluster.network.link(from, to).delay.1 * 2 <= slot) {
+            return (SLOW_TERMS_MAX, NEAR_WRITES_MAX);
+        }
+
+        let is_stretched = self.cluster.timing.has_short_rounds();
+        let terms = if is_stretched { SLOW_TERMS_MAX } else { UNSTRETCHED_TERMS_MAX };
+        (terms, terms + RECORD_WRITES)
     }
 
     /// Runs until a leader is exclusive, for at most `limit`. Returns whether one is, and the number
