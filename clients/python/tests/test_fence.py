@@ -85,14 +85,30 @@ async def test_a_block_commits_under_another_search_path(store, db):
     assert store.committed() == [1, 1]
 
 
+def load_tables(store, fixture):
+    dump = ROOT / "tests/storage/formats" / fixture / "tables.sql"
+    for statement in dump.read_text().split(";"):
+        if "raft_fence" in statement:
+            store.run(statement)
+
+
+@pytest.mark.parametrize("driver", ["sqlite3", "psycopg"])
+def test_the_tables_of_a_release_keep_the_cluster_of_their_token(driver, request):
+    store = Store(driver, request)
+    load_tables(store, "fence-tables-bootstrap")
+
+    with pytest.raises(fence.FenceRefused, match="cluster of the same name"):
+        store.enter(leader(1, bootstrap="0123456789abcdef"))
+
+    # The row keeps the lower half of the hash.
+    store.enter(leader(1, bootstrap="00000000883bf3f2"))
+    assert store.committed("SELECT newest FROM raft_fence") == [1]
+
+
 @pytest.mark.parametrize("driver", ["sqlite3", "psycopg"])
 def test_the_tables_of_a_release_keep_their_token_and_group(driver, request):
     store = Store(driver, request)
-    for statement in (
-        (ROOT / "tests/storage/formats/fence-tables/tables.sql").read_text().split(";")
-    ):
-        if "raft_fence" in statement:
-            store.run(statement)
+    load_tables(store, "fence-tables")
 
     for lead, cause in [(leader(4), "a newer leader"), (leader(6, "search"), "another cluster")]:
         with pytest.raises(fence.FenceRefused, match=cause):

@@ -124,6 +124,23 @@ fn version_1_with_orders_opens_whole_and_they_still_apply() {
     assert_eq!(starts, [(2, 3)], "the others are paused");
 }
 
+#[test]
+fn version_1_with_an_overrun_opens_whole_and_names_it() {
+    let stored = include_bytes!("../../../../tests/storage/formats/jobs-v1-overrun/table.json");
+    let mut table = Table::decode(stored).unwrap();
+    assert_eq!(table.encode(WallTime(0)), stored[..]);
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.now.wall = table.jobs["command"].at.unwrap() + SECOND * 8;
+    leaders.term = 2;
+    leaders.committed = table;
+    leaders.elect(&plan(&[("command", "1s")]));
+    leaders.run(2, Duration::ZERO);
+
+    let lost = &leaders.committed.jobs["command"].lost;
+    assert_eq!(Vec::from_iter(lost.iter().map(|loss| loss.reason)), [Reason::Overrun]);
+}
+
 fn assert_opens_and_retries(stored: &[u8]) {
     let mut table = Table::decode(stored).unwrap();
     assert_eq!(table.encode(WallTime(0)), stored[..]);
