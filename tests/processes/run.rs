@@ -12,6 +12,7 @@ mod journal;
 mod log_lines;
 mod logs;
 mod metrics;
+mod open_files;
 mod orphans;
 mod outcomes;
 mod parent;

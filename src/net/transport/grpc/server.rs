@@ -9,6 +9,7 @@
 //! which may share the thread. `Downloads` are a connection's journal downloads: an `overdue` one
 //! closes the connection, to free its buffers.
 
+mod accept_log;
 mod bodies;
 mod client;
 mod connections;
@@ -30,6 +31,7 @@ use tonic::codegen::{BoxFuture, http};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::{Grpc, UnaryService};
 
+use self::accept_log::AcceptLog;
 use self::client::{Client, RequestPermit, ServerState};
 use self::connections::Connections;
 use self::scheduler::Scheduler;
@@ -84,6 +86,7 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
     let accepts = Scheduler::new();
+    let mut accept_log = AcceptLog::default();
 
     loop {
         tokio::select! {
@@ -98,7 +101,8 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
                     let admission = async { connections.admit(client, activity, serving) };
                     scheduler::run(|| &accepts, admission).await;
                 }
-                Err(_) => {
+                Err(error) => {
+                    accept_log.record_failure(error);
                     connections.evict_one();
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
