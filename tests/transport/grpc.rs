@@ -118,6 +118,7 @@ impl Node {
     }
 
     async fn start_with(config: GrpcConfig) -> Node {
+        ports::raise_file_limit();
         let node = config.node.clone();
         let transport = GrpcTransport::new(config);
         let (inbox, mut receiver) = contract::inbox();
