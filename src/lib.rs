@@ -133,6 +133,7 @@
 //! (Ongaro).
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![warn(clippy::mod_module_files, clippy::too_many_lines)]
 
 // The folders, in order: each imports only from those before it. `bin`, the CLI, is the last.
 mod raft;

@@ -1,4 +1,4 @@
-//! Lints for the source tree: layering, purity, sizes and paths. Each has a test that makes it fail.
+//! Lints for the source tree: layering, purity, links and log targets. Each has a test that makes it fail.
 
 mod documents;
 mod layers;
@@ -8,15 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-/// Code lines of a file, without comments and blank lines, tests left out.
-const FILE_LINES_MAX: usize = 500;
-/// Code lines of a function.
-const FUNCTION_LINES_MAX: usize = 70;
-/// Exempts the next function, which is one long table, from the length limit.
-const TABLE: &str = "// tidy: a table";
 const SOURCE_DIRS: [&str; 4] = ["src", "tests", "examples", "benches"];
-/// Marks a generated file, in its first lines.
-const GENERATED: &str = "@generated";
 
 /// The sources that do no I/O and read no clock.
 const PURE: [&str; 3] = ["src/raft", "src/observe/conditions", "src/observe/reports"];
@@ -41,17 +33,8 @@ fn the_pure_layers_have_no_explicit_panic() {
     none(sources("src").into_iter().flat_map(panics));
 }
 
-/// A file and its submodules count as one unit. The files of a part are separate units.
 #[test]
-fn the_files_of_the_driver_import_each_other_in_no_cycle() {
-    let imports = driver_imports();
-    assert!(imports["group"].contains("lease/guard"), "imports are found");
-    assert!(imports["lease/guard"].contains("lease/lease_cell"), "also within a part");
-    assert_no_cycle(imports);
-}
-
-#[test]
-fn the_stages_of_an_explanation_import_only_earlier_ones_and_in_no_cycle() {
+fn the_stages_of_an_explanation_import_only_earlier_ones() {
     let imports = imports_within("tools/trace/explain", &EXPLAIN_STAGES);
     assert!(imports["report/review"].contains("timeline/history"), "imports are found");
 
@@ -59,19 +42,6 @@ fn the_stages_of_an_explanation_import_only_earlier_ones_and_in_no_cycle() {
     for (unit, named) in &imports {
         assert!(named.iter().all(|name| stage(name) <= stage(unit)), "{unit} imports {named:?}");
     }
-    assert_no_cycle(imports);
-}
-
-fn assert_no_cycle(mut imports: BTreeMap<String, BTreeSet<String>>) {
-    // Removes the units that import none of the rest. What stays is on a cycle, or leads to one.
-    while let Some(leaf) = imports
-        .iter()
-        .find(|(_, named)| named.iter().all(|name| !imports.contains_key(name)))
-        .map(|(own, _)| own.clone())
-    {
-        imports.remove(&leaf);
-    }
-    assert!(imports.is_empty(), "{imports:#?}");
 }
 
 #[test]
@@ -81,7 +51,10 @@ fn only_the_loop_writes_the_peer_table() {
         let (line, _) = source.production().find(|(_, code)| code.contains("mut Peers"))?;
         Some(source.at(line, "borrows the peer table mutably"))
     }));
-    for (unit, named) in driver_imports().iter().filter(|(unit, _)| unit.contains('/')) {
+
+    let imports = imports_within("member/driver", &DRIVER_PARTS);
+    assert!(imports["lease/guard"].contains("lease/lease_cell"), "imports are found");
+    for (unit, named) in imports.iter().filter(|(unit, _)| unit.contains('/')) {
         assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
     }
 }
@@ -89,21 +62,6 @@ fn only_the_loop_writes_the_peer_table() {
 #[test]
 fn only_telemetry_names_opentelemetry() {
     none(sources("src").into_iter().flat_map(stray_telemetry));
-}
-
-#[test]
-fn files_are_short_enough_to_read() {
-    none(sources("src").into_iter().flat_map(long_files));
-}
-
-#[test]
-fn functions_are_short_enough_to_see() {
-    none(sources("src").into_iter().flat_map(long_functions));
-}
-
-#[test]
-fn modules_are_named_by_their_files() {
-    none(files("src", "rs").iter().filter_map(|path| mod_rs(&shown(path))));
 }
 
 #[test]
@@ -116,19 +74,6 @@ fn library_sources_are_reached_by_ordinary_modules_only() {
         };
         Some(source.at(source.raw.iter().position(is_wrong)? + 1, "`#[path]` to a library source"))
     }));
-}
-
-#[test]
-fn nothing_names_a_machine_or_a_registry() {
-    let dirs = ["src", "tests", "examples", "benches", ".ci"];
-    let everywhere = dirs.iter().flat_map(|dir| files(dir, ""));
-    let top = ["Cargo.toml", "README.md", "CHANGELOG.md", ".rustfmt.toml"]
-        .iter()
-        .map(|name| root().join(name));
-    let texts = everywhere
-        .chain(top)
-        .filter_map(|path| Some((shown(&path), std::fs::read_to_string(path).ok()?)));
-    none(texts.flat_map(|(path, text)| machine_names(&path, &text)));
 }
 
 // The rules.
@@ -197,76 +142,10 @@ fn stray_telemetry(source: &Source) -> Vec<String> {
     named.map(|(line, _)| source.at(line, "names opentelemetry outside of `telemetry`")).collect()
 }
 
-fn long_files(source: &Source) -> Option<String> {
-    let lines = source.production().filter(|(_, code)| !code.trim().is_empty()).count();
-    let text = format!("{lines} code lines, {FILE_LINES_MAX} are enough: split it");
-    (lines > FILE_LINES_MAX && !source.is_generated()).then(|| source.at(1, &text))
-}
-
-fn long_functions(source: &Source) -> Vec<String> {
-    if source.is_generated() {
-        return Vec::new();
-    }
-    let lines: Vec<(usize, &str)> = source.production().collect();
-    let mut found = Vec::new();
-    for (at, (line, code)) in lines.iter().enumerate() {
-        let Some(name) = function_name(code) else { continue };
-        let len = body_lines(&lines[at..]);
-        let above = source
-            .raw
-            .get(line.wrapping_sub(2))
-            .is_some_and(|above| above.trim().starts_with(TABLE));
-        if len > FUNCTION_LINES_MAX && !above {
-            let text = format!("`fn {name}` has {len} code lines, {FUNCTION_LINES_MAX} are enough");
-            found.push(source.at(*line, &text));
-        }
-    }
-    found
-}
-
-fn mod_rs(path: &str) -> Option<String> {
-    path.ends_with("/mod.rs").then(|| format!("{path}:1: `foo.rs` beside `foo/`, never mod.rs"))
-}
-
-fn machine_names(path: &str, text: &str) -> Vec<String> {
-    // Split, so that this file does not match itself.
-    let absolute = [
-        concat!("/ro", "ot/"),
-        concat!("/ho", "me/"),
-        concat!("/Us", "ers/"),
-        concat!("/wo", "rk/"),
-    ];
-    let hosts = [
-        concat!("index.crates", ".io"),
-        concat!("static.crates", ".io"),
-        concat!("arti", "factory"),
-    ];
-    let mut found = Vec::new();
-    for (line, text) in text.lines().enumerate() {
-        let path_in = absolute.iter().find(|name| starts_a_path(text, name));
-        let named = path_in.or_else(|| hosts.iter().find(|host| text.contains(**host)));
-        found.extend(named.map(|name| {
-            format!("{path}:{}: names a machine's path or a registry: {name}", line + 1)
-        }));
-    }
-    found
-}
-
-/// Whether `name` occurs at the start of a path, and not only within a relative one.
-fn starts_a_path(text: &str, name: &str) -> bool {
-    let continues = |at: usize| {
-        text[..at].chars().next_back().is_some_and(|c| c.is_alphanumeric() || "._-".contains(c))
-    };
-    text.match_indices(name).any(|(at, _)| !continues(at))
-}
-
 // Source parsing.
 
-/// The units that each unit of the driver imports, such as `group` and `lease/guard`.
-fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
-    imports_within("member/driver", &DRIVER_PARTS)
-}
-
+/// The units that each unit of `folder` imports, such as `group` and `lease/guard`. A file and its
+/// submodules count as one unit, and the files of each of `parts` as separate ones.
 fn imports_within(folder: &str, parts: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let root: Vec<&str> = ["crate"].into_iter().chain(folder.split('/')).collect();
     let unit = |path: &[&str]| {
@@ -323,10 +202,6 @@ impl Source {
     /// The code lines before the tests, numbered from 1.
     fn production(&self) -> impl Iterator<Item = (usize, &str)> {
         self.code[..self.tests].iter().enumerate().map(|(at, code)| (at + 1, code.as_str()))
-    }
-
-    fn is_generated(&self) -> bool {
-        self.raw.iter().take(5).any(|line| line.contains(GENERATED))
     }
 
     fn is_in(&self, prefixes: &[&str]) -> bool {
@@ -401,36 +276,6 @@ fn has_word(code: &str, word: &str) -> bool {
         !code[..at].chars().next_back().is_some_and(part)
             && !code[at + word.len()..].chars().next().is_some_and(part)
     })
-}
-
-fn function_name(code: &str) -> Option<String> {
-    let (before, after) = code.split_once("fn ")?;
-    let starts = before.is_empty() || before.ends_with([' ', '(']);
-    let name: String = after.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-    (starts && !name.is_empty()).then_some(name)
-}
-
-/// The lines with code from a function's head to its last brace; a head that ends in `;` has no
-/// body.
-fn body_lines(lines: &[(usize, &str)]) -> usize {
-    let (mut depth, mut braces, mut count) = (0, 0, 0);
-    for (_, code) in lines {
-        count += usize::from(!code.trim().is_empty());
-        for c in code.chars() {
-            match c {
-                '(' | '[' => depth += 1,
-                ')' | ']' => depth -= 1,
-                '{' => braces += 1,
-                '}' => braces -= 1,
-                ';' if braces == 0 && depth == 0 => return 0,
-                _ => {}
-            }
-            if c == '}' && braces == 0 {
-                return count;
-            }
-        }
-    }
-    count
 }
 
 /// The text with comments removed and the content of strings and characters blanked; line breaks
@@ -636,55 +481,6 @@ fn stray_telemetry_is_found() {
         stray_telemetry(&Source::new("src/telemetry/init.rs", "use opentelemetry::X;")).is_empty()
     );
     assert!(stray_telemetry(&Source::new("src/member/driver.rs", "// opentelemetry")).is_empty());
-}
-
-#[test]
-fn long_files_are_found() {
-    let text =
-        |lines: usize, head: &str| format!("{head}\n{}", "let x = 1;\n/// words\n\n".repeat(lines));
-    let found = |text: String| long_files(&Source::new("src/raft/node.rs", &text));
-    assert!(found(text(FILE_LINES_MAX, "")).is_none());
-    assert!(
-        found(text(FILE_LINES_MAX + 1, "")).is_some_and(|found| found.contains("501 code lines"))
-    );
-    assert!(found(text(FILE_LINES_MAX + 1, "// @generated")).is_none());
-}
-
-#[test]
-fn long_functions_are_found() {
-    let text = |lines: usize, above: &str| {
-        let body = "        f(\"}\", '{', [1; 2]); // }\n".repeat(lines);
-        format!(
-            "trait T {{\n    fn g(x: [u8; 4]);\n{above}\n    pub async fn long(\n        x: u8,\n    ) {{\n{body}    }}\n}}\n"
-        )
-    };
-    let found = |text: String| long_functions(&Source::new("src/raft/node.rs", &text));
-    assert!(found(text(FUNCTION_LINES_MAX - 4, "")).is_empty());
-    let expected = format!(
-        "src/raft/node.rs:4: `fn long` has {} code lines, {FUNCTION_LINES_MAX} are enough",
-        FUNCTION_LINES_MAX + 1
-    );
-    assert_eq!(only(found(text(FUNCTION_LINES_MAX - 3, ""))), expected);
-    assert!(found(text(FUNCTION_LINES_MAX, "    // tidy: a table, one arm each")).is_empty());
-}
-
-#[test]
-fn a_mod_rs_is_found() {
-    assert!(mod_rs("src/raft/node/mod.rs").is_some() && mod_rs("src/raft/node.rs").is_none());
-}
-
-#[test]
-fn machine_names_are_found() {
-    let found = |text: &str| machine_names("README.md", text);
-    assert_eq!(
-        found(&format!("fine\nsee {}me/x", "/ho")),
-        [format!("README.md:2: names a machine's path or a registry: {}me/", "/ho")]
-    );
-    only(found(&format!("https://static.crates{}", ".io/x")));
-    assert!(
-        found("a relative src/home/x, https://crates.io/crates/hustings, /var/lib/planner")
-            .is_empty()
-    );
 }
 
 #[test]

@@ -7,6 +7,8 @@
 //! It is a crate of its own, so it imports the library by its public paths. Read `Command` in this
 //! file first: it names the module of each command.
 
+#![warn(clippy::mod_module_files, clippy::too_many_lines)]
+
 use std::io::{self, Write};
 use std::process::ExitCode;
 

@@ -288,7 +288,7 @@ pub(crate) enum Target {
 
 impl MemberReport {
     /// Converts the content to the form that `src/observe/reports.rs` declares.
-    // tidy: a table, one arm each
+    #[allow(clippy::too_many_lines, reason = "a table")]
     pub(crate) fn recorded(&self, target: Target) -> Report {
         match self.kind.clone() {
             ReportKind::Alive(sign) => Report::Alive(self.recorded_sign(&sign, target)),

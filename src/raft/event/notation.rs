@@ -278,7 +278,7 @@ struct Description<'a> {
 }
 
 impl fmt::Display for Description<'_> {
-    // tidy: a table, one arm for each event
+    #[allow(clippy::too_many_lines, reason = "a table")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         use EventKind as E;
         match self.kind {

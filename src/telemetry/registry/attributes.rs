@@ -78,7 +78,6 @@ const OUTCOMES: &[&str] = &[
 pub const ATTRIBUTES: &[Attribute] = reports::with_attributes(TABLE).as_slice();
 
 /// The attributes that no declaration of a report defines.
-// tidy: a table
 const TABLE: &[Attribute] = &[
     // The reporting node.
     text("raft.cluster.id", "the cluster name"),

@@ -23,7 +23,6 @@ const fn of_driver(metric: Metric) -> Metric {
 /// A count has an annotation as its unit (`{vote}`), and so has a metric whose name ends in its unit.
 /// Otherwise a Prometheus exporter appends `_ratio` or a second `_bytes`, and the scraped name differs
 /// from the pushed one.
-// tidy: a table
 pub const METRICS: &[Metric] = {
     use Instrument::{Counter, Gauge, Histogram, UpDownCounter};
     &[

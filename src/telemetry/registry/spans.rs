@@ -58,7 +58,6 @@ const fn with_suffix(named_by: &'static str, span: Span) -> Span {
 pub const SPANS: &[Span] = reports::with_spans(TABLE).as_slice();
 
 /// The spans other than reports.
-// tidy: a table
 const TABLE: &[Span] = {
     use Kind::{Client, Internal, Server};
     &[

@@ -119,7 +119,7 @@ impl Group {
     }
 
     /// Records the event, and returns the context of the span that its log line belongs to.
-    // tidy: a table: one arm for each kind of event that is more than a note
+    #[allow(clippy::too_many_lines, reason = "a table")]
     fn observe(&mut self, event: &Event) -> TraceContext {
         use EventKind as E;
         self.settle(event);

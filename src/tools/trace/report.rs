@@ -80,7 +80,7 @@ fn facts(mut report: Report, state: Option<&State>, names: &mut Names) -> Option
     Some(once(fact(report, state, names)?).chain(details))
 }
 
-// tidy: a table, one arm each
+#[allow(clippy::too_many_lines, reason = "a table")]
 fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact> {
     let is_stall = matches!(report, Report::WorkStalled(_));
     Some(match report {

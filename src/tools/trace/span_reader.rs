@@ -359,7 +359,6 @@ impl<'t> FactReader<'t> {
         Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
     }
 
-    // tidy: a table, one arm each
     fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let attributes = self.attributes;
         let entry = || attributes.entry("raft.log");

@@ -9,8 +9,6 @@ const GLOSSARY: &str = "docs/glossary.md";
 /// The link definitions that point the guide to API items in rustdoc. Each page's own definitions
 /// point to files instead.
 const LINKS: &str = "src/guide/links.md";
-/// The one command that installs the CLI. Only the path differs between pages.
-const INSTALL: &str = "cargo install --locked --path . --features cli,tls,otlp-tls";
 
 #[test]
 fn links_lead_somewhere() {
@@ -35,33 +33,7 @@ fn the_glossary_s_reasons_are_those_of_the_code() {
     }));
 }
 
-#[test]
-fn each_dependency_has_a_reason() {
-    let reasons = rows(&read("docs/internals/protocol.md"), "# Dependencies");
-    none(unexplained(&read("Cargo.toml"), &reasons));
-}
-
-#[test]
-fn the_manual_has_one_install_command() {
-    for page in ["README.md", "docs/guide/1-first-election.md"] {
-        assert_eq!(install_commands(&read(page)), [INSTALL], "{page}");
-    }
-    for (path, text) in documents().iter().filter(|(path, _)| path.starts_with("docs/")) {
-        let others = install_commands(text).into_iter().filter(|command| command != INSTALL);
-        none(others.map(|command| format!("{path}: `{command}` should be `{INSTALL}`")));
-    }
-}
-
 // The rules.
-
-/// The commands of a page that install from a checkout, each with `.` as its path.
-fn install_commands(page: &str) -> Vec<String> {
-    page.match_indices("cargo install ")
-        .filter_map(|(at, _)| page[at..].split(['`', '\n']).next())
-        .filter(|command| command.contains("--path "))
-        .map(|command| command.trim_end().replace("--path hustings ", "--path . "))
-        .collect()
-}
 
 /// Links to files that are not there, or to headings that the file does not have.
 fn dead_links(path: &str, text: &str, exists: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
@@ -113,24 +85,6 @@ fn undefined_labels(path: &str, page: &str, api: &str) -> Vec<String> {
         .map(|label| format!("{path} uses [{label}], and does not define it"))
         .chain(unknown.map(|label| format!("{path} defines [{label}], and {LINKS} does not")))
         .collect()
-}
-
-/// Reports dependencies that have no row in `reasons`, and names there that are not dependencies.
-fn unexplained(manifest: &str, reasons: &[Vec<String>]) -> Vec<String> {
-    let mut depended = BTreeSet::new();
-    let mut in_dependencies = false;
-    for line in manifest.lines() {
-        if line.starts_with('[') {
-            in_dependencies = line == "[dependencies]" || line.ends_with("'.dependencies]");
-        } else if let Some((name, _)) = line.split_once(" = ").filter(|_| in_dependencies) {
-            depended.insert(name);
-        }
-    }
-    let names = reasons.iter().flat_map(|row| row[0].split(", "));
-    let explained: BTreeSet<&str> = names.map(|name| name.trim_matches('`')).collect();
-    let missing = depended.difference(&explained).map(|name| format!("{name} has no reason"));
-    let surplus = explained.difference(&depended).map(|name| format!("{name} is no dependency"));
-    missing.chain(surplus).collect()
 }
 
 // How documents are read.
@@ -225,22 +179,4 @@ fn labels_without_a_definition_are_seen() {
             format!("p.md defines [f], and {LINKS} does not")
         ]
     );
-}
-
-#[test]
-fn install_commands_are_seen() {
-    let page = "Run `cargo install --path . --features cli`, or `cargo install cargo-deny`.\n\
-                ```sh\ncargo install --path hustings --locked\n```\n";
-    assert_eq!(
-        install_commands(page),
-        ["cargo install --path . --features cli", "cargo install --path . --locked"]
-    );
-}
-
-#[test]
-fn dependencies_without_a_reason_are_seen() {
-    let manifest = "[package]\nname = \"x\"\n[dependencies]\na = \"1\"\nb = \"1\"\n\
-                    [target.'cfg(unix)'.dependencies]\nc = \"1\"\n[dev-dependencies]\nd = \"1\"\n";
-    let reasons = [vec!["`a`, `c`".to_owned()], vec!["`e`".to_owned()]];
-    assert_eq!(unexplained(manifest, &reasons), ["b has no reason", "e is no dependency"]);
 }

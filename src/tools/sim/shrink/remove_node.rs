@@ -40,7 +40,6 @@ struct NodeRemoval {
 
 impl NodeRemoval {
     /// The command with its nodes renumbered, or `None` if it must be dropped.
-    // tidy: a table, one arm for each command
     fn command(&self, command: &Command) -> Option<Command> {
         Some(match command {
             Command::Start(nodes) => Command::Start(self.nodes(nodes)?),

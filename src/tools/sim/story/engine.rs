@@ -97,7 +97,6 @@ impl Engine {
     }
 
     /// Executes one command. `run until`, `expect` and `show` are left to the runner.
-    // tidy: a table, one arm for each command
     pub(crate) fn execute(&mut self, command: &Command) {
         let disturbs = !matches!(command, Command::Run(_) | Command::Require(_) | Command::Mark);
         self.settled &= !disturbs;

@@ -38,7 +38,7 @@ struct Evaluator<'a> {
 
 impl Evaluator<'_> {
     /// Returns whether the fact holds, and a description of the actual state.
-    // tidy: a table, one arm for each fact
+    #[allow(clippy::too_many_lines, reason = "a table")]
     fn evaluate(&self, fact: &Fact) -> (bool, String) {
         let cluster = self.cluster;
         match fact {

@@ -177,7 +177,6 @@ impl Parser {
         Ok(machine)
     }
 
-    // tidy: a table, one arm for each command
     fn node_command(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Option<Command>> {
         Ok(Some(if tokens.take("start") || tokens.take("restart") {
             Command::Start(self.nodes(tokens)?)
@@ -341,7 +340,6 @@ impl Parser {
         Ok(EventText { node: self.maybe_node(tokens), text: tokens.quoted()?.to_owned() })
     }
 
-    // tidy: a table, one arm for each fact
     fn fact(&self, tokens: &mut Tokens<'_>) -> Parsed<Fact> {
         const FACTS: &str = "an expectation (leader, no leader, exclusive, term, role, follows, hears, voted, amnesiac, \
             members, working, holds, elections, changes, refused, event)";

@@ -98,7 +98,6 @@ struct Printer<'a> {
 }
 
 impl Printer<'_> {
-    // tidy: a table, one arm for each command
     fn command(&self, command: &Command) -> Vec<String> {
         let name = |at: &usize| self.names[*at];
         vec![match command {

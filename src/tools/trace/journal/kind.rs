@@ -29,7 +29,7 @@ impl KindReader<'_> {
         self.event_fact(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
     }
 
-    // tidy: a table, one arm each
+    #[allow(clippy::too_many_lines, reason = "a table")]
     fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let (fields, term) = (self.fields, self.event.term);
         Some(match name {

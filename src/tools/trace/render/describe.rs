@@ -180,7 +180,7 @@ impl Fact {
     }
 }
 
-// tidy: a table, one arm each
+#[allow(clippy::too_many_lines, reason = "a table")]
 fn event(fact: &Fact, in_term: &str) -> String {
     match fact {
         Fact::Started { amnesiac, quarantine, .. } => {

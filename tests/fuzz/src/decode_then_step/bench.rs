@@ -119,7 +119,6 @@ impl Bench {
         self.steps >= STEPS_MAX
     }
 
-    // tidy: a table, one arm for each act
     pub(super) fn act(&mut self, bytes: &mut Cursor<'_>) {
         match bytes.byte() % 42 {
             0..=7 => self.ask(bytes),

@@ -32,7 +32,6 @@ const WAIT_UNTIL_READY: &str = "wait until a restarted member is ready before yo
 
 impl Cause {
     /// Returns the advice for the members `about`, which `who` names in a sentence.
-    // tidy: a table, one arm each
     pub(crate) fn advice(self, about: &[Name], who: &str) -> String {
         let advice = match self {
             Cause::ColdStart | Cause::Planned => "this event needs no action.",
@@ -107,7 +106,6 @@ impl Cause {
 impl Fault {
     /// Returns the advice for this fault. `general` is that of its cause, with the members filled
     /// in.
-    // tidy: a table, one arm each
     pub(crate) fn advice(&self, general: String) -> String {
         let members = list(&self.members);
         match &self.remedy {

@@ -12,7 +12,7 @@ use crate::tools::trace::explain::timeline::{
 use crate::tools::trace::{Name, plain, printable};
 
 impl Sign {
-    // tidy: a table, one arm each
+    #[allow(clippy::too_many_lines, reason = "a table")]
     pub(crate) fn describe(&self) -> String {
         match self {
             Sign::StoppedEarly { node, unready } => {
