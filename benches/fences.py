@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path += [str(ROOT / "tests/chaos/fences"), str(ROOT / "clients/python/src")]
+sys.path += [str(ROOT / "tests/fence/cases"), str(ROOT / "clients/python/src")]
 
 from database import PROXIED, Proxy, start_database
 from langgraph.checkpoint.postgres.aio import AsyncPostgresSaver

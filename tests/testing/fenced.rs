@@ -1,4 +1,4 @@
-//! `FencedResource` on SQLite, in jobs and in steps. tests/chaos/fences has PostgreSQL.
+//! `FencedResource` on SQLite, in jobs and in steps. tests/fence/cases has PostgreSQL.
 
 use std::time::Duration;
 

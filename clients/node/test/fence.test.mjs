@@ -418,7 +418,7 @@ test("an ORM's error is reported with its cause and its limit, and without its v
   }
 });
 
-// examples/agents/tests ties Python's group keys to the Rust library.
+// tests/fence/sql ties Python's group keys to the Rust library.
 test("Node, Python and Rust agree on statements and group keys", () => {
   const groups = ["main", "search", "a", "b", "größe"];
   const script = `import json, sys

@@ -1,4 +1,4 @@
-"""The shared mode and the default limits, with each library. tests/chaos/fences has the rest."""
+"""The shared mode and the default limits, with each library. tests/fence/cases has the rest."""
 
 import sys
 

@@ -1,7 +1,6 @@
-//! The agent programs, their fences in real databases, and their telemetry in real backends.
+//! The agent programs, and their telemetry in real backends.
 
 mod backends;
-mod fences;
 mod programs;
 
 #[path = "../../../../tests/support"]

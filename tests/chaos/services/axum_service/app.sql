@@ -1,2 +1,2 @@
--- The migration that tests/chaos/rust_service runs at each start. Releases differ only in this file, so they share one build.
+-- The migration that tests/support/rust_service runs at each start. Releases differ only in this file, so they share one build.
 SELECT job, due, fence, release FROM effects LIMIT 0;

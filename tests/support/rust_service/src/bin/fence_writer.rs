@@ -1,4 +1,4 @@
-//! The Rust process of `tests/chaos/fences/writer.py`, which describes the protocol.
+//! The Rust process of `tests/fence/cases/writer.py`, which describes the protocol.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,8 +7,8 @@ use hustings::elector::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 use super::server::{Server, Session};
 use super::{ENTERED, TIMED_OUT, WRITTEN, connect, lock, prepared, script, server_with, steps};
 use super::{wait_for_session, write, written};
-use crate::fences::{fence, fence_of};
 use crate::support::waiting::{PATIENCE, wait_for};
+use crate::{fence, fence_of};
 
 /// Opens a fenced transaction whose own timeouts outlast the test.
 fn hold(session: &mut Session, fence: Fence) {

@@ -6,7 +6,6 @@
 //! a line, commits the job and prints `wrote`. Then it does jobs, reconnecting after errors, until its
 //! token is refused.
 
-#[cfg(feature = "tokio-postgres")]
 mod client;
 
 use std::hash::{BuildHasher, RandomState};
@@ -19,17 +18,12 @@ use rustix::process::Signal;
 
 use super::server::{DIRECT, POOLED, Server, Session};
 use super::server_with;
-use crate::fences::{collapse_whitespace, fence, fence_of, signal};
 use crate::support::process::{child_running, current_test, find, this_binary};
 use crate::support::waiting::poll;
+use crate::{collapse_whitespace, fence, fence_of, signal};
 
-const DRIVERS: &[&str] = &[
-    "psycopg",
-    "asyncpg",
-    #[cfg(feature = "tokio-postgres")]
-    "tokio-postgres",
-];
-const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python/src");
+const DRIVERS: &[&str] = &["psycopg", "asyncpg", "tokio-postgres"];
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/src");
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 /// No unique key, so that only the fence keeps a job from being committed twice.
@@ -87,7 +81,6 @@ fn the_successor_of_a_frozen_leader_writes_in_time_and_repeats_no_job() {
     freeze_with_each_driver(1);
 }
 
-#[cfg(feature = "tokio-postgres")]
 mod long {
     /// 204 freezes in all.
     #[test]
@@ -98,7 +91,6 @@ mod long {
 }
 
 fn freeze_with_each_driver(freezes: u64) {
-    #[cfg(feature = "tokio-postgres")]
     if crate::support::process::is_child() {
         return client::lead().unwrap();
     }

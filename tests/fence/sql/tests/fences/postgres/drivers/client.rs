@@ -10,7 +10,7 @@ use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, NoTls, Transaction};
 
 use super::{INSERT, NEXT};
-use crate::fences::fence;
+use crate::fence;
 
 #[tokio::main(flavor = "current_thread")]
 pub(super) async fn lead() -> Result<(), BoxError> {

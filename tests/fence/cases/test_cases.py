@@ -243,7 +243,7 @@ def test_a_transaction_adds_few_round_trips(db, driver):
 
 def test_the_manual_shows_the_rust_functions_that_run_here():
     manual = (HERE.parents[2] / "docs/fences.md").read_text()
-    source = (HERE.parent / "rust_service/src/bin/fence_writer.rs").read_text()
+    source = (HERE.parents[1] / "support/rust_service/src/bin/fence_writer.rs").read_text()
 
     functions = re.findall(r"async fn fetch.*?\n}", manual, re.DOTALL)
     assert len(functions) == len(RUST)
