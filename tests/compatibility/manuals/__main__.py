@@ -22,7 +22,7 @@ from deployment import Deployment, Setup
 from harness import PROGRAM, Lab
 from judge import Outcome, baseline_faults, count_writes, differences
 from manual import Excerpt, Manual
-from scenarios import NOT_RUN, RELEASES, SCENARIOS, Scenario
+from scenarios import NOT_RUN, RELEASES, SCENARIOS, V0_1_2, Scenario
 
 HERE = Path(__file__).resolve().parent
 BASELINE, OLD_PACKAGE, NEW_PACKAGE = "own release", "old package", "new package"
@@ -104,7 +104,7 @@ def forgotten_programs(release: Release) -> list[str]:
     """Returns the programs of the manual that are neither run nor listed with a reason."""
     scenarios = [it for it in SCENARIOS if release.commit in it.releases]
     excerpts = [excerpt for scenario in scenarios for excerpt in scenario.excerpts()]
-    blocks = release.manual.blocks_besides([*excerpts, *NOT_RUN])
+    blocks = release.manual.blocks_besides([*excerpts, *NOT_RUN[release.commit]])
     return [f"{release.commit}, {block}" for block in blocks]
 
 
@@ -154,7 +154,8 @@ def report(scenario: Scenario, release: Release, runs: dict[str, Run], reasons: 
     accepted = []
     for name in candidates:
         for difference in differences(baseline, runs[name].outcome):
-            if reason := reason_to_accept(scenario.name, name == NEW_PACKAGE, difference):
+            reason = reason_to_accept(scenario.name, name == NEW_PACKAGE, difference)
+            if reason and release.commit == V0_1_2:
                 accepted.append(f"accepted with the {name}: {difference}")
                 reasons.add(reason)
             else:

@@ -1,4 +1,4 @@
-"""The differences for the worse that are accepted.
+"""The differences for the worse that are accepted in programs of 0.1.2. Later ones have none.
 
 Two more are accepted, and need no rule:
 
