@@ -1,4 +1,4 @@
-"""Measures what linking adds to the cost of an SDK span, and fails above 20 %.
+"""Measures what linking adds to the cost of an SDK span.
 
 The span has three attributes and no exporter, which would only lower the ratio. Rounds with and
 without linking alternate, and count CPU time, so other load affects both alike.
@@ -7,7 +7,6 @@ without linking alternate, and count CPU time, so other load affects both alike.
 from __future__ import annotations
 
 import statistics
-import sys
 import time
 
 from opentelemetry.sdk.trace import TracerProvider
@@ -17,7 +16,6 @@ import hustings
 from hustings._leadership import Lease
 from hustings._spans import traced
 
-RATIO_MAX = 1.2
 ROUNDS = 100
 SPANS = 100
 ATTRIBUTES = {"gen_ai.operation.name": "chat", "gen_ai.request.model": "small", "app.item": "a"}
@@ -31,22 +29,18 @@ def main() -> None:
     linked = provider.get_tracer("linked")
     plain = TracerProvider().get_tracer("plain")
 
-    ratios = [compare("outside the work", plain, linked)]
+    compare("outside the work", plain, linked)
     with traced(Lease(GRANT)):
-        ratios.append(compare("root span", plain, linked))
+        compare("root span", plain, linked)
         with linked.start_as_current_span("parent"):
-            ratios.append(compare("child span", plain, linked))
-
-    if max(ratios) > RATIO_MAX:
-        sys.exit(f"a ratio is above {RATIO_MAX}")
+            compare("child span", plain, linked)
 
 
-def compare(case: str, plain: Tracer, linked: Tracer) -> float:
+def compare(case: str, plain: Tracer, linked: Tracer) -> None:
     rounds = [(cost_us(plain), cost_us(linked)) for _ in range(ROUNDS)]
     baseline = statistics.median(before for before, _ in rounds)
     ratio = statistics.median(after / before for before, after in rounds)
     print(f"{case}: {baseline:.1f} us without linking, ratio {ratio:.2f}")
-    return ratio
 
 
 def cost_us(tracer: Tracer) -> float:

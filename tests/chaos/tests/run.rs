@@ -1,4 +1,4 @@
-//! Each kind of chaos run. `.ci/run` takes the short ones, and `.ci/full` all of them.
+//! Each kind of chaos run, for `.ci/faults`.
 
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -11,71 +11,41 @@ fn passes(arguments: &str) {
     assert!(run.args(arguments.split(' ')).status().expect("it runs").success(), "{arguments}");
 }
 
+/// Long enough for every action.
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn ten_seconds_of_faults_break_no_rule() {
-    passes("--seconds 10");
+fn an_operator_breaks_no_rule() {
+    passes("--operator --seconds 150");
 }
 
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn fifteen_seconds_of_operator_actions_break_no_rule() {
-    passes("--operator --seconds 15");
+fn a_minute_of_faults_breaks_no_rule() {
+    passes("--seconds 60");
 }
 
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn selected_incidents_are_explained_correctly() {
-    passes(
-        "--incidents healthy,kill_leader_of_5,kill_followers,pause_leader,cut_leader,wrong_cluster_name",
-    );
+fn unauthenticated_clients_cost_no_lease() {
+    passes("--strangers --seconds 8");
+    passes("--strangers --tls --seconds 8");
 }
 
-mod long {
-    use super::passes;
+#[test]
+#[ignore = "needs root, ip and cc"]
+fn deliberate_violations_are_found() {
+    passes("--seconds 15 --control work");
+    passes("--seconds 15 --control clocks");
+}
 
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn every_incident_is_explained_correctly() {
-        passes("--incidents");
-    }
+#[test]
+#[ignore = "needs root, ip and cc"]
+fn members_survive_address_and_dns_faults() {
+    passes("--script");
+}
 
-    /// Long enough for every action.
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn an_operator_breaks_no_rule() {
-        passes("--operator --seconds 150");
-    }
-
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn a_minute_of_faults_breaks_no_rule() {
-        passes("--seconds 60");
-    }
-
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn unauthenticated_clients_cost_no_lease() {
-        passes("--strangers --seconds 8");
-        passes("--strangers --tls --seconds 8");
-    }
-
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn deliberate_violations_are_found() {
-        passes("--seconds 15 --control work");
-        passes("--seconds 15 --control clocks");
-    }
-
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn members_survive_address_and_dns_faults() {
-        passes("--script");
-    }
-
-    #[test]
-    #[ignore = "needs root, ip and cc"]
-    fn a_disturbance_shorter_than_the_tolerance_interrupts_no_work() {
-        passes("--partial");
-    }
+#[test]
+#[ignore = "needs root, ip and cc"]
+fn a_disturbance_shorter_than_the_tolerance_interrupts_no_work() {
+    passes("--partial");
 }

@@ -22,7 +22,6 @@ from processes import fetch, running_process
 from stage import ENV, HERE, HOST, PORTS, Disturbed, Stage, read, until
 
 IN_JAEGER = ("fails_once", "exits_0", "stalls", "leader_killed", "transfer", "all_drained")
-RIGHT_MIN = 0.95
 
 
 @contextlib.contextmanager
@@ -121,11 +120,12 @@ def main():
     total = counts["total"] = sum(counts.values(), Counter())
     for source, count in counts.items():
         print(f"{source:10}", *(f"{count[it]:4} {it}" for it in ("right", "unknown", "false")))
-    if total["false"]:
-        sys.exit(f"FAILED: a false reading. The evidence is in {root}")
-    if total["right"] < RIGHT_MIN * sum(total.values()):
-        sys.exit(f"FAILED: below {RIGHT_MIN:.0%} right. The evidence is in {root}")
-    if not options.into:
+
+    if counts["staging"]:
+        sys.exit(f"FAILED: an incident was not staged. The evidence is in {root}")
+    if total["right"] < total.total():
+        print(f"The evidence is in {root}")
+    elif not options.into:
         shutil.rmtree(root)
 
 

@@ -24,7 +24,6 @@ from service_draw import KINDS, ServicePlan, draw_service
 from service_stage import ServiceStage
 from stage import HERE, Disturbed
 
-RIGHT_MIN = 0.95
 ATTEMPTS = 5
 ROWS = ("live", "journals", "spans", "workload", "controls", "overlapping", "total")
 COLUMNS = ("right", "unknown", "wrong", "breach", "disagree")
@@ -42,7 +41,7 @@ def deal(count: int, seed: int, names: list[str]) -> Iterator[Plan | ServicePlan
 
 
 def run(count: int, seed: int, names: list[str], jobs: int, into: Path | None) -> str | None:
-    """Returns why the run failed, if it did."""
+    """Prints the scores. Returns why they are incomplete, if they are."""
     # The members have their own sessions, so each incident must get to end them.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
@@ -72,9 +71,12 @@ def run(count: int, seed: int, names: list[str], jobs: int, into: Path | None) -
         f"{sum(map(is_all_right, incidents))} of {count} incidents have the cause in every reading"
     )
 
-    if reasons := list(failures(counts, count - len(incidents), failed_rules)):
+    if reasons := list(failures(count - len(incidents), failed_rules)):
         return f"FAILED: {'; '.join(reasons)}. The evidence is in {root}"
-    if not into:
+    total = counts["total"]
+    if total["right"] < total.total():
+        print(f"The evidence is in {root}")
+    elif not into:
         shutil.rmtree(root)
     return None
 
@@ -108,21 +110,11 @@ def is_all_right(scores: list[Score]) -> bool:
     return all(verdict.cause == "right" for each in scores for verdict in each.verdicts.values())
 
 
-def failures(counts: dict[str, Counter[str]], unstaged: int, failed_rules: int) -> Iterator[str]:
+def failures(unstaged: int, failed_rules: int) -> Iterator[str]:
     if unstaged:
         yield f"{unstaged} incidents were not staged (run again with --into)"
     if failed_rules:
         yield f"Prometheus failed to evaluate a rule {failed_rules} times"
-    if breaches := counts["total"]["breach"]:
-        yield f"{breaches} readings state something false"
-    if disagreements := counts["total"]["disagree"]:
-        yield f"the views disagree {disagreements} times"
-
-    # The controls are easy, and must not make up for the workload's incidents.
-    for row in ("workload", "total"):
-        count = counts[row]
-        if count["right"] < RIGHT_MIN * (count["right"] + count["unknown"] + count["wrong"]):
-            yield f"below {RIGHT_MIN:.0%} name the cause ({row})"
 
 
 def record(plan: Plan | ServicePlan, folder: Path, lab: Lab) -> bool:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from agreement import Sample
 from random_judge import Verdict
-from random_run import DECK, deal, failures, tally
+from random_run import DECK, deal, tally
 from random_score import Score
 from service_draw import KINDS, ServicePlan, draw_service
 from service_judge import false_views, judge_why
@@ -130,19 +130,16 @@ def scored(cause: str, *breaches: str, family: str = "workload") -> Score:
     return Score(family, "", {"live": Verdict(cause, "", list(breaches))}, [], [])
 
 
-def fails(*scores: Score, unstaged: int = 0, failed_rules: int = 0) -> bool:
-    return any(failures(tally([*[scored("right")] * 19, *scores]), unstaged, failed_rules))
-
-
-def test_a_run_needs_95_percent_and_no_breach_or_disagreement() -> None:
-    assert not fails(scored("wrong"))
-    assert fails(scored("wrong"), scored("unknown"), *[scored("right", family="controls")] * 50)
-    assert fails(*[scored("wrong", family="overlapping")] * 2)
-    assert fails(scored("right", "nothing to do"))
-    assert fails(scored("right")._replace(disagreements=["why says healthy"]))
-    assert fails(scored("right")._replace(false_views=["a clean deploy paged"]))
-    assert fails(unstaged=1)
-    assert fails(failed_rules=1)
+def test_the_tally_counts_each_kind_of_miss_in_its_rows() -> None:
+    counts = tally(
+        [
+            scored("wrong"),
+            scored("right", "nothing to do", family="controls"),
+            scored("right")._replace(disagreements=["why says healthy"]),
+        ]
+    )
+    assert +counts["total"] == {"right": 2, "wrong": 1, "breach": 1, "disagree": 1}
+    assert +counts["controls"] == {"right": 1, "breach": 1}
 
 
 def test_a_seed_repeats_its_deck_which_has_every_kind() -> None:

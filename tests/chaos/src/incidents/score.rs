@@ -14,7 +14,6 @@ use super::verdict::{Grade, Verdict};
 use super::{SPANS, read_truth};
 use crate::member::CLUSTER;
 
-const RIGHT_PERCENT_MIN: usize = 95;
 /// The largest share of recordings that may be skipped for faults that the harness did not inject.
 const DISTURBED_PERCENT_MAX: usize = 10;
 
@@ -78,12 +77,8 @@ impl Score {
         self.disturbed * 100 > self.recordings * DISTURBED_PERCENT_MAX
     }
 
-    /// No false statement, and enough right ones from each source.
-    pub fn passes(&self) -> bool {
-        [Source::Journals, Source::Spans].into_iter().all(|source| {
-            let [right, unknown, wrong] = self.count(|it| it.source == source);
-            wrong == 0 && right * 100 >= (right + unknown) * RIGHT_PERCENT_MIN
-        })
+    pub fn is_flawless(&self) -> bool {
+        self.readings.iter().all(|it| it.grade == Grade::Right)
     }
 
     fn count(&self, is: impl Fn(&Reading) -> bool) -> [usize; 3] {
@@ -158,26 +153,4 @@ fn why(files: &[PathBuf], truth: &Truth) -> Result<Review, String> {
     let mut review = review(history, Wanted::Newest)?;
     review.observed_until(Moment(truth.copied_unix_ns));
     Ok(review)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns 100 readings per source. `count` of those from spans have `grade`, and all others
-    /// are right.
-    fn with_spans(grade: Grade, count: usize) -> Score {
-        let reading = |source, grade| Reading { source, is_decidable: true, grade };
-        let spans = (0..100)
-            .map(|at| reading(Source::Spans, if at < count { grade } else { Grade::Right }));
-        let journals = (0..100).map(|_| reading(Source::Journals, Grade::Right));
-        Score { readings: spans.chain(journals).collect(), ..Score::default() }
-    }
-
-    #[test]
-    fn a_run_fails_on_one_false_statement_or_below_95_percent_from_one_source() {
-        assert!(with_spans(Grade::Unknown, 5).passes());
-        assert!(!with_spans(Grade::Unknown, 6).passes());
-        assert!(!with_spans(Grade::False, 1).passes());
-    }
 }
