@@ -17,6 +17,7 @@ from harness import CLIENTS, DRIVERS, NODE_CLUSTER, TIMEOUT, Lab, now, wait_unti
 from judge import Fault, Line, judge
 from processes import descendants
 from proxy import Network
+from stalls import measuring_stalls
 from store import Store
 
 # The times of docs/socket.md and docs/work.md at the default tolerance, in seconds.
@@ -258,16 +259,17 @@ def run_cluster(seed, kinds, clients=tuple(CLIENTS), slack=SLACK, environment=No
     with Lab() as lab:
         lab.environment |= environment or {}
         run, stuck = Run(lab, seed, clients, slack), []
-        try:
-            run.settle()
-            for kind in kinds:
-                run.inject(kind)
-        except TimeoutError as error:
-            stuck = [f"stuck: {error}"]
+        with measuring_stalls(lab.directory, now) as stalls:
+            try:
+                run.settle()
+                for kind in kinds:
+                    run.inject(kind)
+            except TimeoutError as error:
+                stuck = [f"stuck: {error}"]
         rows = run.store.rows()
         # The last line may be incomplete.
         texts = Path(lab.environment["DRIVER_LOG"]).read_text().split("\n")[:-1] if rows else []
-        verdict = judge([Line.parse(text) for text in texts], rows, run.faults)
+        verdict = judge([Line.parse(text) for text in texts], rows, run.faults, stalls)
         verdict.violations.extend(stuck)
         return run.faults, run.holders, verdict, lab.logs() if verdict.violations else ""
 

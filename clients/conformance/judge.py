@@ -44,8 +44,11 @@ class Verdict(NamedTuple):
     refused: int
 
 
-def judge(log, rows, faults):
-    """`rows` are the writes that the fence accepted, in the order of their commits."""
+def judge(log, rows, faults, stalls=()):
+    """`rows` are the writes that the fence accepted, in the order of their commits.
+
+    `stalls` are those of the whole machine. They excuse a delay and a change of leader.
+    """
     by_fence = defaultdict(list)
     for line in sorted(log):
         by_fence[line.fence].append(line)
@@ -61,10 +64,11 @@ def judge(log, rows, faults):
             violations += check_overlap(lines, min(starts))
     resumed = [time_to_resume(fault, log, rows) for fault in faults]
     for fault, seconds in zip(faults, resumed, strict=True):
-        if seconds > fault.limit:
+        during = [it for it in stalls if it.began < fault.ended and fault.began < it.recovered()]
+        if seconds > fault.limit + sum(it.recovered() - it.began for it in during):
             violations.append(f"slow: {fault.kind} took {seconds:.2f} s of {fault.limit:.2f} s")
         newer = (it for it in rows if it.fence > fault.fence and it.time < fault.ended)
-        if fault.holder == "kept" and any(newer):
+        if fault.holder == "kept" and any(newer) and not during:
             violations.append(f"needless: {fault.kind} cost the holder its leadership")
     refused = sum(line.what == "write" and line not in accepted for line in log)
     return Verdict(violations, resumed, len(by_fence), overlaps, refused)

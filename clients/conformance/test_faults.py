@@ -3,8 +3,9 @@
 import pytest
 
 from faults import run_cluster
-from harness import DRIVERS
+from harness import DRIVERS, wait_until
 from judge import Fault, Line, judge
+from stalls import Stall, measuring_stalls
 
 # The short suite shares the machine with builds. `faults.py` checks the times more closely.
 SLACK = 4.0
@@ -43,9 +44,9 @@ def writes(fence, start, end):
     return [Line(tick / 50, 100 + fence, fence, "write") for tick in range(50 * start, 50 * end)]
 
 
-def verdict_on(log, rows, faults=()):
+def verdict_on(log, rows, faults=(), stalls=()):
     """Returns the kinds of violation. `rows` are the writes of `log` that the table accepted."""
-    return [violation.split(":")[0] for violation in judge(log, rows, faults).violations]
+    return [violation.split(":")[0] for violation in judge(log, rows, faults, stalls).violations]
 
 
 def test_the_judge_excuses_only_a_stalled_process_whose_late_write_was_refused():
@@ -70,3 +71,17 @@ def test_the_judge_wants_work_to_resume_and_a_short_pause_to_cost_nothing():
     assert verdict_on(rows, rows, [Fault("kill", 1, 5, 1, "replaced", 0.9)]) == ["slow"]
     assert verdict_on(rows, rows, [Fault("kill", 3, 5, 2, "replaced", 9)]) == ["slow"]
     assert verdict_on(rows, rows, [Fault("pause", 1, 5, 1, "kept", 9)]) == ["needless"]
+
+
+def test_a_stall_of_the_machine_excuses_a_delay_but_no_overlap():
+    rows, slow = writes(1, 0, 1) + writes(2, 2, 6), [Fault("kill", 1, 5, 1, "replaced", 0.5)]
+    assert verdict_on(rows, rows, slow, [Stall(1, 2)]) == []
+    assert verdict_on(rows, rows, slow, [Stall(5, 6)]) == ["slow"]
+    assert verdict_on(rows + writes(1, 1, 3)[:55], rows, slow, [Stall(1, 3)]) == ["overlap"]
+
+
+def test_only_a_late_wake_up_is_measured_as_a_stall(tmp_path):
+    readings = iter([0, 0.25, 0.25, 3])
+    with measuring_stalls(tmp_path, lambda: next(readings, 3)) as stalls:
+        wait_until(lambda: stalls, "a stall is measured")
+    assert stalls == [Stall(0.25, 3)]

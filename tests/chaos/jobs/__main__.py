@@ -23,14 +23,16 @@ from pathlib import Path
 from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "clients/conformance"))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/support"))
 
 import reference
 from account import Account
 from cluster import NODES, WAYS, Cluster
 from evidence import Job
 from harness import PROGRAM, Lab
-from judge import History
+from judge import History, stall_fault
 from nemesis import CLEAN, GLOBAL, LOCAL, WINDOWS, Nemesis
+from stalls import Stall, measuring_stalls
 
 # Each job has a name, a period in seconds, a limit of attempts, and a length in milliseconds.
 # From the most frequent job to the longest. A command is the only job of its cluster.
@@ -54,7 +56,7 @@ class Plan(NamedTuple):
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tests/chaos/jobs", description=__doc__)
     parser.add_argument("--faults", type=int, default=20, help="in each cluster (20)")
-    parser.add_argument("--clusters", type=int, default=3, help="for each way in, side by side (3)")
+    parser.add_argument("--clusters", type=int, default=1, help="for each way in, side by side (1)")
     parser.add_argument("--rounds", type=int, default=1, help="of the reference faults (1)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=WAYS)
@@ -123,13 +125,14 @@ def play(plan: Plan, delay: int) -> Counter[str]:
             nemesis = Nemesis(cluster, plan.name)
 
         violations = []
-        try:
-            cause_faults(nemesis, plan.faults)
-        except (OSError, RuntimeError, subprocess.SubprocessError) as error:
-            violations.append(f"in {nemesis.faults[-1:]}: {error}")
+        with measuring_stalls(lab.directory) as stalls:
+            try:
+                cause_faults(nemesis, plan.faults)
+            except (OSError, RuntimeError, subprocess.SubprocessError) as error:
+                violations.append(f"in {nemesis.faults[-1:]}: {error}")
         cluster.kill(NODES)
 
-        violations += judge(nemesis)
+        violations += judge(nemesis, stalls)
         if violations:
             # A busy machine also makes jobs skip runs, so the other violations come first.
             violations.sort(key=lambda text: "skipped" in text)
@@ -161,19 +164,21 @@ def cause_faults(nemesis: Nemesis, faults: list[str]) -> None:
     nemesis.cluster.stop(NODES)
 
 
-def judge(nemesis: Nemesis) -> list[str]:
+def judge(nemesis: Nemesis, stalls: list[Stall]) -> list[str]:
+    faults = [*nemesis.faults, *(stall_fault(it, list(nemesis.entries)) for it in stalls)]
+
     violations = []
     for job in nemesis.cluster.jobs:
         lines = [line for line in nemesis.cluster.lines() if line.job == job.name]
         entries = nemesis.entries[job.name]
         answers = [answer for answer in nemesis.answers if answer.job == job.name]
-        account = Account(job, lines, entries, nemesis.faults, answers, reference.DRAIN_LIMIT)
+        account = Account(job, lines, entries, faults, answers, reference.DRAIN_LIMIT)
 
         if not entries:
             violations.append(f"{job.name}: nothing was committed")
         # `History` judges a job with an explicit limit of attempts, and `Account` the defaults.
         elif job.attempts:
-            history = History(job, lines, entries, nemesis.stored[job.name], nemesis.faults)
+            history = History(job, lines, entries, nemesis.stored[job.name], faults)
             violations += history.violations()
             reasons = [*account.check_due_times(), *account.check_history()]
             violations += [f"{job.name}: {text}" for text in reasons]

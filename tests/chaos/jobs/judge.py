@@ -12,6 +12,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from evidence import Entry, Job, Line
+from stalls import Stall
 
 # The manual's limit for a clock that is far off, in seconds.
 FAR = 60
@@ -32,6 +33,11 @@ class Fault(NamedTuple):
 
     def disturbs(self, job: Job, since: float, until: float) -> bool:
         return job.name in self.disturbed and self.began <= until and since <= self.ended
+
+
+def stall_fault(stall: Stall, jobs: list[str]) -> Fault:
+    """A stall of the machine is a cause for missed runs, which the members must still record."""
+    return Fault("stall", stall.began, stall.recovered(), jobs, crashes=stall.may_end_a_lease())
 
 
 @dataclass

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from evidence import Disk, Entry, Job, Line, committed
-from judge import Fault, History
+from judge import Fault, History, stall_fault
+from stalls import Stall
 
 # Both last from 19 to 29. Only the crash excuses a repeated or missed run.
 CRASH = Fault("kill_leader", 19, 29, ["job"])
@@ -72,6 +73,16 @@ def test_a_clean_deploy_excuses_nothing() -> None:
     assert "skipped" in judge([], fault=DEPLOY, missed=1)
     assert "repeated" in judge(run(20) + run(25, 2), fault=DEPLOY)
     assert "gave up" in judge([line(20, "start")], fault=DEPLOY, attempts=1)
+
+
+def test_a_stall_excuses_only_a_loss_that_was_recorded() -> None:
+    stall = stall_fault(Stall(19, 29), ["job"])
+    assert not judge([], fault=stall, missed=1)
+
+    assert "skipped" in judge([], fault=stall_fault(Stall(11, 12), ["job"]), missed=1)
+    assert "1 never started, 0 counted" in judge([], fault=stall)
+    assert "overlaps" in judge(run(20) + run(20.5, 2), fault=stall)
+    assert "committed success" in judge(run(20) + run(25, 2), [Entry(20, 1, "succeeded")], stall)
 
 
 def test_an_empty_history_fails() -> None:

@@ -20,12 +20,16 @@ from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "clients/conformance"))
 sys.path.append(str(Path(__file__).resolve().parents[3] / "benches/locks"))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/chaos/jobs"))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/support"))
 
 import scenario
 from deployment import Deployment, Safeguards
+from evidence import read_disk
 from harness import Lab
-from judge import JOBS, Row, Violation, judge_conversation, judge_rows
+from judge import JOBS, Row, Violation, judge_conversation, judge_rows, stall_outages
 from releases import AXUM, DJANGO, EXPRESS, FASTAPI, WORKERS, Service
+from stalls import measuring_stalls
 
 
 class Run(NamedTuple):
@@ -82,7 +86,10 @@ def check(node_modules: Path, name: str) -> bool:
     with Lab() as lab:
         (lab.directory / "node_modules").symlink_to(node_modules.resolve())
         site = Deployment(lab, run.service, run.safeguards)
-        violations = play(name, site)
+        with measuring_stalls(lab.directory) as stalls:
+            violations = play(name, site)
+        for stall in stalls:
+            site.outages += stall_outages(stall, reported_losses(site))
 
         ended = time.time()
         rows = site.database.rows()
@@ -116,6 +123,12 @@ def play(name: str, site: Deployment) -> list[Violation]:
         gap = longest_gap(site.database.rows(), since=began)
         print(f"{name}: {phase.__name__} took {took:.0f} s, longest gap {gap:.1f} s", flush=True)
     return []
+
+
+def reported_losses(site: Deployment) -> dict[str, list[tuple[float, float]]]:
+    disks = map(read_disk, site.lab.directory.glob("*/group-main.state"))
+    table = max(disks, key=lambda disk: disk.record).table
+    return {job: [(it.first, it.last) for it in entry.lost] for job, entry in table.items()}
 
 
 def longest_gap(rows: list[Row], since: float) -> float:

@@ -6,9 +6,12 @@ falls. Only a recorded `Outage` excuses a missing or late row.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
+
+from stalls import Stall
 
 # As the services declare them.
 JOBS = ("bill", "chat")
@@ -39,6 +42,21 @@ class Outage(NamedTuple):
 class Violation(NamedTuple):
     rule: str
     detail: str
+
+
+def stall_outages(stall: Stall, reported: dict[str, list[tuple[float, float]]]) -> Iterator[Outage]:
+    """A stall of the machine excuses late rows, and the missing ones that a member has reported.
+
+    `reported` has the first and the last due time of each loss in the job table, by job.
+    """
+    began = stall.began - PERIOD
+    yield Outage(began, stall.recovered() - began, missed_until=-math.inf)
+
+    for job, losses in reported.items():
+        for first, last in losses:
+            since, until = max(first, began), min(last, stall.recovered())
+            if since <= until:
+                yield Outage(since, 0, until, (job,))
 
 
 def judge_rows(rows: list[Row], outages: list[Outage], ended: float) -> Iterator[Violation]:

@@ -1,6 +1,7 @@
 """The judge's bounds. The controls in __main__.py show its other rules on real faults."""
 
-from judge import JOBS, Outage, Row, judge_conversation, judge_rows
+from judge import JOBS, Outage, Row, judge_conversation, judge_rows, stall_outages
+from stalls import Stall
 
 
 def broken_rules(due_times: list[int], *outages: Outage) -> set[str]:
@@ -23,6 +24,15 @@ def test_an_outage_excuses_only_its_own_due_times() -> None:
 
 def test_an_outage_may_not_outlast_its_bound() -> None:
     assert broken_rules([0, 2, 14], Outage(began=4, length_max=6, missed_until=12)) == {"gap"}
+
+
+def test_a_stall_excuses_only_a_loss_that_was_reported() -> None:
+    reported = {job: [(4.0, 8.0)] for job in JOBS}
+    assert broken_rules([0, 2, 10], *stall_outages(Stall(3, 9), reported)) == set()
+
+    assert broken_rules([0, 2, 10], *stall_outages(Stall(3, 9), {})) == {"missed"}
+    assert "missed" in broken_rules([0, 2, 10], *stall_outages(Stall(3, 4), reported))
+    assert broken_rules([0, 2, 2, 10], *stall_outages(Stall(3, 9), reported)) == {"repeated"}
 
 
 def test_each_chat_row_needs_its_answer() -> None:
