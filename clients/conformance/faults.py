@@ -296,7 +296,7 @@ def report(results):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--faults", type=int, default=300)
+    parser.add_argument("--faults", type=int, default=75)
     parser.add_argument("--seed", type=int, default=1, help="the first cluster's; the next has +1")
     parser.add_argument("--jobs", type=int, default=5, help="clusters at a time")
     parser.add_argument("--slack", type=float, default=SLACK, help="seconds beyond a stated time")

@@ -49,7 +49,7 @@ async fn assert_calls_are_found(backend: &[&str]) {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn the_stubs_find_calls_of_any_name() {
     for depth in [10, 1000] {
         let address =

@@ -124,7 +124,7 @@ fn a_story_of_this_repository_passes() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn sim_hunt_prints_its_totals() {
     let (status, out, err) = run(&["sim", "hunt", "--seeds", "0..12", "--jobs", "2"]);
     assert_eq!((status, err.as_str()), (0, ""), "{out}");
@@ -134,7 +134,7 @@ fn sim_hunt_prints_its_totals() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn sim_hunt_runs_with_each_net_option() {
     for net in ["swarm", "promises", "disks", "volatile", "losses", "leases"] {
         assert_eq!(run(&["sim", "hunt", "--seeds", "5", "--net", net]).0, 0, "{net}");
@@ -142,7 +142,7 @@ fn sim_hunt_runs_with_each_net_option() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn sim_graph_prints_its_cases_and_a_verdict() {
     let (status, out, _) = run(&["sim", "graph", "--nodes", "3", "--jobs", "2"]);
     assert_eq!(status, 0, "{out}");

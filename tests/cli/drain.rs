@@ -33,7 +33,7 @@ fn assert_refused(arguments: &[&str], reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn two_replicas_and_a_witness_are_drained_restarted_and_undrained() {
     let site = Site::new();
     let member = |at| site.member(at, &[0, 1, 2]);

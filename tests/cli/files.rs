@@ -70,7 +70,7 @@ fn protobuf(line: &str) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn every_container_and_encoding_gives_the_same_events() {
     let text = plain("otlp.jsonl.gz");
     // Sort the lines: simultaneous events keep their input order, which differs for protobuf.
@@ -248,7 +248,7 @@ fn until_applies_to_corrected_times() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn flags_that_select_nothing_are_errors() {
     let file = samples::path("agents.jsonl.gz").display().to_string();
     for command in [
@@ -303,7 +303,7 @@ fn a_cluster_or_group_is_selected_by_the_name_that_is_listed() {
 
 /// The clock of b is 2 s ahead, so that a cut in time separates votes from their elections.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn no_time_window_of_a_correct_run_shows_a_violation() {
     for sample in [JOURNALS, &["otlp.jsonl.gz"]] {
         let files: Vec<String> =

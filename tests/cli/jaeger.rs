@@ -18,7 +18,7 @@ const SAMPLE: &str = "otlp.jsonl.gz";
 const UNLIMITED: Limits = Limits { depth: usize::MAX, is_cassandra: false };
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn jaeger_without_the_old_routes_gives_the_same_answers_as_the_file() {
     let url = format!("http://me:secret@{}", serve(load(SAMPLE), UNLIMITED).await);
     let file = samples::path(SAMPLE).display().to_string();

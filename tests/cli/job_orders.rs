@@ -255,7 +255,7 @@ mod long {
 
     /// The tool and the member's port each have a timeout of about a minute for other requests.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_transfer_and_a_drain_wait_for_over_a_minute() {
         let cluster = JobCluster::start(LONG, None).await;
         cluster.job("run report", 0);

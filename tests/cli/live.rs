@@ -42,7 +42,7 @@ async fn start_three(site: &Site) -> Vec<Elector> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn every_command_reads_all_members_through_one_and_names_those_without_a_journal() {
     let site = Site::new();
     let all = start_three(&site).await;

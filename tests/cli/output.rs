@@ -59,7 +59,7 @@ fn check_and_who_print_json() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn simulations_print_the_same_figures_as_json() {
     let json = |command: &[&str]| {
         let (status, out, _) = run(&[command, &["--json"]].concat());

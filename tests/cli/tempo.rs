@@ -25,7 +25,7 @@ const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");
 const V2: (&str, &str) = ("/api/v2/traces/", "tempo-v2.jsonl.gz");
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn tempo_gives_the_same_answers_as_its_recorded_traces() {
     for version in [V1, V2] {
         let url = Stub::serve(version).await;
@@ -103,7 +103,7 @@ async fn a_liveness_record_from_a_search_reads_like_its_span() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn runs_of_jobs_are_read_from_searches_and_other_traces_within_a_range() {
     const SAMPLE: &str = "incidents/one_job_recovers.spans.gz";
     let spans = load(SAMPLE);

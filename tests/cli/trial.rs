@@ -148,7 +148,7 @@ mod long {
     use crate::cli::broker::Broker;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_fix_that_still_hangs_fails() {
         let jobs = || [consumer(0).timeout(Duration::from_secs(6)), good("report", "1s")];
         let cluster = TrialCluster::start(jobs()).await;
@@ -162,7 +162,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_fix_passes_although_it_inherits_an_overdue_run() {
         static RUNS: AtomicU32 = AtomicU32::new(0);
         let hanging = Job::scheduled("report", "8s", async |_, _| {
@@ -185,7 +185,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_fix_is_tried_without_a_restart_of_the_member() {
         static IS_FIXED: AtomicBool = AtomicBool::new(false);
         let cluster = TrialCluster::start([consumer(0)]).await;
@@ -206,7 +206,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_first_run_that_outlasts_its_period_does_not_fail_the_trial() {
         let cluster = TrialCluster::start([consumer(0)]).await;
         let slow = Job::scheduled("slow", "1s", async |_, _| {
@@ -219,7 +219,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_run_that_outlasts_the_drain_limit_is_awaited_beside_a_job_without_pauses() {
         let (finish, finished) = watch::channel(false);
         let jobs = || {
@@ -251,7 +251,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn the_fix_of_a_bad_release_passes_and_the_bad_one_does_not() {
         let nightly = broken("nightly", RARELY).attempts(1);
         let cluster = TrialCluster::start([consumer(0), broken("report", "1s"), nightly]).await;
@@ -271,7 +271,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_silent_consumer_without_a_timeout_passes_with_a_warning() {
         let cluster = TrialCluster::start([consumer(usize::MAX)]).await;
         deploy(&cluster.members[1], [consumer(30)]);
@@ -281,7 +281,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_consumer_with_a_timeout_that_goes_silent_or_never_begins_does_not_pass() {
         let cases = [
             (30, "--watch 8s --deadline 12s", 2, "job consumer reported progress before"),
@@ -296,7 +296,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn work_that_returns_at_once_gets_the_leadership_only_once() {
         let cluster = TrialCluster::start([consumer(0)]).await;
         let term = cluster.members[0].view().term;
@@ -308,7 +308,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn members_on_a_custom_transport_are_tried_through_their_admin_ports() {
         let site = Site::new();
         let broker = Broker::default();
@@ -332,7 +332,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn the_gate_needs_an_answer_and_the_application_of_a_drained_member() {
         let cluster = TrialCluster::start([consumer(0)]).await;
         let brief = "--ready-only --watch 1s --deadline 2s";
@@ -346,7 +346,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn a_member_that_takes_no_admin_commands_gets_only_the_gate() {
         let site = Site::new();
         let member = start_one(site.member(0, &[]).insecure()).await;
@@ -357,7 +357,7 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/faults runs it"]
     async fn failback_and_balancing_leave_every_group_alone_until_after_the_trial() {
         let policies: [fn(ElectorBuilder, usize) -> ElectorBuilder; 2] = [
             |it, at| it.failback_after(Duration::ZERO).priority(if at == 0 { 200 } else { 1 }),

@@ -1,6 +1,6 @@
 """Leaders of release 0.1.2 and of this one take turns with the same job table.
 
-`.ci/upgrade` runs these tests, with the folder of the old binary in HUSTINGS_RELEASED.
+`.ci/compatibility` runs these tests, with the folder of the old binary in HUSTINGS_RELEASED.
 
 OLD is the member of release 0.1.2, which knows no orders and no `retry_for`. It keeps the table's
 newer fields without updating them. An attempt is *charged* if it counts against the run's limit:

@@ -32,7 +32,7 @@ async fn assert_only_a_ticket(elector: &Elector) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn one_broken_link_beside_a_live_leader_is_a_ticket() {
     for members in [&[Worker(1); 3][..], &[Worker(1); 5], &[Worker(1), Witness(1), Worker(1)]] {
         run_case(async {
@@ -90,7 +90,7 @@ async fn the_ticket_becomes_a_page_when_the_quorum_is_lost() {
 
 #[cfg(feature = "jobs")]
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn an_old_job_table_makes_no_run_overdue_while_the_leader_lives() {
     use hustings::jobs::{Job, Jobs};
 

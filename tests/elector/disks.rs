@@ -192,7 +192,7 @@ async fn an_idle_disk_that_fails_is_noticed_on_leader_and_follower() {
 
 /// Runs in real time, because the hung storage call blocks its thread.
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn an_idle_disk_that_hangs_is_noticed_on_leader_and_follower() {
     let real = || Machines { place: |builder| builder, ..Machines::new() };
     let hangs = |of| idle_disk(real(), Fault::Hangs, of, "has not answered");
@@ -201,7 +201,7 @@ async fn an_idle_disk_that_hangs_is_noticed_on_leader_and_follower() {
 
 /// Runs in real time, because the hung storage call blocks its thread.
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_leader_whose_idle_disk_hangs_yields_only_to_healthy_members() {
     tokio::join!(leader_hangs(false), leader_hangs(true));
 }

@@ -236,7 +236,7 @@ fn every_call_returns_in_time_in_sampled_phases() {
 
 mod long {
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn every_call_returns_in_time_in_every_phase() {
         super::check_calls(1);
     }

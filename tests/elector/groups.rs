@@ -139,7 +139,7 @@ impl Transport for Unanswered {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn many_groups_limit_concurrent_campaigns_and_none_starves() {
     const MANY: usize = 600;
     let transport = Unanswered::default();

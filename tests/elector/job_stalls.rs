@@ -129,7 +129,7 @@ async fn check_passing_stall(from: Duration, to: Duration) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_passing_stall_of_commits_repeats_no_run_and_holds_no_job() {
     for seed in 0..8 {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);

@@ -109,7 +109,7 @@ async fn a_transfer_to_a_member_that_cannot_work_is_refused() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_drain_is_refused_if_no_other_member_can_work() {
     for fault in FAULTS {
         let (all, leadership) = cluster_with(fault).await;

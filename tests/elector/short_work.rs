@@ -73,7 +73,7 @@ async fn terms_in_twenty_seconds(all: &[Elector], ending: Ending) -> u64 {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn short_work_backs_off_however_it_ends() {
     for ending in [
         Ending::Returns,
@@ -89,7 +89,7 @@ async fn short_work_backs_off_however_it_ends() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn short_work_backs_off_alone_among_many_and_beside_witnesses() {
     for (size, replicas) in [(1, 1), (7, 7), (3, 1)] {
         let network = MemoryNetwork::new(1);

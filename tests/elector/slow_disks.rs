@@ -73,14 +73,14 @@ fn fail_over_with_syncs_of(sync: u64, stride: usize) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn work_resumes_with_slow_syncs_in_sampled_clusters() {
     fail_over_with_syncs_of(3_000, 4);
 }
 
 mod long {
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn work_resumes_with_syncs_of_up_to_eight_seconds() {
         for sync in [1_000, 3_000, 8_000] {
             super::fail_over_with_syncs_of(sync, 1);
@@ -89,7 +89,7 @@ mod long {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_slow_or_dead_voter_does_not_delay_an_election_that_can_do_without_it() {
     for is_dead in [false, true] {
         run_case(async {
@@ -108,7 +108,7 @@ fn a_slow_or_dead_voter_does_not_delay_an_election_that_can_do_without_it() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_stalled_leader_stays_unless_healthy_members_can_take_over_the_work() {
     let slow = Worker(3_000);
     let clusters = [
@@ -186,7 +186,7 @@ async fn a_value_that_no_quorum_stores_times_out_and_the_work_goes_on() {
 
 /// In the last cluster, the two healthy members outrun the slow successor.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_slow_transfer_reports_its_true_outcome() {
     let slow = Worker(8_000);
     let clusters = [

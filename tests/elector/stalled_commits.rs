@@ -61,7 +61,7 @@ fn the_leader_stays_and_reports_it_if_the_others_cannot_take_over() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn slow_disks_are_no_stalled_commit() {
     for members in
         [[Worker(2_600); 3], [Worker(9_000); 3], [Worker(1), Worker(9_000), Worker(9_000)]]
@@ -97,7 +97,7 @@ async fn a_member_waits_longer_before_it_yields_again() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_follower_that_receives_no_records_is_reported_and_a_slow_one_is_not() {
     let members = [Worker(1), Worker(1), Worker(1), Worker(2_000), Worker(1)];
     let (links, service, job) = Links::start(&members, |_, builder| builder).await;

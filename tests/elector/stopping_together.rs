@@ -10,7 +10,7 @@ use crate::support::virtual_time;
 use crate::support::waiting::patiently;
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn the_job_finishes_when_all_members_stop_within_half_a_second() {
     // Each row is a cluster, with the milliseconds after which each member begins to shut down.
     // Member 0 leads, and its job runs on for 9 s, which is within the drain limit of 10 s.

@@ -168,7 +168,7 @@ async fn foreign_requests_are_refused_before_they_reach_the_core() {
 
 /// The requests claim to come from another cluster, from an unknown node and from a member.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_request_flood_at_the_leader_does_not_end_its_lease() {
     for (cluster, name, concurrency) in
         [("other", "x", 64), ("test", "x", 1024), ("test", "member", 1024)]
@@ -260,7 +260,7 @@ async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, serve
 /// tasks that serve the flood.
 #[cfg(feature = "grpc")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_grpc_flood_does_not_end_the_lease() {
     for at_the_leader in [true, false] {
         let (electors, addresses) = start_on_ports().await;

@@ -8,7 +8,7 @@ use hustings::status::Status;
 use super::member::{NodeCluster, wait_for};
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn every_member_is_replaced_twice_with_a_full_restart_between() {
     let mut site = Site::bootstrap(["a1", "b1", "c1"]);
     for generation in [["a2", "b2", "c2"], ["a3", "b3", "c3"]] {

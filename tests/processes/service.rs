@@ -163,7 +163,7 @@ fn a_second_interrupt_ends_the_process() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn members_keep_voting_after_a_panic_giving_up_and_a_return() {
     if is_child() {
         let work = async |lead: Leadership| {

@@ -9,9 +9,9 @@ use super::member::{NodeCluster, wait_for};
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
 #[test]
-#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/upgrade"]
+#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/compatibility"]
 fn a_released_cluster_is_upgraded_member_by_member() {
-    let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/upgrade");
+    let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/compatibility");
     let released = PathBuf::from(released);
     let tools = [released.join("hustings"), env!("CARGO_BIN_EXE_hustings").into()];
     let folder = tempfile::tempdir().expect("a folder");

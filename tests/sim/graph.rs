@@ -37,7 +37,6 @@ fn run_and_check(cases: &[Case]) -> Survey {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn properties_hold_in_every_directed_graph_of_three_nodes() {
     let survey = run_and_check(&all(Graph::directed(3)));
     // There are 64 graphs, each with 3 old leaders and 4 sets of lagging followers. The 37 graphs
@@ -46,7 +45,6 @@ fn properties_hold_in_every_directed_graph_of_three_nodes() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn properties_hold_in_graphs_of_four_nodes() {
     let cases: Vec<Case> = all(Graph::undirected(4)).into_iter().step_by(SAMPLE_STEP).collect();
     let survey = run_and_check(&cases);
@@ -56,7 +54,6 @@ fn properties_hold_in_graphs_of_four_nodes() {
 
 /// `hustings sim graph` runs all of these cases.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn properties_hold_in_sampled_graphs_of_five_nodes() {
     let sample: Vec<Case> =
         all(Graph::undirected(5)).into_iter().step_by(41 * SAMPLE_STEP).collect();
@@ -68,7 +65,6 @@ fn properties_hold_in_sampled_graphs_of_five_nodes() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn properties_hold_in_sampled_directed_graphs_of_four_nodes() {
     let sample: Vec<Case> = all(Graph::directed(4)).into_iter().step_by(79 * SAMPLE_STEP).collect();
     let survey = run_and_check(&sample);
@@ -103,7 +99,6 @@ fn survey_of_five_nodes() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn outcomes_do_not_depend_on_the_number_of_threads() {
     let some: Vec<Case> = all(Graph::undirected(5)).into_iter().step_by(1009).collect();
     let [one, three] = [1, 3].map(|jobs| survey(&some, jobs, &|_| true));

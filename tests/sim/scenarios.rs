@@ -484,7 +484,6 @@ mod addresses {
 /// cut off from all peers but one, or paused. Another member must lead within ten election timeouts
 /// and a few terms.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn scenario_34_a_lower_priority_leads_when_the_highest_cannot_win() {
     for seed in 0..300_u64 {
         let mut cluster = cluster(seed, 5);
@@ -546,7 +545,6 @@ fn exclusive(cluster: &Cluster) -> Option<usize> {
 /// Leadership changes a thousand times, and subscribers never read. The node is not slowed down. The
 /// watch shows the newest view; the stream counts what it dropped, and ends with the newest event.
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
 async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     const FLAPS: usize = 1000;
     let ms = Duration::from_millis;

@@ -90,7 +90,6 @@ fn random_faults_on_nodes_violate_no_property() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn adversarial_schedules_violate_no_property() {
     side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
@@ -115,7 +114,6 @@ fn adversarial_schedules_violate_no_property() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn random_faults_on_electors_violate_no_property() {
     side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
@@ -139,7 +137,6 @@ fn random_faults_on_electors_violate_no_property() {
 
 /// A run of the full-stack simulator is determined by its seed.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn the_same_seed_gives_the_same_run_of_electors() {
     for index in 0..DOSES * 5 / 4 {
         let (seed, first) = (seed_at(index), shared_run(index));
@@ -154,7 +151,6 @@ fn the_same_seed_gives_the_same_run_of_electors() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn random_operator_actions_violate_no_property() {
     side_by_side(few_or_many(8, 384), |seeds| {
         let runs = seeds.end - seeds.start;
@@ -176,7 +172,6 @@ fn random_operator_actions_violate_no_property() {
 
 /// Recovery draws random numbers of its own, which must not affect the simulated run.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn the_same_seed_gives_the_same_run_with_a_recovery() {
     let recovers = |index: &u64| {
         let (_, actions) = shared_run_with_operator(*index);
@@ -190,7 +185,6 @@ fn the_same_seed_gives_the_same_run_with_a_recovery() {
 
 /// Every seeded run can be written as a scenario script that reproduces it.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {
         // A thousand election timeouts of the default timing would only repeat the same commands.
@@ -224,7 +218,6 @@ fn random_faults_with_volatile_storage_violate_no_property() {
 
 /// E10: with the smallest timing that is accepted, and slow observers, no lease lapses by itself.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn the_smallest_timing_keeps_its_leader() {
     let accepted = |timing: &Timing| {
         let name = NodeId::new("a").expect("a name");

@@ -6,7 +6,6 @@ use hustings::sim::stack;
 
 /// Seeds in which the checker once reported a violation where there was none.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn seeds_that_once_gave_false_violations_pass() {
     // The leader's disk hung until the faults ended, and its work took a second to end.
     let leader_disk_hung = 38_225;

@@ -66,7 +66,6 @@ fn without_a_quorum(names: &[&str], survivors: usize, journal: Journal) -> Obser
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn one_of_three_without_a_quorum_logs_little_and_records_the_recovery_in_full() {
     if process::passed_in_child() {
         return;
@@ -75,7 +74,6 @@ fn one_of_three_without_a_quorum_logs_little_and_records_the_recovery_in_full() 
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
 fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
     if process::passed_in_child() {
         return;

@@ -19,7 +19,7 @@ enum Paused {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn the_log_why_and_stats_advise_the_same_tolerance_and_it_suffices() {
     if process::passed_in_child() {
         return;
@@ -48,7 +48,7 @@ async fn the_log_why_and_stats_advise_the_same_tolerance_and_it_suffices() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn late_replies_call_for_a_longer_heartbeat_only_without_a_stall() {
     let journals = tempfile::tempdir().expect("a directory");
     let cluster = start(None, journals.path()).await;
@@ -72,7 +72,7 @@ async fn late_replies_call_for_a_longer_heartbeat_only_without_a_stall() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn too_far_lasts_while_the_network_is_slow_and_ends_once_a_leader_lasts() {
     let journals = tempfile::tempdir().expect("a directory");
     let cluster = start(None, journals.path()).await;

@@ -143,7 +143,7 @@ impl Scenario {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn every_member_is_tried_before_any_is_tried_twice() {
     for length in [Duration::ZERO, 1500 * MS, 20 * SECOND] {
         let scenario = Scenario::plain(5).await;
@@ -196,7 +196,7 @@ async fn a_member_that_failed_ranks_last_after_a_crash_and_a_shutdown() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn work_that_fails_everywhere_is_reported_and_tried_at_most_twelve_times_a_minute() {
     for (size, length) in [(1, 0), (3, 0), (3, 1500), (3, 5000), (5, 200)] {
         let scenario = Scenario::plain(size).await;
@@ -402,7 +402,7 @@ async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn runs_of_different_lengths_are_tried_at_most_twelve_times_a_minute() {
     let scenario = Scenario::plain(3).await;
     scenario.set(0..2, Job::FailsAfter(Duration::ZERO));

@@ -128,7 +128,7 @@ async fn a_wait_ends_with_its_member() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn every_handover_waits_for_a_run_of_minutes() {
     for handover in ["transfer", "resign", "drain", "shutdown"] {
         let (cluster, starts) = start(Duration::ZERO).await;

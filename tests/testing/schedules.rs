@@ -115,7 +115,7 @@ async fn show_progress(lead: Leadership) -> Result<(), BoxError> {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_deploy_that_waits_for_a_long_run_skips_and_repeats_nothing() {
     let (long, quick) = (Starts::default(), Starts::default());
     let jobs = [
@@ -392,7 +392,7 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_nightly_job_runs_once_each_night_of_a_year_with_daily_deploys() {
         const DAY: u64 = 24 * 3600;
         let nightly = Starts::default();

@@ -100,7 +100,7 @@ async fn the_handover_does_not_wait_for_a_stuck_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_long_run_finishes_before_the_handover_and_the_others_go_on() {
     for (long_run, long_timeout) in [(60, None), (400, Some(600))] {
         let service = Service { drain_limit: 10, hang: FOR_EVER, long_run, long_timeout };
@@ -114,7 +114,7 @@ async fn a_long_run_finishes_before_the_handover_and_the_others_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_hung_run_without_a_timeout_delays_the_handover_for_five_minutes() {
     let service =
         Service { drain_limit: 10, hang: FOR_EVER, long_run: FOR_EVER, long_timeout: None };
@@ -136,7 +136,7 @@ async fn a_stuck_attempt_that_ends_before_the_handover_is_retried_in_place() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn an_elector_reports_a_stuck_attempt_until_it_ends_and_stays_alive() {
     let service = Service { drain_limit: 60, hang: 100, long_run: 0, long_timeout: None };
     let builder = TestCluster::builder(3).configure(|_, it| it.tolerate_pauses(SECOND * 2));

@@ -27,7 +27,7 @@ async fn fail_over(builder: TestClusterBuilder) {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_job_of_a_minute_fails_over_at_the_default_timing() {
     fail_over(TestCluster::builder(3)).await;
 }

@@ -6,9 +6,9 @@ mod failures;
 mod handovers;
 mod health;
 mod journal;
+mod month;
 mod orders;
 mod waits;
-mod year;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};

@@ -65,7 +65,7 @@ impl Diagnosis {
 
 /// The remaining causes must be reported as unknown.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn at_least_95_percent_of_injected_causes_are_named_and_none_wrongly() {
     let plays: Vec<_> =
         INCIDENTS.iter().flat_map(|incident| SEEDS.map(move |seed| (incident, seed))).collect();

@@ -211,7 +211,7 @@ fn a_lease_that_begins_too_early_is_found() {
 
 /// Losing any one line neither makes a correct run a violation nor lets a violation pass.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn missing_lines_make_no_false_verdict() {
     let honest = journals();
     let mut guilty = honest.clone();
@@ -376,7 +376,7 @@ fn overall(report: Report) -> Overall {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn repeated_lines_fill_exactly_the_gap_that_they_count() {
     let whole = journals();
     let lines = &whole[1];

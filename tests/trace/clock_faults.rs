@@ -101,7 +101,7 @@ fn assert_same_reading(found: &History, truth: &History, context: &str) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_wrong_clock_changes_neither_cause_nor_gap() {
     for (number, sample) in (0..).zip(SAMPLES) {
         let mut random = StdRng::seed_from_u64(number);

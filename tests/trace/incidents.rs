@@ -203,7 +203,7 @@ fn parts(findings: &[String]) -> BTreeSet<(&str, &str)> {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn less_evidence_only_widens_a_range_or_gives_unknown() {
     // Followers see the ends of a leadership up to an election timeout from its leader's record.
     let slack = Duration::from_millis(700);
@@ -267,7 +267,7 @@ fn less_evidence_only_widens_a_range_or_gives_unknown() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn all_commands_state_the_same_figures() {
     for (sample, ..) in INCIDENTS {
         let all = records(sample);
@@ -307,7 +307,7 @@ mod long {
 
     /// Three members record more signs of life in that time than a history keeps.
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn eleven_idle_days_lose_no_time_and_no_election() {
         const SIGNS: u64 = 190_000;
         let all = records("healthy.journal");

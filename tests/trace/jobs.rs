@@ -38,7 +38,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MIDNIGHT: Duration = Duration::from_secs(4_102_444_800);
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_run_takes_under_1_kb_and_its_commits_no_span_in_a_group_of_five_with_one_down() {
     let group = Recorded::start(5, [Job::scheduled("report", "1s", succeed)]).await;
     group.cluster.kill(group.follower().await).await;
@@ -60,7 +60,7 @@ async fn a_run_takes_under_1_kb_and_its_commits_no_span_in_a_group_of_five_with_
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn check_holds_through_kills_around_each_commit() {
     let group = Recorded::start(3, [Job::scheduled("report", "1s", succeed)]).await;
     group.cluster.network().shape_all(|link| link.delay = MS..2 * MS);
@@ -167,7 +167,7 @@ async fn one_failing_job_is_an_incident_of_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn why_names_a_run_that_gave_up_also_after_a_success() {
     static IS_FIXED: AtomicBool = AtomicBool::new(false);
     let report = |_: Leadership, _: Run| async {
@@ -468,7 +468,7 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_pause_or_a_cancel_ends_the_failures_of_a_job() {
         for order in [JobOrder::pause("mail"), JobOrder::cancel("mail")] {
             let mail = Job::scheduled("mail", "1m", |_, _| async { Err("no mail server".into()) });

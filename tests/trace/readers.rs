@@ -187,7 +187,7 @@ fn a_file_that_is_missing_is_named() {
 
 /// Lines that are too deeply nested or too long are rejected, and later lines are still read.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn depth_and_length_are_bounded() {
     let deep = "[".repeat(100_000);
     let good = plain("a.journal.gz");
@@ -205,7 +205,7 @@ fn depth_and_length_are_bounded() {
 
 /// A line of the collector with thousands of spans is read span by span.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_line_longer_than_the_buffer_is_read_span_by_span() {
     let line = plain("jaeger.json.gz");
     let traces = line

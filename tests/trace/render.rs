@@ -181,7 +181,7 @@ fn the_page_navigates_between_tasks() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_page_of_thousands_of_tasks_lists_the_disrupted_ones_and_stays_small() {
     const TIMES: u128 = 5000;
     let chart = chart_of_tasks(|acts| {

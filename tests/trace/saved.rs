@@ -102,7 +102,7 @@ fn lines_that_a_container_runtime_has_split_are_joined() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn files_rewritten_by_jq_read_the_same() {
     for clean in SAMPLES.map(plain) {
         let all = documents(&clean);

@@ -96,7 +96,7 @@ fn check<'a>(records: impl IntoIterator<Item = &'a Record>) -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn check_holds_across_thinned_idle_time() {
     let group = Group::start([64, 72, 80]).await;
     group.run_for_minutes(5).await;

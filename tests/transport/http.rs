@@ -295,7 +295,7 @@ async fn idle_slow_and_oversized_requests_end_their_connections() {
 
 /// Over HTTP/2, gRPC's refusal would have the status 200.
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_busy_member_does_not_seem_to_lead() {
     let site = Site::new();
     let (_elector, address) = (start_one(site.member(0, &[1, 2])).await, &site.addresses[0]);

@@ -43,7 +43,7 @@ const FAULTS: [Fault; 9] = [
 ];
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_broken_link_is_dialled_about_once_a_second() {
     for fault in FAULTS {
         for is_one_way in [false, true] {
@@ -101,7 +101,7 @@ async fn an_older_member_that_dials_fast_is_not_dialled_fast_in_return() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_cut_does_not_overload_a_slow_proxy() {
     for fault in [Fault::Closed, Fault::Silent] {
         for (cost, recovery_time) in [(ms(20), 5 * SECOND), (ms(50), 18 * SECOND)] {
@@ -127,7 +127,7 @@ async fn a_cut_does_not_overload_a_slow_proxy() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn backing_off_costs_no_lease_in_a_tolerated_pause() {
     for tolerance in [ms(450), TOLERANCE, 10 * SECOND] {
         let cluster = DialCluster::start(Timing::tolerating(tolerance).expect("in range")).await;
@@ -163,7 +163,7 @@ async fn a_member_that_starts_is_dialled_at_once() {
 
 /// The founder's peer list lacks the added member, so only the added member can make contact.
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn an_added_member_reaches_a_wiped_founder_before_it_bootstraps() {
     for timing in [Timing::default(), tolerant()] {
         let network = Network::default();

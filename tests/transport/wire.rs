@@ -254,7 +254,7 @@ const KINDS: [RequestKind; 5] = [
 ];
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn arbitrary_messages_survive_the_round_trip() {
     let mut generator = Generator::new(1);
     let mut longest = 0;
@@ -392,7 +392,7 @@ fn a_message_cut_short_is_an_error_or_another_message_and_never_a_panic() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn random_and_flipped_bytes_never_panic() {
     let mut generator = Generator::new(4);
     for _ in 0..20_000 {

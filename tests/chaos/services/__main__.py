@@ -44,7 +44,8 @@ STALE_WRITE = ["repeated", "fence went back"]
 STOPPED_BY_HANGS = ["gap", "hung_calls: waited 20 s until a successor repeats"]
 RUNS = {
     "axum": Run(AXUM, [*scenario.PHASES, scenario.database_stall]),
-    "django": Run(DJANGO),
+    # "fastapi" has the other faults of Python. These two differ for a blocking client.
+    "django": Run(DJANGO, [scenario.good_release, scenario.hung_calls]),
     "fastapi": Run(FASTAPI),
     "express": Run(EXPRESS),
     "stall": Run(WORKERS, [scenario.database_stall]),
@@ -56,7 +57,6 @@ RUNS = {
         Safeguards(gate=False),
         ["gap", "bad_release: the bad release passed the gate"],
     ),
-    "django-unfenced": Run(DJANGO, [scenario.frozen_holder], Safeguards(fence=False), STALE_WRITE),
     "express-unfenced": Run(
         EXPRESS, [scenario.frozen_holder], Safeguards(fence=False), STALE_WRITE
     ),

@@ -53,10 +53,7 @@ FASTAPI = Service(
 )
 WORKERS = Service("workers", "uvicorn app:app --workers 2 --port {port}", workers=2, unfenced={})
 DJANGO = Service(
-    "django",
-    "gunicorn app --workers 2 --bind 127.0.0.1:{port}",
-    workers=2,
-    unfenced={"with fence.transaction(connection, job, lead):": "if True:"},
+    "django", "gunicorn app --workers 2 --bind 127.0.0.1:{port}", workers=2, unfenced={}
 )
 EXPRESS = Service(
     "express",

@@ -11,7 +11,7 @@ use super::shards::{Shards, sleep_seconds};
 use crate::support::electors::node;
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn members_that_start_together_are_even_without_a_restart_of_work() {
     for (size, groups) in [(3, 1), (3, 7), (5, 5)] {
         for is_volatile in [false, true] {
@@ -104,7 +104,7 @@ mod long {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn many_seeds_become_even() {
         for (seed, groups) in (0..48).zip((1..20).cycle()) {
             start_apart(seed, groups).await;
@@ -112,7 +112,7 @@ mod long {
     }
 
     #[tokio::test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_thousand_groups_become_even() {
         start_apart(1, 1_000).await;
     }

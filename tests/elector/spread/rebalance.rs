@@ -54,13 +54,13 @@ async fn restart_minority(seed: u64, groups: usize) {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn restarted_members_get_their_share_with_the_fewest_moves() {
     restart_minority(1, 8).await;
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn an_idle_unfit_or_drained_member_gets_groups_only_once_it_can_work() {
     let mut shards = after_restart(rebalancing).await;
     let groups = shards.members[2].clone();
@@ -175,7 +175,7 @@ mod long {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn many_seeds_take_the_fewest_moves() {
         for (seed, groups) in (3..26).zip((2..25).cycle()) {
             restart_minority(seed, groups).await;
@@ -183,7 +183,7 @@ mod long {
     }
 
     #[tokio::test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_member_that_gives_groups_back_is_tried_ever_less_often() {
         let mut shards = after_restart(rebalancing).await;
         shards.work_with(2, |_| async { Ok(()) });
@@ -200,7 +200,7 @@ mod long {
 
     #[cfg(feature = "jobs")]
     #[tokio::test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn balancing_cuts_off_no_scheduled_run() {
         use std::sync::atomic::{AtomicUsize, Ordering};
 

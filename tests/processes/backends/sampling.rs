@@ -29,7 +29,7 @@ const GAP: &str = "raft.heartbeat.gap";
 
 /// The worst case: no share of heartbeats or of other spans, and no parent is sampled.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn the_election_sampler_keeps_the_evidence() {
     let others = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(0.0)));
     let sampler = ElectionSampler::new(others).heartbeats(0.0);

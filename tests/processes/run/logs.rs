@@ -19,7 +19,7 @@ use crate::support::waiting::{PATIENCE, wait_for};
 const ORDERS_TO_FILL_THE_QUEUE: usize = 300;
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn a_full_log_pipe_stops_neither_the_command_nor_signals_and_dropped_lines_are_reported() {
     let (reader, writer) = std::io::pipe().unwrap();
     // Fill the pipe through a second, non-blocking descriptor, so that the member's writes block.

@@ -247,7 +247,7 @@ fn wrong_flags_and_paths_are_refused_before_anything_is_written() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn jobs_that_only_followers_declare_are_named_through_the_leader() {
     let mut cluster = RunCluster::of(&["a", "b", "c"]);
     cluster.start("a", &["--tolerate-pauses", "5s"], "work");

@@ -10,9 +10,9 @@ use crate::support::waiting::wait_for;
 
 /// `a` works, `b` is drained and `w` is a witness. The leader and the others are upgraded first in turn.
 #[test]
-#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/upgrade"]
+#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/compatibility"]
 fn drains_and_witnesses_are_kept() {
-    let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/upgrade");
+    let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/compatibility");
     let released = PathBuf::from(released).join("hustings");
     for order in [["a", "b", "w"], ["w", "b", "a"]] {
         let mut cluster = RunCluster::of(&["a", "b", "w"]);

@@ -45,7 +45,7 @@ fn next_to_restart(replicas: &Replicas) -> usize {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn stuck_members_fail_liveness_one_at_a_time_and_recover_if_the_run_ends() {
     if is_child() {
         return replica(async |service| service.run_jobs([job()]).await);
@@ -80,7 +80,7 @@ fn stuck_members_fail_liveness_one_at_a_time_and_recover_if_the_run_ends() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn a_restart_may_cost_a_quorum_that_cannot_work_but_the_last_replica_stays() {
     if is_child() {
         return replica(async |service| service.run(query).await);
@@ -116,7 +116,7 @@ fn a_member_waits_for_one_that_was_restarted_before_it_got_stuck_itself() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 fn liveness_waits_for_a_healthy_run_and_the_exit_does_not_wait_for_the_stuck_one() {
     if is_child() {
         let healthy = Job::scheduled("healthy", "1s", async |_, _| {

@@ -22,7 +22,7 @@ async fn idle_jobs_do_not_keep_the_others_on_a_broken_host() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_job_that_is_broken_for_good_does_not_hide_a_broken_host() {
     let work = Workload::default();
     let bad = Job::scheduled("bad", "2s", |_, _| async { Err("a bug".into()) });
@@ -37,7 +37,7 @@ async fn a_job_that_is_broken_for_good_does_not_hide_a_broken_host() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended() {
     for attempts in [None, Some(2)] {
         let (work, healthy) = (Workload::default(), Workload::default());
@@ -141,7 +141,7 @@ async fn three_crashes_end_a_run_under_retry_for() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn after_two_crashes_a_run_waits_up_to_a_minute_for_a_victim() {
     for is_restarted in [true, false] {
         let work = Workload::default();

@@ -29,7 +29,7 @@ async fn stop_as_planned(cluster: &TestCluster, count: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn nine_planned_stops_use_no_attempt_and_cost_no_other_job_a_run() {
     let work = Workload::default();
     let cluster = start(builder(), [work.nightly(MINUTE), work.frequent().attempts(1)]).await;
@@ -49,7 +49,7 @@ async fn nine_planned_stops_use_no_attempt_and_cost_no_other_job_a_run() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_long_run_holds_up_only_the_handover_and_the_runs_that_might_not_fit() {
     let work = Workload::default();
     let jobs = [
@@ -124,7 +124,7 @@ async fn a_consumer_restarts_during_a_handover_and_is_stopped_before_the_drain_l
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn failback_cuts_off_no_run_even_if_runs_always_overlap() {
     let work = Workload::default();
     let jobs = [work.nightly(MINUTE * 2), work.job("busy", "20s", SECOND * 21), work.frequent()];
@@ -149,7 +149,7 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn planned_stops_end_a_run_after_ten_or_at_its_explicit_attempts() {
         for (attempts, starts) in [(None, 10), (Some(1), 1), (Some(12), 12)] {
             let work = Workload::default();

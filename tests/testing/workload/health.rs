@@ -180,7 +180,7 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_forgotten_pause_is_reported_after_an_hour() {
         let work = Workload::default();
         let cluster = start(slow_builder(), [work.monthly()]).await;
@@ -199,7 +199,7 @@ mod long {
     }
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_hung_job_has_not_recovered_on_a_new_leader_until_it_shows_progress() {
         let work = Workload::default();
         let cluster =
@@ -217,7 +217,7 @@ mod long {
     }
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     async fn a_hung_job_with_a_long_timeout_does_not_recover_by_lasting() {
         let hung = Job::continuous("hung", |_| std::future::pending()).timeout(MINUTE * 15);
         let cluster = start(slow_builder(), [hung]).await;

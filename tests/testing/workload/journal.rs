@@ -39,7 +39,7 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     #[expect(clippy::print_stdout, reason = "a benchmark")]
     async fn a_month_fits_into_the_default_journal() {
         let directory = tempfile::tempdir().unwrap();

@@ -70,7 +70,7 @@ async fn an_extra_run_waits_for_the_run_in_progress_and_survives_a_failover() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_cancelled_run_is_not_retried_and_has_not_given_up() {
     for is_failing in [false, true] {
         let work = Workload::default();

@@ -55,7 +55,7 @@ async fn a_slow_clock_is_named_with_the_end_of_the_wait_and_blocks_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn a_backoff_a_pause_and_a_long_deploy_are_named_and_raise_nothing() {
     let (work, failing) = (Workload::default(), Workload::default());
     let jobs = [work.nightly(MINUTE * 3), work.frequent(), failing.job("hourly", "1h", SECOND)];

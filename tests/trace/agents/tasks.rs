@@ -191,7 +191,7 @@ fn random_task(random: &mut StdRng, name: &str, [trace, id]: [u64; 2]) -> Vec<Sp
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn shares_add_up_and_totals_do_not_depend_on_how_tasks_are_spread_over_traces() {
     for seed in 0..40 {
         let totals = [1, 3, 1000].map(|traces| {

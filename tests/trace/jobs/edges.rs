@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn an_outage_lies_between_the_successes_around_it() {
     static IS_DOWN: AtomicBool = AtomicBool::new(false);
     fn query() -> Result<(), BoxError> {

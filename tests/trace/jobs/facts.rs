@@ -8,7 +8,7 @@ fn changes(review: &Review) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn crashes_blame_no_idle_job_and_its_wait_is_no_gap() {
     let group = Recorded::start(3, [Job::scheduled("report", "@daily", succeed)]).await;
     sleep(10 * SECOND).await;
@@ -117,7 +117,7 @@ async fn a_deploy_shows_the_settings_and_schedules_that_it_changed() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 async fn one_broken_link_is_a_ticket_and_an_isolated_member_a_page() {
     for (is_isolated, severity, links) in [(false, "ticket", 2), (true, "page", 3)] {
         let group = Recorded::start(3, [Job::scheduled("sync", "2s", succeed)]).await;

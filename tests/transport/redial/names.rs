@@ -38,7 +38,7 @@ impl Case {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_follower_that_moved_is_reached_within_the_bound() {
     for case in Case::all() {
         let mut site = Site::settled(case, tolerant()).await;
@@ -66,7 +66,7 @@ async fn a_long_tolerance_does_not_delay_leaving_a_silent_address() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_first_start_finds_names_that_appear_late() {
     for case in Case::all() {
         let mut site = Site::new(case, tolerant());
@@ -80,7 +80,7 @@ async fn a_first_start_finds_names_that_appear_late() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn members_that_exchange_addresses_find_each_other() {
     for case in Case::all() {
         let mut site = Site::settled(case, tolerant()).await;
@@ -99,7 +99,7 @@ async fn members_that_exchange_addresses_find_each_other() {
 /// Followers send each other no requests, so none reveals that their idle connection leads to the
 /// wrong member.
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn followers_that_exchanged_addresses_fail_over_without_a_lookup() {
     for case in Case::all() {
         let mut site = Site::settled(case, tolerant()).await;
@@ -123,7 +123,7 @@ async fn followers_that_exchanged_addresses_fail_over_without_a_lookup() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_follower_leaves_its_idle_connection_to_a_host_that_vanished() {
     for case in Case::all() {
         let mut site = Site::settled(case, tolerant()).await;
@@ -161,7 +161,7 @@ async fn answers_may_be_lost_or_arrive_out_of_order() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn an_absent_member_costs_about_one_dial_and_one_lookup_a_second() {
     for (lookup, lookups_max) in [(ms(0), 26), (ms(600), 26), (ms(5_000), 26), (NEVER, 4)] {
         let mut site = Site::settled(Case::PLAIN, tolerant()).await;
@@ -182,7 +182,7 @@ async fn an_absent_member_costs_about_one_dial_and_one_lookup_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/faults runs it"]
 async fn a_leader_reconnects_within_60_ms_of_its_proxy_whatever_dns_does() {
     let faults = [Fault::Refused, Fault::Closed, Fault::Answered(ACCEPT, Duration::ZERO)];
     for (lookup, has_tls) in [(ms(0), false), (NEVER, false), (ms(600), true)] {

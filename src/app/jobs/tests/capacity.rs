@@ -64,7 +64,7 @@ fn old_jobs_and_the_details_of_losses_go_before_any_order_or_loss() {
 
 mod long {
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn that_holds_for_lists_of_other_lengths() {
         (2..8).for_each(super::check_seed); // The seed also selects the number of jobs.
     }

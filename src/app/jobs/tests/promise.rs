@@ -388,7 +388,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn the_promises_hold_for_many_seeds() {
         for clocks in [Clocks::Right, Clocks::Skewed, Clocks::Wrong] {
             check_seeds(clocks, 100);

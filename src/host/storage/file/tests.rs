@@ -65,7 +65,7 @@ fn assert_usable(disk: &FaultyDisk, context: &str) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_save_torn_at_any_byte_leaves_the_old_state_or_the_new_one() {
     for (old, new) in [
         (small(7), small(8)),

@@ -256,7 +256,7 @@ fn too_many_other_records_are_reported_and_leave_every_objective_undecided() {
 
 mod long {
     #[test]
-    #[ignore = "slow: .ci/full runs it"]
+    #[ignore = "slow: .ci/simulate runs it"]
     fn folding_changes_no_answer_for_many_seeds() {
         (1..30).for_each(super::check_seed);
     }

@@ -180,7 +180,7 @@ fn a_crash_at_any_operation_leaves_the_old_states_or_the_new_ones() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn a_failure_of_any_operation_is_healed_by_starting_over() {
     crash_each_write_path(|disk, store, states| {
         disk.kill();
@@ -355,7 +355,7 @@ fn starting_over_never_overwrites_the_file_of_another_disk() {
 
 /// Random faults and restarts, with two groups in their own files and many in the shared one.
 #[test]
-#[ignore = "slow: .ci/run runs it"]
+#[ignore = "slow: .ci/simulate runs it"]
 fn acknowledged_states_survive_random_faults() {
     for seed in 0..100 {
         let (disk, mut first) = settled(2);

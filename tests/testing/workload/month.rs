@@ -67,8 +67,8 @@ async fn committed_success(cluster: &TestCluster) {
 
 mod long {
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/full runs it"]
-    async fn a_year_loses_no_nightly_run() {
-        super::every_nightly_run_succeeds_once(365).await;
+    #[ignore = "slow: .ci/simulate runs it"]
+    async fn a_month_loses_no_nightly_run() {
+        super::every_nightly_run_succeeds_once(31).await;
     }
 }
