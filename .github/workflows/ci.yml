@@ -1,4 +1,5 @@
-# The README's commands, the lints, the clients and the API. `.ci/run` and `.ci/full` test much more: see docs/internals/contributing.md.
+# The README's commands on each system, and the gates that need neither root nor the telemetry backends.
+# See docs/internals/contributing.md.
 name: CI
 
 on:
@@ -59,47 +60,35 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
+        # `.ci/run` lints on Linux.
+        os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - run: git config --global core.autocrlf false
       - uses: actions/checkout@v5
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
-      - run: cargo fmt --all --check
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
       - run: cargo clippy --locked --all-features --lib --bins --examples -- -D warnings
-      # Some tests and packages are for Linux only.
-      - if: runner.os == 'Linux'
-        run: cargo clippy --locked --workspace --all-targets --features hustings/_test-deps,hustings/_sqlite -- -D warnings
-      - if: runner.os == 'Linux'
-        run: cargo doc --locked --no-deps --all-features
-        env:
-          RUSTDOCFLAGS: -D warnings
 
-  clients-and-api:
+  gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        gate: [run, simulate, fence, compatibility, package]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
-      # The API checks compare with the last release.
+      # Some gates compare with earlier releases.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - name: Install the tools
-        run: |
+      - run: >-
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+          --target x86_64-pc-windows-msvc,aarch64-apple-darwin
+      - run: |
           sudo apt-get update
-          sudo apt-get install --yes postgresql python3-venv
-          .ci/install
-          echo "$HOME/.cache/hustings-tools/bin" >>"$GITHUB_PATH"
-      - run: cargo build --locked --all-features --bin hustings
-      # The FastAPI example needs Jaeger.
-      - name: Python package
-        run: >-
-          worker-python -m pytest --numprocesses 4 --dist loadgroup clients/python/tests
-          --ignore clients/python/tests/test_fastapi_example.py
-      - name: Node package and conformance
-        run: .ci/clients test
-      - name: API of the clients
-        run: .ci/clients api
-      - name: API of the crate
-        run: .ci/semver
+          sudo apt-get install --yes pgbouncer postgresql python3-venv shellcheck
+      # It installs the oldest supported Rust.
+      - if: matrix.gate == 'package'
+        uses: mamba-org/setup-micromamba@v2
+      - run: .ci/${{ matrix.gate }}
