@@ -67,3 +67,19 @@ fn a_timing_without_a_tolerance_stays_as_it_is() {
     let mut a = leader(Timing::default());
     assert_eq!(timing_after(&mut a, &[ms(40); 4]), Timing::default());
 }
+
+#[test]
+fn a_heartbeat_to_a_distant_follower_is_resent_only_if_its_reply_is_overdue() {
+    let mut a = leader(tolerant());
+    timing_after(&mut a, &[ms(160); 3]);
+    let resent_within = |a: &mut Bench, time| requests(&a.wait(time), RequestKind::AppendEntries);
+
+    a.pass(ms(1));
+    let heartbeats = a.round();
+    a.pass(ms(160));
+    heartbeats.iter().for_each(|heartbeat| drop(a.ack(heartbeat)));
+    a.round();
+
+    assert_eq!(asked(&resent_within(&mut a, ms(170))), [""; 0]);
+    assert_eq!(asked(&resent_within(&mut a, ms(30))), ["b", "c"]);
+}

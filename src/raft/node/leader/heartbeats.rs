@@ -47,8 +47,16 @@ impl Leader {
     /// Resends unanswered heartbeats, so that a lost one delays renewal by only a quarter of an
     /// interval. For the lease, a resent heartbeat counts as sent at the start of its round.
     fn repeat_heartbeats(&mut self, common: &mut Common) {
-        self.repeat_at = common.now + common.timing.heartbeat / REPEATS;
-        for follower in self.followers.iter().filter(|follower| follower.awaited) {
+        let interval = common.timing.heartbeat;
+        self.repeat_at = common.now + interval / REPEATS;
+
+        // A distant follower's reply may be on its way. A needless heartbeat would extend its lease
+        // grant but not the lease, and so delay a failover. Its replies come an interval apart.
+        let is_near = common.known_distance().is_zero();
+        let cutoff = common.now.before(interval + interval / 8);
+        let is_overdue = |it: &&Progress| it.awaited && (is_near || it.replied_at < cutoff);
+
+        for follower in self.followers.iter().filter(is_overdue) {
             self.send_heartbeat(common, follower);
         }
     }
