@@ -76,8 +76,9 @@ fn a_heartbeat_to_a_distant_follower_is_resent_only_if_its_reply_is_overdue() {
 
     a.pass(ms(1));
     let heartbeats = a.round();
-    a.pass(ms(160));
+    a.pass(ms(150));
     heartbeats.iter().for_each(|heartbeat| drop(a.ack(heartbeat)));
+    a.pass(ms(100));
     a.round();
 
     assert_eq!(asked(&resent_within(&mut a, ms(170))), [""; 0]);
