@@ -26,6 +26,14 @@ fn a_distant_witness_that_has_moved_leads_long_enough_to_be_added_again() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// E13: the only voter adds three members within two seconds. Its driver then stalls, and it is cut
+/// off, so only the watchdog can end its work before the successor's begins.
+#[test]
+fn work_that_began_on_a_sole_voter_ends_with_its_first_limited_lease() {
+    let (report, _) = stack::operate(10_000_001_017, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// Shrinking produces a script only for a seed that violates a property.
 #[test]
 fn shrinking_a_passing_seed_gives_no_story() {

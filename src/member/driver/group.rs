@@ -267,7 +267,11 @@ impl Group {
         }
         // Notes the previous leader and the time without one, for telemetry.
         cell.takeover.observe(events, self.had_leader_at_start);
+        let was_endless = cell.end() == Time::NEVER;
         cell.publish(lease, timing.margin());
+        if was_endless && lease.end != Time::NEVER && !lease.revoked {
+            cell.watch_end();
+        }
 
         if events.iter().any(is_storage_revocation) {
             self.limit_stall_drain();

@@ -11,14 +11,15 @@
 //! thread, in case the driver is blocked. `over` is latched, so that a late renewal cannot revive a
 //! lease that was once seen to be invalid. E6 and E11 are rules in `src/properties.md`.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::takeover::Takeover;
+use super::watchdog::{self, Watched};
 use crate::host::clock::Clock;
 use crate::member::driver::error::LossCause;
 use crate::raft::config::{Timing, margin_of};
@@ -64,7 +65,7 @@ pub(crate) struct LeaseCell {
     pub(crate) takeover: Takeover,
     /// Locked while a list of jobs runs, since the job table has one writer.
     #[cfg(feature = "jobs")]
-    pub(crate) scheduler: std::sync::Arc<tokio::sync::Mutex<()>>,
+    pub(crate) scheduler: Arc<tokio::sync::Mutex<()>>,
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
     /// The same context, if it is known without the observers.
@@ -114,7 +115,7 @@ impl LeaseCell {
             term,
             takeover: Takeover::default(),
             #[cfg(feature = "jobs")]
-            scheduler: std::sync::Arc::default(),
+            scheduler: Arc::default(),
             election: SetOnce::new(),
             reserved_election: OnceLock::new(),
             clock,
@@ -374,6 +375,13 @@ impl LeaseCell {
         }
     }
 
+    /// Has the watchdog enforce the end of a lease that had none, because its member was the only
+    /// voter. The checks that its sessions have scheduled may come after that end.
+    pub(crate) fn watch_end(self: &Arc<LeaseCell>) {
+        let watched: Weak<LeaseCell> = Arc::downgrade(self);
+        watchdog::watch(watched, self.next_check_at(self.now()), &self.clock);
+    }
+
     pub(crate) fn set_election(&self, election: TraceContext) {
         let _ = self.election.set(election);
     }
@@ -494,6 +502,13 @@ impl LeaseCell {
             *phase = to.max(*phase);
             rises
         });
+    }
+}
+
+impl Watched for LeaseCell {
+    fn check(&self, now: Time) -> Time {
+        self.tick(now);
+        self.next_check_at(now)
     }
 }
 
