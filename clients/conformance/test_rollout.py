@@ -155,8 +155,8 @@ def test_the_guide_moves_leadership_once_and_stops_a_bad_release(lab):
     script = f"""
         cd {lab.directory}
         port() {{ echo {lab.port()} {lab.port()} {lab.port()} | cut -d ' ' -f $1; }}
-        hustings() {{ {PROGRAM} "$@"; }}
-        replica() {{ start $1 {PROGRAM} run --schedule 2s -- sh -c "$(cat job)"; }}
+        hustings() {{ '{PROGRAM}' "$@"; }}
+        replica() {{ start $1 '{PROGRAM}' run --schedule 2s -- sh -c "$(cat job)"; }}
         build() {{ true; }}
         {cluster}
         {release}
