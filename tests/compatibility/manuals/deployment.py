@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -23,7 +24,7 @@ from judge import RELEASED_STATUS, STATUS, Health, Outcome
 from processes import descendants, poll, process_tree, reserved_port, signal_all
 
 # A wrapper that records the program's process id in `pids`, and its exit code in `exits`.
-RECORD_EXIT = Path(__file__).resolve().parent / "record_exit.sh"
+RECORD_EXIT = shlex.quote(str(Path(__file__).resolve().parent / "record_exit.sh"))
 # The limit of every wait. A healthy run never reaches it.
 TIMEOUT = 120.0
 # A fault counts if it lasts this long. The alert rules wait longer.
