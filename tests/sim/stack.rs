@@ -34,6 +34,13 @@ fn work_that_began_on_a_sole_voter_ends_with_its_first_limited_lease() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// The tolerance is 10 s, and a round trip takes 1.8 s. A sole voter has measured none in its election.
+#[test]
+fn a_sole_voter_adds_a_member_that_is_more_than_six_heartbeats_away() {
+    let (report, _) = stack::operate(20_000_001_266, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// Shrinking produces a script only for a seed that violates a property.
 #[test]
 fn shrinking_a_passing_seed_gives_no_story() {

@@ -26,7 +26,7 @@ use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
-const OUTSTANDING_MAX: usize = 32;
+const OUTSTANDING_MAX: usize = 48;
 /// No new campaign starts while this many groups await their first reply, which takes milliseconds.
 const UNANSWERED_MAX: usize = 128;
 /// A pre-vote stays open for this multiple of its deadline, to tell a far peer from a silent one.
@@ -281,9 +281,13 @@ fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
     match body {
         // The answer to a request that carries a record waits for the disk.
         RequestBody::AppendEntries { record: None, .. } => {
+            // A leader measures a distance only by the replies that come in time.
+            let farthest = timing.distance_max() * 5 / 4;
+
             // Under a long lease grant, lost and resent heartbeats would reach `OUTSTANDING_MAX`,
             // and block new ones when the network is back.
-            timing.promise.min((timing.heartbeat * 6).max(timing.round_timeout()))
+            let wait = farthest.clamp(timing.heartbeat * 6, timing.heartbeat * 10);
+            timing.promise.min(wait.max(timing.round_timeout()))
         }
         _ => timing.election_timeout_min,
     }
