@@ -36,13 +36,13 @@ const UNSTRETCHED_TERMS_MAX: u32 = 12;
 
 /// V15: the terms of a failover between `hosts` whose messages take up to `delay`. The first may
 /// split. If a detour is faster than a direct link, the leader cannot measure how far apart its
-/// followers are, and the second may split too.
+/// followers are. Chance then separates the candidates, as in any election (V1).
 pub(crate) fn failover_terms_max(hosts: usize, delay: impl Fn(usize, usize) -> Duration) -> u64 {
     let has_detour = |(from, to): &Edge| {
         let mut others = (0..hosts).filter(|via| via != from && via != to);
         others.any(|via| delay(*from, via) + delay(via, *to) < delay(*from, *to))
     };
-    if all_edges(hosts).iter().any(has_detour) { 3 } else { 2 }
+    if all_edges(hosts).iter().any(has_detour) { ELECTION_TERMS_MAX } else { 2 }
 }
 
 impl Engine {
