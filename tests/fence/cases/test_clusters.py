@@ -2,12 +2,12 @@
 
 `start(driver, token)` starts a writer that is a cluster of its own: see writer.py. The fence tells
 clusters apart by a stored *stamp*, which packs the token and the low 32 bits of the hash of the
-cluster's bootstrap. A volatile member has no data directory and no such hash, and the earlier
-releases store no stamp.
+cluster's bootstrap. A volatile member has no data directory and no such hash, and releases
+before 0.1.4 store no stamp.
 """
 
-from test_cases import TOKENS, each_mode, each_release, entered
-from writer import RUST
+from test_cases import TOKENS, each_mode, entered
+from writer import RELEASE_0_1_2, RELEASE_0_1_4, RUST
 
 STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
 
@@ -47,13 +47,20 @@ def test_a_volatile_member_is_never_refused_for_its_cluster(db, start, driver):
         assert entered(writer).write(shared=True).result() == "done"
 
 
-@each_release
-def test_a_token_that_a_release_has_stored_belongs_to_no_cluster(db, start, driver, release):
+def test_a_token_that_0_1_2_has_stored_belongs_to_no_cluster(db, start, driver):
     entered(start(driver, 5))
-    entered(start(release, 6))
+    entered(start(RELEASE_0_1_2, 6))
 
     assert entered(start(driver, 6)).write().result() == "done"
-    assert entered(start(release, 6)).write().result() == "done"
+    assert entered(start(RELEASE_0_1_2, 6)).write().result() == "done"
+
+
+def test_0_1_4_and_this_release_refuse_each_other_s_cluster(db, start, driver):
+    entered(start(RELEASE_0_1_4, 5))
+    assert start(driver, 5).enter().result() == "refused"
+
+    entered(start(driver, 6))
+    assert start(RELEASE_0_1_4, 6).enter().result() == "refused"
 
 
 def test_all_languages_store_the_same_stamp(db, start):
