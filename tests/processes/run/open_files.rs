@@ -1,5 +1,7 @@
 //! Members that have run out of open files.
 
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, prlimit};
@@ -49,4 +51,23 @@ fn members_without_files_say_so_elect_a_leader_and_recover_with_whole_journals()
     check.args(["check", "--strict"]).args(NODES).current_dir(cluster.path(""));
     let checked = check.output().expect("it runs");
     assert!(checked.status.success(), "{checked:?}");
+}
+
+#[test]
+fn a_socket_without_files_says_so_once_and_then_serves_the_waiting_client() {
+    let mut cluster = RunCluster::of(&[]);
+    let mut member = cluster.member(Command::new(HUSTINGS), "a");
+    cluster.spawn("a", member.args(["--socket", "lease.sock"]));
+    wait_for("the socket", || cluster.path("lease.sock").exists());
+    cluster.wait_for_log("a", "no client leads for");
+
+    limit_files(&cluster, "a", Some(3));
+    let mut client = UnixStream::connect(cluster.path("lease.sock")).expect("it listens");
+    cluster.wait_for_log("a", "the socket cannot accept clients");
+    limit_files(&cluster, "a", getrlimit(Resource::Nofile).current);
+
+    client.write_all(b"not a request\n").expect("a connection");
+    let answer = BufReader::new(client).lines().next().expect("a line").expect("text");
+    assert!(answer.starts_with('{'), "{answer}");
+    assert_eq!(cluster.log("a").matches("cannot accept clients").count(), 1);
 }

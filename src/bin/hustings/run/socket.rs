@@ -72,6 +72,8 @@ pub(super) struct Server {
     clients: JoinSet<()>,
     /// The socket was removed, and could not be made again.
     is_unreachable: bool,
+    /// The last try to accept a client has failed.
+    cannot_accept: bool,
 }
 
 /// The settings and records that all clients share.
@@ -163,8 +165,14 @@ impl Listener {
             warnings: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
         });
-        let slot = Arc::default();
-        Ok(Server { endpoint, policy, slot, clients: JoinSet::new(), is_unreachable: false })
+        Ok(Server {
+            endpoint,
+            policy,
+            slot: Arc::default(),
+            clients: JoinSet::new(),
+            is_unreachable: false,
+            cannot_accept: false,
+        })
     }
 }
 
@@ -184,12 +192,21 @@ impl Server {
             tokio::select! {
                 accepted = self.endpoint.listener.accept() => match accepted {
                     Ok((stream, _)) => self.admit(stream, elector),
-                    // Out of file descriptors.
-                    Err(_) => sleep(TICK).await,
+                    Err(cause) => self.pause_accepting(&cause).await,
                 },
                 _ = restore.tick() => self.restore(elector),
             }
         }
+    }
+
+    /// Logs the first of a series of failures. The client stays in the socket's queue.
+    async fn pause_accepting(&mut self, cause: &std::io::Error) {
+        if !std::mem::replace(&mut self.cannot_accept, true) {
+            warn!(
+                "the socket cannot accept clients: {cause}. Check this member's limit of open files"
+            );
+        }
+        sleep(TICK).await;
     }
 
     /// Makes a removed socket again, or reports once that no client can connect.
@@ -213,6 +230,8 @@ impl Server {
 
     /// Starts a task for a new client, or refuses it.
     fn admit(&mut self, stream: UnixStream, elector: &Elector) {
+        self.cannot_accept = false;
+
         // Only running tasks count towards the limit.
         while self.clients.try_join_next().is_some() {}
 

@@ -97,10 +97,21 @@ impl Script {
         self.settle(event)?;
 
         let is_end = |entry: &Entry| matches!(entry, Entry::Over { at, .. } if *at > begun);
-        if self.cluster.wrote(leader, is_end) || self.cluster.leader() != Some(leader) {
+        let is_reported = self.cluster.wrote(leader, is_end);
+        if is_reported && self.has_stalled_since(begun) {
+            println!("{event}: the machine stalled too, and the leader reported its loss");
+        } else if is_reported || self.cluster.leader() != Some(leader) {
             self.failures.push(format!("{event}: exclusive work was interrupted"));
         }
         Ok(())
+    }
+
+    /// Whether all members stood still for more than the longest disturbance leaves of the tolerance.
+    /// A fault of one member does not stop the others, so that is a stall of the machine.
+    fn has_stalled_since(&self, begun: u64) -> bool {
+        let spare = monotonic::nanos(TOLERANCE - Duration::from_millis(DISTURBANCE_MS_MAX));
+        let is_stall = |entry: &Entry| matches!(entry, Entry::Gap { from, to } if *to > begun && to - from > spare);
+        self.all().all(|at| self.cluster.wrote(at, is_stall))
     }
 
     /// Publishes each member's current address, in answers that take `lookup`.
