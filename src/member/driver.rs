@@ -33,9 +33,12 @@ mod io;
 mod lease;
 mod mailbox;
 mod monitor;
+#[cfg(feature = "jobs")]
+mod order_box;
 mod peers;
 mod policy;
 mod run;
+mod run_gate;
 mod step;
 mod stop_reason;
 #[cfg(test)]
@@ -79,6 +82,8 @@ use mailbox::{Mail, MailSender};
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) use monitor::observers::queue::ObserverQueue;
 pub use monitor::view::{Cause, Events, View, ViewWatch};
+#[cfg(feature = "jobs")]
+pub(crate) use order_box::{OrderReply, OrderRequest};
 pub(crate) use policy::applicants::Applicant;
 pub use policy::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "grpc")]
@@ -89,6 +94,9 @@ pub(crate) use policy::restart::RUNTIME_BLOCKED;
 pub(crate) use policy::spread;
 pub(crate) use policy::standby::Standby;
 pub(crate) use policy::target::{self, Obstacle};
+#[cfg(feature = "jobs")]
+pub(crate) use run_gate::Hold;
+use run_gate::RunGate;
 #[doc(hidden)]
 pub use stop_reason::StopReason;
 
@@ -149,6 +157,9 @@ pub(crate) struct Handle {
     /// Cancelled when the group has shut down. For the last group, once all resources are released.
     pub(crate) ended: CancellationToken,
     pub(crate) gauges: Arc<Gauges>,
+    pub(crate) run_gate: Arc<RunGate>,
+    #[cfg(feature = "jobs")]
+    pub(crate) orders: Arc<order_box::OrderBox>,
     pub(crate) is_drained: Arc<AtomicBool>,
     /// Whether the group knew of no election when this member started.
     pub(crate) is_first_start: bool,

@@ -22,15 +22,12 @@ pub mod journal;
 pub(crate) mod leader_log;
 mod lifecycle;
 pub mod log;
-#[cfg(feature = "jobs")]
-pub(crate) mod order_box;
 mod pace;
 mod peers;
 mod progress;
 mod repeats;
 pub(crate) mod report;
 mod reservation;
-pub(crate) mod run_gate;
 mod sample;
 mod work;
 

@@ -108,7 +108,7 @@ pub async fn schedule(
             _ = lead.lost(), if was_valid => {}
             () = attempts.closed(), if was_open => {}
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
-            () = lead.session.handle.gauges.running_work().orders.arrival() => {}
+            () = lead.session.handle.orders.arrival() => {}
             () = driver::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
@@ -396,7 +396,7 @@ impl Drop for Scheduler<'_> {
     fn drop(&mut self) {
         let session = &self.lead.session;
         session.lease.set_awaits_runs(false);
-        session.handle.gauges.running_work().run_gate.release();
+        session.handle.run_gate.release();
         self.withdraw_waits();
 
         // At the drain limit, the scheduler is dropped before its attempts can report.

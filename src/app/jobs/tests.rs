@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use super::machine::{Admission, End, Machine, Now, Start};
 use super::plan::Plan;
+use crate::member::driver::OrderRequest;
 use crate::observe::job_table::{Action, Outcome, Reason, Table, VERSION, WallTime};
-use crate::observe::observer::order_box::OrderRequest;
 use crate::raft::types::{Time, TraceContext};
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -35,6 +35,7 @@ use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
 use super::policy::restart::{BlockedRuntime, Survey};
 use super::policy::willingness::WillingnessTracker;
+use super::run_gate::RunGate;
 use crate::host::clock::Clock;
 use crate::raft::config::Timing;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
@@ -109,6 +110,9 @@ pub(super) struct Group {
     /// The state of planned handovers: requested transfers, drains and failback.
     pub(super) maintenance: Maintenance,
     pub(super) commits: Commits,
+    pub(super) run_gate: Arc<RunGate>,
+    #[cfg(feature = "jobs")]
+    pub(super) orders: Arc<super::order_box::OrderBox>,
     /// Since when a stall of the disk or of commits has asked for a handover.
     stalled_since: Option<Time>,
     /// The work's state, failures and backoff.
@@ -198,6 +202,9 @@ impl Group {
             applicants: Applicants::default(),
             maintenance: Maintenance::new(setup.is_witness, setup.failback),
             commits: Commits::default(),
+            run_gate: Arc::default(),
+            #[cfg(feature = "jobs")]
+            orders: Arc::default(),
             stalled_since: None,
             has_panicked: false,
             pause_reported: false,

@@ -124,7 +124,7 @@ async fn transfer(
 async fn trial(elector: &Elector, member: &NodeId) -> String {
     let me = &elector.shared.handle.node;
     let clock = &elector.shared.clock;
-    let gate = &elector.shared.handle.gauges.running_work().run_gate;
+    let gate = &elector.shared.handle.run_gate;
     let began = clock.now();
     if member == me {
         gate.lock().pinned_until = began + TRIAL_PIN;

@@ -93,7 +93,7 @@ pub async fn balance(electors: &[Elector]) -> usize {
     let mut handed_over: Vec<(&Elector, NodeId)> = Vec::new();
     while let Some((elector, to)) = next_to_hand_over(electors, &survey, &excluded) {
         let Shared { handle, clock, .. } = &*elector.shared;
-        if !handle.gauges.running_work().run_gate.may_move(clock.now()) {
+        if !handle.run_gate.may_move(clock.now()) {
             clock.sleep(RUN_POLL_INTERVAL).await;
             continue;
         }

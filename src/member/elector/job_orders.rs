@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{Elector, RETRY_MAX, Shared, caller_context};
+use crate::member::driver::OrderRequest;
 use crate::member::driver::leader_hint;
 use crate::observe::job_table::{OrderRecord, Table};
-use crate::observe::observer::order_box::OrderRequest;
 use crate::observe::status::{JobOrder, JobOrderStatus};
 use crate::raft::codes::codes;
 use crate::raft::event::Role;
@@ -156,7 +156,7 @@ impl Elector {
         let state = self.collective_state().await.ok_or(JobOrderError::Stopped)?;
         self.check_leads()?;
 
-        let orders = &handle.gauges.running_work().orders;
+        let orders = &handle.orders;
         let id = request.id.clone();
         let (sender, mut reply) = oneshot::channel();
         orders.post(request, sender);

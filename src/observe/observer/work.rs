@@ -35,9 +35,6 @@ pub struct RunningWork {
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
-    #[cfg(feature = "jobs")]
-    pub(crate) orders: super::order_box::OrderBox,
-    pub(crate) run_gate: super::run_gate::RunGate,
 }
 
 /// A job's last success and failure on this member. The job table does not keep these for each

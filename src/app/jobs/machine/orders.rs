@@ -5,10 +5,10 @@ use std::time::Duration;
 use super::{End, Lane, Machine, Now, entry_of};
 use crate::app::jobs::due_times::FAR;
 use crate::app::jobs::schedule::Schedule;
+use crate::member::driver::OrderRequest;
 use crate::observe::job_table::{
     Action, Entry, Loss, OrderRecord, Outcome, Pause, Reason, WallTime,
 };
-use crate::observe::observer::order_box::OrderRequest;
 use crate::raft::types::{Time, truncated};
 
 /// The number of finished orders that the table keeps, to recognise an order that is sent again.

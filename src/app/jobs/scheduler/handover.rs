@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::{Scheduler, read_clocks};
 use crate::app::jobs::attempt::Running;
 use crate::app::jobs::machine::{Admission, Move, Now, Start};
-use crate::member::driver::{Command, LossCause, Obstacle, target};
+use crate::member::driver::{Command, Hold, LossCause, Obstacle, target};
 use crate::member::elector::Leadership;
 use crate::observe::job_table::Reason;
 use crate::raft::types::Time;
@@ -58,31 +58,17 @@ impl Scheduler<'_> {
         }
 
         // The driver takes this lock too, so it is not held while the attempts are chosen.
-        let gate = &self.lead.session.handle.gauges.running_work().run_gate;
-        let (is_requested, is_closed, has_stall) = {
-            let mut gate = gate.lock();
-            gate.is_busy = true;
-            (gate.is_requested(now.monotonic), gate.is_closed(now.monotonic), gate.has_stall)
-        };
-        let must_hold = self.must_hold(is_requested, now.monotonic);
-
-        // A move for failing jobs or a stall holds no run back while a long run blocks it anyway.
-        let has_long_run = || self.machine.has_long_run(now);
-        let holds_unordered = (wanted.is_some() || has_stall) && !has_long_run();
-        let held_for_move = if is_closed || holds_unordered || (must_hold && !has_long_run()) {
-            Admission::Continuous
-        } else if must_hold {
-            Admission::Short
-        } else {
-            Admission::All
-        };
+        let gate = &self.lead.session.handle.run_gate;
+        let mut holds = gate.begin_admission(now.monotonic);
+        holds.extend(wanted.map(|_| Hold::FailingJob));
+        let held_for_move = self.admission_under(&holds, now);
 
         let admission = match self.admission(now) {
             Admission::All => held_for_move,
             admission => admission,
         };
-        let is_ordered = is_requested || is_closed || self.lead.session.lease.is_stop_planned();
-        self.admitted = (admission, is_ordered);
+        let is_ordered = holds.iter().any(|hold| matches!(hold, Hold::Requested | Hold::Allowed));
+        self.admitted = (admission, is_ordered || self.lead.session.lease.is_stop_planned());
 
         let starts = self.machine.propose(now, admission);
         gate.lock().is_busy = self.machine.has_runs();
@@ -95,9 +81,27 @@ impl Scheduler<'_> {
         let margin = if has_continuous { self.continuous_stop_time() } else { Duration::ZERO };
         let has_run = self.running.values().any(Running::is_live_run);
 
-        let mut gate = self.lead.session.handle.gauges.running_work().run_gate.lock();
+        let mut gate = self.lead.session.handle.run_gate.lock();
         gate.stop_time = margin + self.plan.cleanup;
         gate.runs_end = if has_run { Time::NEVER } else { gate.runs_end.min(now.monotonic) };
+    }
+
+    /// The attempts that may start while moves wait.
+    fn admission_under(&mut self, holds: &[Hold], now: Now) -> Admission {
+        let is_overdue = self.must_hold(holds.contains(&Hold::Requested), now.monotonic);
+
+        let mut admission = Admission::All;
+        for hold in holds {
+            match hold {
+                Hold::Allowed => return Admission::Continuous,
+                Hold::Requested if !is_overdue => {}
+                _ if !self.machine.has_long_run(now) => return Admission::Continuous,
+                Hold::Requested => admission = Admission::Short,
+                // Nobody has ordered these moves, and a long run blocks them anyway.
+                Hold::Stall | Hold::FailingJob => {}
+            }
+        }
+        admission
     }
 
     /// Whether an ordered move has waited so long that new runs are held for it.

@@ -3,8 +3,8 @@
 use super::Scheduler;
 use crate::app::jobs::log;
 use crate::app::jobs::machine::Now;
+use crate::member::driver::OrderReply;
 use crate::observe::job_table::{OrderRecord, Reason};
-use crate::observe::observer::order_box::OrderReply;
 use crate::raft::types::TraceContext;
 
 /// An order that is applied to the table, and whose reply waits for the commit.
@@ -23,7 +23,7 @@ impl Scheduler<'_> {
             return;
         }
 
-        for (request, reply) in self.lead.session.handle.gauges.running_work().orders.take() {
+        for (request, reply) in self.lead.session.handle.orders.take() {
             let is_new = !self.machine.has_order(&request.id);
             let result = if self.store.is_usable {
                 self.machine.order(&request, now)

@@ -48,7 +48,7 @@ impl Waiter {
             // It may carry the outcome of a run, or block the next write, which will carry one.
             Waiter::Proclaim { lease, index, is_job_table: true, caller, .. } => {
                 *index = index.or_else(|| proclaimed_at(events));
-                let until = group.run_gate().lock().runs_end + group.node.commit_timeout();
+                let until = group.run_gate.lock().runs_end + group.node.commit_timeout();
                 caller.answer_if_decided(proclaim_outcome(group, lease, *index, until))
             }
             Waiter::Proclaim { lease, index, since, caller, .. } => {

@@ -4,19 +4,14 @@
 //! the handover share one drain limit.
 
 use super::Group;
-use crate::observe::observer::run_gate::RunGate;
 use crate::raft::types::Time;
 
 impl Group {
-    pub(in crate::member::driver) fn run_gate(&self) -> &RunGate {
-        &self.heartbeats.gauges().running_work().run_gate
-    }
-
     /// Records whether a stall asks for a handover now. One that has passed is forgotten.
     pub(in crate::member::driver) fn record_stall(&mut self, now: Time, has_stall: bool) {
         if has_stall != self.stalled_since.is_some() {
             self.stalled_since = has_stall.then_some(now);
-            self.run_gate().lock().has_stall = has_stall;
+            self.run_gate.lock().has_stall = has_stall;
             // The deadlines and the rest that short steps rely on have changed.
             self.steady = None;
         }
@@ -24,7 +19,7 @@ impl Group {
 
     /// Whether a handover for a stall has to wait for runs.
     pub(in crate::member::driver) fn defers_stall_handover(&self, now: Time) -> bool {
-        let gate = self.run_gate().lock();
+        let gate = self.run_gate.lock();
         gate.runs_end == Time::NEVER && now + gate.stop_time < self.stall_deadline()
     }
 

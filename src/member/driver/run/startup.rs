@@ -167,6 +167,9 @@ impl Driver {
             health: self.io.inbox.health(),
             ended: self.ended[group.index].clone(),
             gauges: group.heartbeats.gauges().clone(),
+            run_gate: group.run_gate.clone(),
+            #[cfg(feature = "jobs")]
+            orders: group.orders.clone(),
             is_drained: self.is_drained.clone(),
             // Terms begin at `fence_floor`, so only a higher one shows an election.
             is_first_start: group.node.term().0 <= group.node.config().fence_floor,

@@ -61,9 +61,8 @@ impl GroupMut<'_> {
             return self.hand_over(to, HandoverReason::Failure);
         }
 
-        let Group { node, peers, maintenance, heartbeats, .. } = &mut *self.group;
-        let runs = &heartbeats.gauges().running_work().run_gate;
-        match maintenance.take_failback(now, node, peers, runs) {
+        let Group { node, peers, maintenance, run_gate, .. } = &mut *self.group;
+        match maintenance.take_failback(now, node, peers, run_gate) {
             Some(to) => self.hand_over(to, HandoverReason::Failback),
             None => Ok(()),
         }

@@ -292,7 +292,7 @@ impl Balancer {
             if given.get(&to).copied().unwrap_or(0) >= self.allowance(&to, stable) {
                 continue;
             }
-            if !self.groups[group].gauges.running_work().run_gate.may_move(self.clock.now()) {
+            if !self.groups[group].run_gate.may_move(self.clock.now()) {
                 continue;
             }
             *given.entry(to.clone()).or_default() += 1;

@@ -34,6 +34,20 @@ pub(crate) struct RunGateState {
     closed_until: Time,
 }
 
+/// The reason for which a move may hold new runs back.
+#[cfg(feature = "jobs")]
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Hold {
+    /// An ordered move (failback, balancing, a trial) waits for the runs in progress.
+    Requested,
+    /// An ordered move has been allowed, and is about to begin.
+    Allowed,
+    /// The leader's disk or its commits are stalled.
+    Stall,
+    /// A failing job asks for another leader.
+    FailingJob,
+}
+
 impl RunGate {
     /// Returns whether a handover may begin now. If so, blocks new runs for `CLOSED_FOR`.
     pub(crate) fn may_move(&self, now: Time) -> bool {
@@ -51,6 +65,20 @@ impl RunGate {
         !state.is_busy
     }
 
+    /// Keeps moves out while the scheduler chooses the runs to start. Returns those that wait.
+    #[cfg(feature = "jobs")]
+    pub(crate) fn begin_admission(&self, now: Time) -> Vec<Hold> {
+        let mut state = self.lock();
+        state.is_busy = true;
+
+        let holds = [
+            (now < state.requested_until).then_some(Hold::Requested),
+            (now < state.closed_until).then_some(Hold::Allowed),
+            state.has_stall.then_some(Hold::Stall),
+        ];
+        holds.into_iter().flatten().collect()
+    }
+
     /// Records that the scheduler has ended.
     #[cfg(feature = "jobs")]
     pub(crate) fn release(&self) {
@@ -61,16 +89,5 @@ impl RunGate {
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, RunGateState> {
         self.0.lock()
-    }
-}
-
-#[cfg(feature = "jobs")]
-impl RunGateState {
-    pub(crate) fn is_requested(&self, now: Time) -> bool {
-        now < self.requested_until
-    }
-
-    pub(crate) fn is_closed(&self, now: Time) -> bool {
-        now < self.closed_until
     }
 }
