@@ -155,35 +155,111 @@ async fn the_wait_for_a_run_and_the_handover_share_one_drain_limit() {
     assert!((limit..limit + 10 * SECOND).contains(&waited), "{waited:?}");
 }
 
-/// A hung disk blocks its thread, so this runs in real time.
+/// Three members, whose drain limit is much shorter than their runs. A hung disk blocks its thread,
+/// so they run in real time.
+struct FaultyDisks {
+    members: Vec<Elector>,
+    disks: [Faults; 3],
+    events: [Recorder; 3],
+    leader: usize,
+}
+
+impl FaultyDisks {
+    async fn start(jobs: &Jobs) -> FaultyDisks {
+        let disks: [Faults; 3] = Default::default();
+        let events: [Recorder; 3] = Default::default();
+        let members = electors::members_with(&MemoryNetwork::new(1), 3, |at, builder| {
+            let builder = builder.storage(disks[at].wrap(VolatileStorage::default()));
+            builder.timing(electors::steady()).drain_limit(SECOND).observer(events[at].clone())
+        })
+        .await;
+        for member in members.clone() {
+            let jobs = jobs.clone();
+            tokio::spawn(async move { member.while_leader(|lead| jobs.run(lead)).await });
+        }
+
+        let leader =
+            until("a leader", || members.iter().position(|it| it.leadership().is_some())).await;
+        FaultyDisks { members, disks, events, leader }
+    }
+
+    async fn stall_leader(&self) {
+        self.disks[self.leader].set(&[Call::Save], Fault::Hangs);
+        let is_stall = |kind: &EventKind| matches!(kind, EventKind::PersistStalled { .. });
+        until("the stall", || self.events[self.leader].saw(is_stall)).await;
+    }
+}
+
+impl Workload {
+    /// Waits for three more runs of the frequent job, and returns the last one's fencing token.
+    async fn token_after_three_runs(&self) -> u64 {
+        let before = self.starts("frequent").len();
+        until("more runs", || self.starts("frequent").get(before + 2).map(|start| start.0)).await
+    }
+}
+
 #[tokio::test]
 async fn a_stalled_disk_holds_no_job_and_moves_leadership_only_after_the_run() {
     let work = Workload::default();
-    let disks: [Faults; 3] = Default::default();
-    let events: [Recorder; 3] = Default::default();
-    let members = electors::members_with(&MemoryNetwork::new(1), 3, |at, builder| {
-        let builder = builder.storage(disks[at].wrap(VolatileStorage::default()));
-        builder.timing(electors::steady()).drain_limit(600 * SECOND).observer(events[at].clone())
-    })
-    .await;
-    for member in members.clone() {
-        let jobs = work.jobs();
-        tokio::spawn(async move { member.while_leader(|lead| jobs.run(lead)).await });
-    }
-    let leader =
-        until("a leader", || members.iter().position(|it| it.leadership().is_some())).await;
-    work.order_long_run(&members[leader]).await;
+    let cluster = FaultyDisks::start(&work.jobs()).await;
+    work.order_long_run(&cluster.members[cluster.leader]).await;
     let token = work.starts("long")[0].0;
 
-    disks[leader].set(&[Call::Save], Fault::Hangs);
-    let is_stall = |kind: &EventKind| matches!(kind, EventKind::PersistStalled { .. });
-    until("the stall", || events[leader].saw(is_stall)).await;
-    let before = work.starts("frequent").len();
-    until("more runs", || work.starts("frequent").len() >= before + 3).await;
-    assert_eq!(work.starts("frequent").last().unwrap().0, token);
+    cluster.stall_leader().await;
+    assert_eq!(work.token_after_three_runs().await, token);
 
     work.finish.cancel();
     until("the move", || work.starts("frequent").last().unwrap().0 > token).await;
     assert_eq!(work.starts("long").len(), 1);
-    disks[leader].clear();
+    cluster.disks[cluster.leader].clear();
+}
+
+#[tokio::test]
+async fn a_stall_of_the_disk_that_passes_during_the_run_moves_nothing() {
+    let work = Workload::default();
+    let cluster = FaultyDisks::start(&work.jobs()).await;
+    work.order_long_run(&cluster.members[cluster.leader]).await;
+
+    cluster.stall_leader().await;
+    work.token_after_three_runs().await;
+    cluster.disks[cluster.leader].clear();
+    work.token_after_three_runs().await;
+    work.finish.cancel();
+
+    let [(token, _)] = work.starts("long")[..] else { panic!("the run was repeated") };
+    assert_eq!(work.token_after_three_runs().await, token);
+}
+
+#[tokio::test]
+async fn long_runs_that_overlap_keep_no_leader_with_a_dead_disk() {
+    // Without a timeout or an earlier success, each of these runs counts as long.
+    let work = Workload::default();
+    let ends: [CancellationToken; 3] = Default::default();
+    let names = ["first", "second", "third"];
+    let jobs = names.iter().zip(&ends).map(|(name, end)| work.job(name, "@yearly", end.clone()));
+    let cluster = FaultyDisks::start(&Jobs::new(jobs).unwrap()).await;
+    let leader = &cluster.members[cluster.leader];
+    let start_of = async |job| until(job, || work.starts(job).first().map(|start| start.0)).await;
+
+    leader.order_job(JobOrder::run("first")).await.unwrap();
+    let token = start_of("first").await;
+    cluster.disks[cluster.leader].set(&[Call::Save], Fault::Hangs);
+    leader.order_job(JobOrder::pause("third")).await.unwrap();
+    cluster.stall_leader().await;
+    leader.order_job(JobOrder::resume("third")).await.unwrap();
+
+    leader.order_job(JobOrder::run("second")).await.unwrap();
+    assert_eq!(start_of("second").await, token, "the first run blocks the move anyway");
+
+    ends[0].cancel();
+    let has_succeeded = async || leader.status().await.jobs[0].last_success.is_some();
+    while !has_succeeded().await {
+        sleep(SECOND / 50).await;
+    }
+    leader.order_job(JobOrder::run("third")).await.unwrap();
+    ends[1].cancel();
+
+    assert!(start_of("third").await > token);
+    assert_eq!(names.map(|job| work.starts(job).len()), [1; 3]);
+    cluster.disks[cluster.leader].clear();
 }

@@ -113,8 +113,7 @@ pub(super) struct Group {
     pub(super) run_gate: Arc<RunGate>,
     #[cfg(feature = "jobs")]
     pub(super) orders: Arc<super::order_box::OrderBox>,
-    /// Since when a stall of the disk or of commits has asked for a handover.
-    stalled_since: Option<Time>,
+    stalled_since: stall::StalledSince,
     /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
     pub(super) blocked_runtime: Option<BlockedRuntime>,
@@ -205,7 +204,7 @@ impl Group {
             run_gate: Arc::default(),
             #[cfg(feature = "jobs")]
             orders: Arc::default(),
-            stalled_since: None,
+            stalled_since: stall::StalledSince::default(),
             has_panicked: false,
             pause_reported: false,
             listen_until: Time::ZERO,
@@ -326,7 +325,10 @@ impl Group {
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
     /// Only then may heartbeats take the short step in `step/steady.rs`.
     pub(super) fn is_at_rest(&self) -> bool {
-        if self.is_leaving || self.maintenance.requested.is_some() || self.stalled_since.is_some() {
+        if self.is_leaving
+            || self.maintenance.requested.is_some()
+            || self.stalled_since.earliest().is_some()
+        {
             return false;
         }
         match self.node.lease() {

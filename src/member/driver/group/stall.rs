@@ -1,17 +1,41 @@
 //! Delays the handover for a stalled disk or stalled commits while scheduled runs are in progress.
 //!
-//! Most stalls pass, and a handover holds every job until the longest run has ended. The wait and
-//! the handover share one drain limit.
+//! Most stalls pass, and a handover holds every job until the longest run has ended. A leader whose
+//! own disk stalls still commits through its followers, so it waits for as long as runs last. For
+//! stalled commits, the wait and the handover share one drain limit.
 
 use super::Group;
 use crate::raft::types::Time;
 
+/// Since when each kind of stall has asked for a handover.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) struct StalledSince {
+    disk: Option<Time>,
+    commits: Option<Time>,
+}
+
+impl StalledSince {
+    pub(super) fn earliest(self) -> Option<Time> {
+        self.disk.into_iter().chain(self.commits).min()
+    }
+}
+
 impl Group {
-    /// Records whether a stall asks for a handover now. One that has passed is forgotten.
-    pub(in crate::member::driver) fn record_stall(&mut self, now: Time, has_stall: bool) {
-        if has_stall != self.stalled_since.is_some() {
-            self.stalled_since = has_stall.then_some(now);
-            self.run_gate.lock().has_stall = has_stall;
+    /// Records which stalls ask for a handover now. One that has passed is forgotten.
+    pub(in crate::member::driver) fn record_stall(
+        &mut self,
+        now: Time,
+        of_disk: bool,
+        of_commits: bool,
+    ) {
+        let before = self.stalled_since;
+        self.stalled_since = StalledSince {
+            disk: of_disk.then(|| before.disk.unwrap_or(now)),
+            commits: of_commits.then(|| before.commits.unwrap_or(now)),
+        };
+
+        if self.stalled_since != before {
+            self.run_gate.lock().stalled_since = self.stalled_since.earliest();
             // The deadlines and the rest that short steps rely on have changed.
             self.steady = None;
         }
@@ -23,7 +47,7 @@ impl Group {
         gate.runs_end == Time::NEVER && now + gate.stop_time < self.stall_deadline()
     }
 
-    /// Ends the drain that a stall has begun one drain limit after the stall asked for it.
+    /// Ends the drain one drain limit after stalled commits asked for it.
     pub(in crate::member::driver) fn limit_stall_drain(&self) {
         if let Some(lease) = &self.lease {
             lease.limit_drain(self.stall_deadline());
@@ -31,6 +55,6 @@ impl Group {
     }
 
     fn stall_deadline(&self) -> Time {
-        self.stalled_since.map_or(Time::NEVER, |since| since + self.drain_limit)
+        self.stalled_since.commits.map_or(Time::NEVER, |since| since + self.drain_limit)
     }
 }

@@ -75,9 +75,9 @@ impl GroupMut<'_> {
         let Group { node, peers, commits, .. } = &*self.group;
         let leads = node.lease().is_some_and(|lease| !lease.revoked);
         let cannot_commit = leads && commits.should_resign(now, node, peers);
-        let has_stall = cannot_commit || (leads && node.should_yield_for_stall());
+        let has_stalled_disk = leads && node.should_yield_for_stall();
 
-        self.group.record_stall(now, has_stall);
+        self.group.record_stall(now, has_stalled_disk, cannot_commit);
         if !cannot_commit || self.group.defers_stall_handover(now) {
             return Ok(());
         }
