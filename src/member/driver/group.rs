@@ -402,7 +402,14 @@ impl Group {
 
     /// Whether `deadline` is so far past that the driver must have been paused.
     pub(super) fn is_late(&self, now: Time, deadline: Time) -> bool {
-        now.since(deadline) > self.node.timing().promise / 2
+        let lag = now.since(deadline);
+        let timing = self.node.timing();
+        if lag <= timing.promise / 2 {
+            return false;
+        }
+
+        let judged = super::peers::judged_timeout(&self.node);
+        judged == timing.election_timeout_min || lag > judged / 2
     }
 
     /// Whether the loop may postpone this group's deadline while too many groups campaign at once.

@@ -21,11 +21,13 @@ mod state;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) use reach::ROUND_TRIPS_MAX;
 pub(crate) use state::PeerHistory;
 
 use crate::observe::observer::PeerGauges;
+use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 use crate::raft::message::RequestId;
 use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Term, Time};
@@ -124,6 +126,19 @@ pub(super) fn members(node: &Node) -> impl Iterator<Item = (&NodeId, bool)> + Cl
 
 pub(super) fn other_members(node: &Node) -> impl Iterator<Item = &NodeId> {
     members(node).map(|(name, _)| name).filter(|name| **name != node.config().node)
+}
+
+/// Returns the election timeout by which this member's pauses and writes are judged.
+///
+/// A sole voter has short timeouts so that it starts quickly. Its lease never lapses, so it is
+/// judged like a member with the default tolerance.
+pub(super) fn judged_timeout(node: &Node) -> Duration {
+    let own = node.timing().election_timeout_min;
+    let voters = members(node).filter(|(_, votes)| *votes).map(|(name, _)| name);
+    if !voters.eq([&node.config().node]) {
+        return own;
+    }
+    Timing::tolerating(TOLERANCE_RECOMMENDED).map_or(own, |it| own.max(it.election_timeout_min))
 }
 
 pub(super) fn is_member(node: &Node, name: &NodeId) -> bool {

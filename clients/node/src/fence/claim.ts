@@ -30,7 +30,7 @@ const REFUSALS: Record<string, string | undefined> = {
     "renaming delete its row in the table raft_fence_group",
   other_cluster:
     "another cluster of the same name has written with the same token, as in a blue/green " +
-    "deploy. Stop one of the two clusters",
+    "deploy. Stop one of the two. If the data directories were wiped, reset the table raft_fence",
   no_tables: NO_TABLES,
 };
 

@@ -11,6 +11,7 @@ use crate::member::driver::group::{Group, GroupSetup};
 use crate::member::driver::io::{Io, IoParts};
 use crate::member::driver::mailbox::Mailbox;
 use crate::member::driver::monitor::observers::Observers;
+use crate::member::driver::peers::judged_timeout;
 use crate::member::driver::policy::addresses::{AddressStore, Addresses};
 use crate::member::driver::policy::bootstrap::Bootstrap;
 use crate::member::driver::policy::reconnect::Reconnect;
@@ -121,8 +122,6 @@ impl Driver {
         let index = self.groups.len();
         let io = &mut self.io;
         let now = io.clock.now();
-        // The loop may be this late before the health check counts it as stalled.
-        io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
 
         // The core must not bootstrap a cluster until `policy/bootstrap.rs` consents.
@@ -130,6 +129,10 @@ impl Driver {
         if setup.groups > 1 {
             node.set_first_place(place);
         }
+
+        // The loop may be this late before the health check counts it as stalled.
+        let lag_max = node.config().timing.election_timeout_max.max(judged_timeout(&node));
+        io.inbox.condition().allow(lag_max);
 
         let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
         gauges.set_leader_contact(now);

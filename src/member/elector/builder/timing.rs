@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::ElectorBuilder;
 use crate::member::driver::OnStall;
 use crate::member::elector::groups;
+use crate::raft::config::TOLERANCE_RECOMMENDED;
 use crate::raft::config::{Config, ConfigError, Timing};
 
 /// The time that a write may take, beyond a tolerated pause, before it counts as stalled.
@@ -129,7 +130,10 @@ impl ElectorBuilder {
         let default_fastest = if adapts { timing.default_fastest() } else { None };
         let fastest = self.fastest_heartbeat.or(default_fastest);
 
-        let stall = timing.tolerated_pause().saturating_add(WRITE_AFTER_PAUSE);
+        // A single member has no successor that a shorter limit would bring in sooner.
+        let pause_min =
+            if self.expected_members == Some(1) { TOLERANCE_RECOMMENDED } else { Duration::ZERO };
+        let stall = timing.tolerated_pause().max(pause_min).saturating_add(WRITE_AFTER_PAUSE);
         for config in configs {
             config.timing = timing.clone();
             config.fastest_heartbeat = fastest;

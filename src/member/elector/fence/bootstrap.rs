@@ -19,10 +19,12 @@ impl Leadership {
         self.bootstrap().map(|hash| stamp(self.fence().get(), hash))
     }
 
-    /// A volatile member has no disk, so its hash does not identify a cluster.
+    /// A volatile member has no disk, so its hash does not identify a cluster. Nor does that of a
+    /// single member, whose data directory is often wiped in development.
     fn bootstrap(&self) -> Option<u64> {
         let who = &self.session.who;
-        (who.disk != DiskId::NONE).then_some(who.cluster_hash.0)
+        let is_single = self.session.handle.members.borrow().len() == 1;
+        (who.disk != DiskId::NONE && !is_single).then_some(who.cluster_hash.0)
     }
 }
 

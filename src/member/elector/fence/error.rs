@@ -49,7 +49,7 @@ fn explain(reason: FenceRefusal) -> &'static str {
         }
         FenceRefusal::OtherCluster => {
             "another cluster of the same name has written with the same token, as in a blue/green \
-             deploy. Stop one of the two clusters"
+             deploy. Stop one of the two. If the data directories were wiped, reset the table raft_fence"
         }
         FenceRefusal::TablesMissing => {
             "the table raft_fence or raft_fence_group is missing or was replaced since this attempt \

@@ -34,7 +34,8 @@ _REFUSALS = {
     "wrong_group": "it belongs to another cluster or group. Use another resource name, or after a "
     "renaming delete its row in the table raft_fence_group",
     "other_cluster": "another cluster of the same name has written with the same token, as in a "
-    "blue/green deploy. Stop one of the two clusters",
+    "blue/green deploy. Stop one of the two. If the data directories were wiped, reset the table "
+    "raft_fence",
     "no_tables": "the table raft_fence or raft_fence_group is missing or was replaced since this "
     "attempt entered this database. Keep migrations away from both, and on the search path",
 }

@@ -11,6 +11,7 @@ use super::readiness::is_listed;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::monitor::stalls;
 use crate::member::driver::peers::Peers;
+use crate::member::driver::peers::judged_timeout;
 use crate::member::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::member::driver::policy::standby::NoWork;
 use crate::observe::observer::condition::{ConditionKind, PeerCause, PeerState, Severity};
@@ -121,7 +122,7 @@ impl Symptoms {
             DiskCheck::Took(took) => {
                 // A check creates a file, and costs more than a write. So it stands for a write
                 // only if it is clearly fast or clearly slow.
-                let is_fast = took < node.timing().election_timeout_min / 2;
+                let is_fast = took < judged_timeout(node) / 2;
                 if is_fast || is_close_to_stalling(node, took) {
                     self.writes = [self.writes[1], took];
                 }
@@ -303,7 +304,7 @@ impl Symptoms {
     /// Returns `StorageSlow` if the last two writes were slow enough to delay elections.
     fn slowness(&self, node: &Node) -> Option<Finding> {
         let took = self.writes[0].min(self.writes[1]);
-        if took < node.timing().election_timeout_min / 2 {
+        if took < judged_timeout(node) / 2 {
             return None;
         }
 
