@@ -282,6 +282,7 @@ impl Drop for StopOnDrop {
             return;
         }
 
+        elector.mark_service_stopping();
         elector.begin_shutdown(StopReason::Dropped);
         if let Some(journal) = elector.journal() {
             journal.wait_for(Milestone::StopReason, JOURNAL_WAIT_MAX);

@@ -13,20 +13,26 @@ use crate::member::elector::Leadership;
 
 /// Polls `work` until the runtime shuts down. After that, it is polled only to tell it of a request
 /// to stop, so that an idle loop still returns by itself.
+///
+/// The check costs a task, so it begins only once the service is stopping: see `service/teardown.rs`.
 pub(in crate::app) async fn while_runtime_lasts<T>(
     lead: &Leadership,
     work: impl Future<Output = T>,
 ) -> T {
     let session = &lead.session;
+    let running_work = session.handle.gauges.running_work();
     let mut work = pin!(work);
     let mut has_seen_stop = false;
 
     poll_fn(|context| {
+        // A scheduler needs no runtime.
+        if !running_work.is_service_stopping() || session.runs_jobs() {
+            return work.as_mut().poll(context);
+        }
+
         let must_tell = !has_seen_stop && session.stop_token().is_cancelled();
         has_seen_stop |= must_tell;
-
-        // The runtime may cancel its tasks before the member knows of a stop. A scheduler needs none.
-        if !session.runs_jobs() && !must_tell && has_lost_runtime(lead) {
+        if !must_tell && has_lost_runtime(lead) {
             return Poll::Pending;
         }
         work.as_mut().poll(context)

@@ -69,6 +69,7 @@ async fn stop_at_signal(elector: Elector, mut signals: Signals) {
         () = elector.stopped() => return,
     };
 
+    elector.mark_service_stopping();
     elector.begin_shutdown(StopReason::Signal(signal));
     logging::defer(|| {
         tracing::info!(target: "hustings::service::signals", "shutting down once the work has ended");

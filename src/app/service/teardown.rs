@@ -18,8 +18,17 @@ use crate::member::elector::StopReason;
 const RETURN_TIME: Duration = Duration::from_millis(250);
 /// The longest delay of the runtime's shutdown.
 const TEARDOWN_MAX: Duration = Duration::from_secs(1);
+/// Tokio keeps its tasks in this many lists for each worker, whose number it rounds up to a power of two.
+const LISTS_PER_WORKER: usize = 4;
 
 struct Teardown(Monitored);
+
+/// An idle task, whose drop warns the work that the runtime is cancelling its tasks.
+///
+/// Tokio fills its lists of tasks in turn, and empties each from the oldest task. With a sentinel in
+/// each list, one is dropped before any task of the work. Should that order change, the work could
+/// see a cancelled task, and its result would still not count (`jobs/runtime.rs`).
+struct Sentinel(Monitored);
 
 /// Makes the shutdown of the current runtime wait for the member. Only the first call counts.
 /// Outside a runtime, this call itself waits.
@@ -29,8 +38,23 @@ pub(super) fn guard(member: &Monitored) {
     }
 
     let teardown = Teardown(member.clone());
-    if let Ok(runtime) = Handle::try_current() {
-        runtime.spawn(teardown.wait_for_member());
+    let Ok(runtime) = Handle::try_current() else { return };
+
+    for _ in 0..LISTS_PER_WORKER * runtime.metrics().num_workers().next_power_of_two() {
+        runtime.spawn(Sentinel(member.clone()).wait_for_member());
+    }
+    runtime.spawn(teardown.wait_for_member());
+}
+
+impl Sentinel {
+    async fn wait_for_member(self) {
+        self.0.finished.cancelled().await;
+    }
+}
+
+impl Drop for Sentinel {
+    fn drop(&mut self) {
+        self.0.elector.mark_service_stopping();
     }
 }
 
@@ -54,6 +78,7 @@ impl Drop for Teardown {
         }
 
         let began = Instant::now();
+        elector.mark_service_stopping();
         elector.begin_shutdown(StopReason::Dropped);
         self.block_until(began + RETURN_TIME);
 

@@ -12,6 +12,11 @@ impl Elector {
         self.report_application(ApplicationEvent::ServiceStarted);
     }
 
+    /// Has the work check from now on whether its runtime has shut down.
+    pub(crate) fn mark_service_stopping(&self) {
+        self.shared.handle.gauges.running_work().mark_service_stopping();
+    }
+
     pub(crate) fn journal(&self) -> Option<journal::Source> {
         self.shared.journal.clone()
     }

@@ -24,6 +24,9 @@ pub struct RunningWork {
     stuck: AtomicUsize,
     /// A `Service` runs the work: each attempt gets a thread, and a stuck one fails `/live`.
     is_service: AtomicBool,
+    /// The `Service` has begun to stop, so its tokio runtime may shut down at any time.
+    #[cfg(feature = "jobs")]
+    is_service_stopping: AtomicBool,
     summary: Mutex<WorkSummary>,
     /// Why the scheduler on this leader cannot use the job table.
     job_table_problem: Mutex<Option<String>>,
@@ -350,6 +353,16 @@ impl RunningWork {
     #[cfg(feature = "service")]
     pub(crate) fn mark_as_service(&self) {
         self.is_service.store(true, Ordering::Relaxed);
+    }
+
+    #[cfg(feature = "service")]
+    pub(crate) fn mark_service_stopping(&self) {
+        self.is_service_stopping.store(true, Ordering::Release);
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn is_service_stopping(&self) -> bool {
+        self.is_service_stopping.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_service(&self) -> bool {
