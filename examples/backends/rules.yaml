@@ -184,7 +184,7 @@ groups:
             # No leader, because work that has just paged is now stuck on every member.
             or raft:urgent{area="leader"} <= on (raft_cluster_id) group_left () raft:covered_until{area="work"}
               and on (raft_cluster_id) raft:paging{area="work"}
-              and on (raft_cluster_id, raft_group_id) count by (raft_cluster_id, raft_group_id) (raft:problem{raft_condition_kind="work_stuck"})
+              and on (raft_cluster_id, raft_group_id) count by (raft_cluster_id, raft_group_id) (raft:problem{raft_condition_kind="work_stuck", severity="page"})
                 >= count by (raft_cluster_id, raft_group_id) (last_over_time(raft:members[10m]))
 
             # Another problem of a job that pages.
@@ -305,7 +305,7 @@ groups:
         expr: raft:alert{raft_condition_kind="work_stuck"}
         for: 2m
         annotations:
-          summary: "Work is stuck on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}: restart its process"
+          summary: "Work is stuck, or the tokio runtime is blocked, on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}"
           runbook: docs/alerts.md#raftworkstuck
 
       - alert: RaftJobGaveUp

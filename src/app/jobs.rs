@@ -2,7 +2,7 @@
 //!
 //! The [guide](crate::guide::schedules) has an example, the forms of a schedule, and the promise.
 
-mod attempt;
+pub(in crate::app) mod attempt;
 mod capacity;
 mod due_times;
 mod history;

@@ -62,8 +62,9 @@ const JOURNAL_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The work and each attempt of a job get a thread of their own, on which they use your tokio
 /// runtime. So a call that blocks holds up neither the other jobs nor your web server. If it never
 /// returns, the run is [stuck](crate::guide::work#stuck-work), and `/live` asks for a restart. The
-/// same holds if your runtime runs no task for 30 s. After SIGTERM or Ctrl-C, the service ends a
-/// process with such a runtime once the member has stopped, with the exit status 143 or 130.
+/// same holds if your runtime [runs no task](crate::guide::work#a-blocked-runtime) for 30 s, and the
+/// work has timed out too. After SIGTERM or Ctrl-C, the service ends such a process once the member
+/// has stopped, with the exit status 143 or 130.
 ///
 /// Dropping the service, or the future that runs it, stops the member in the background, and lets
 /// its runs finish. If the runtime shuts down first, as when `main` returns, the runs are cancelled
@@ -97,6 +98,7 @@ impl Service {
     ///
     /// # Errors
     /// A setting or an `OTEL_*` variable is invalid, or the storage or the port cannot be opened.
+    /// SIGTERM no longer ends the process then, so return from `main` or wait for it yourself.
     pub async fn start(member: impl SettingsOrBuilder) -> Result<Service, BoxError> {
         // First, so that neither a signal nor a warning about the settings is lost.
         let monitor = monitor::runtime()?;

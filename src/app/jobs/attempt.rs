@@ -17,7 +17,7 @@ use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::raft::types::{Time, TraceContext};
 
 /// How long a run without a timeout, which may hang too, delays the handover for a stuck attempt.
-const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(300);
+pub(in crate::app) const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
@@ -274,6 +274,10 @@ impl Running {
             // The lease ended first, as when the whole process was frozen. The job is not at fault.
             Reason::Crashed
         };
+
+        if reason == Reason::TimedOut {
+            self.session.record_timeout(now);
+        }
         self.cancel(reason, now);
     }
 

@@ -1,6 +1,9 @@
 //! Finds out whether the application's tokio runtime still runs tasks, by giving it an empty one.
 //!
 //! That task may wait behind a long backlog. So any other sign that tasks run counts as well.
+//!
+//! A long computation looks like a deadlock. So a *blocked* runtime is only reported, and it has
+//! *failed* once the limits that the user has set for the work have passed too.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,9 +15,11 @@ use tracing::instrument::WithSubscriber;
 
 use super::monitor::{self, Monitored};
 use super::signals;
+use crate::app::jobs::attempt::HANDOVER_DELAY_MAX;
 use crate::host::logging;
 use crate::member::driver::RuntimeState;
 use crate::member::elector::Elector;
+use crate::raft::types::Time;
 use crate::telemetry::BLOCKED_RUNTIMES;
 
 /// A probe each second would add more than a tenth to an idle member's CPU time.
@@ -44,7 +49,12 @@ struct Counters {
 }
 
 /// Reports a blocked runtime until it is dropped.
-struct Blocked<'a>(&'a Elector);
+struct Blocked<'a> {
+    elector: &'a Elector,
+    /// The block began between these two times.
+    ran_at: Time,
+    silent_since: Time,
+}
 
 /// Begins to probe the current runtime.
 pub(super) fn start(member: &Monitored) -> Probe {
@@ -59,25 +69,26 @@ pub(super) fn start(member: &Monitored) -> Probe {
 async fn keep_probing(member: Monitored, runtime: Handle) {
     let Monitored { elector, mut signals, .. } = member;
     let mut signal = None;
+    let mut ran_at = elector.now();
 
     loop {
         let mut probe = Sent::to(&runtime);
         while !probe.task.is_finished() {
-            if probe.sees_progress_within(STEPS_UNTIL_BLOCKED).await {
-                continue;
-            }
-
-            let _blocked = Blocked::report(&elector);
-            let received = async {
-                match signal {
-                    Some(signal) => signal,
-                    None => signals.next().await,
+            let silent_since = elector.now();
+            if !probe.sees_progress_within(STEPS_UNTIL_BLOCKED).await {
+                let blocked = Blocked::report(&elector, ran_at, silent_since);
+                let received = async {
+                    match signal {
+                        Some(signal) => signal,
+                        None => signals.next().await,
+                    }
+                };
+                tokio::select! {
+                    _ = probe.sees_progress_within(u32::MAX) => {}
+                    () = async { blocked.report_failure().await; exit_after(received).await } => {}
                 }
-            };
-            tokio::select! {
-                _ = probe.sees_progress_within(u32::MAX) => {}
-                () = exit_after(received) => {}
             }
+            ran_at = elector.now();
         }
 
         // A signal gets a probe of its own. If that runs, the application can act on the signal.
@@ -149,16 +160,31 @@ impl Drop for Probe {
 }
 
 impl Blocked<'_> {
-    fn report(elector: &Elector) -> Blocked<'_> {
+    fn report(elector: &Elector, ran_at: Time, silent_since: Time) -> Blocked<'_> {
         BLOCKED_RUNTIMES.fetch_add(1, Ordering::Relaxed);
         elector.report_runtime(RuntimeState::Blocked(STEP * STEPS_UNTIL_BLOCKED));
-        Blocked(elector)
+        Blocked { elector, ran_at, silent_since }
+    }
+
+    /// Waits until the runtime has failed, and reports that.
+    async fn report_failure(&self) {
+        while !self.has_failed() {
+            sleep(STEP).await;
+        }
+        self.elector.report_runtime(RuntimeState::Failed(STEP * STEPS_UNTIL_BLOCKED));
+    }
+
+    /// A short job's timeout does not fail a long run that has time left, as with any stuck attempt.
+    fn has_failed(&self) -> bool {
+        let work = self.elector.running_work();
+        let is_recent = self.elector.now().since(self.silent_since) < HANDOVER_DELAY_MAX;
+        work.has_timed_out_since(self.ran_at) && !work.has_time_left(self.silent_since, is_recent)
     }
 }
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         BLOCKED_RUNTIMES.fetch_sub(1, Ordering::Relaxed);
-        self.0.report_runtime(RuntimeState::Running);
+        self.elector.report_runtime(RuntimeState::Running);
     }
 }

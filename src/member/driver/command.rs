@@ -102,8 +102,10 @@ pub enum ApplicationEvent {
 #[cfg_attr(not(feature = "service"), allow(dead_code))]
 pub(crate) enum RuntimeState {
     Running,
-    /// It has run no task for this long.
+    /// It has run no task for this long. A long computation looks the same.
     Blocked(Duration),
+    /// The same, and a limit that the user has set for the work has passed too.
+    Failed(Duration),
     ShutDown,
 }
 

@@ -33,7 +33,7 @@ use super::policy::commits::Commits;
 use super::policy::lifecycle::Lifecycle;
 use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
-use super::policy::restart::{BlockedRuntime, Survey};
+use super::policy::restart::{FailedRuntime, Survey};
 use super::policy::willingness::WillingnessTracker;
 use super::run_gate::RunGate;
 use crate::host::clock::Clock;
@@ -116,7 +116,9 @@ pub(super) struct Group {
     stalled_since: stall::StalledSince,
     /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
-    pub(super) blocked_runtime: Option<BlockedRuntime>,
+    /// The time for which the tokio runtime of a `Service` had run no task when that was reported.
+    pub(super) runtime_blocked_for: Option<Duration>,
+    pub(super) failed_runtime: Option<FailedRuntime>,
     /// The other members' states, while work is stuck here or the runtime is blocked.
     pub(super) survey: Option<Box<Survey>>,
     /// The reason for each handover, which the core's events do not carry.
@@ -191,7 +193,8 @@ impl Group {
             node,
             members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
-            blocked_runtime: None,
+            runtime_blocked_for: None,
+            failed_runtime: None,
             survey: None,
             handovers: Handovers::default(),
             heartbeats,
@@ -482,7 +485,10 @@ impl Group {
     pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
         self.willingness.has_failed = self.lifecycle.has_failed_recently();
-        self.willingness.is_runtime_blocked = self.blocked_runtime.is_some();
+
+        // Work that runs may be what blocks the runtime, so it keeps its leadership.
+        let is_blocked_and_idle = self.runtime_blocked_for.is_some() && self.work.is_none();
+        self.willingness.is_runtime_blocked = is_blocked_and_idle || self.failed_runtime.is_some();
         self.willingness.next_input(now, wanted, self.node.timing().heartbeat)
     }
 

@@ -4,17 +4,18 @@ use std::sync::Arc;
 
 use super::{ApplicationEvent, Elector, WorkFailure};
 use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState, Session};
-use crate::observe::observer::journal;
+use crate::observe::observer::{RunningWork, journal};
+use crate::raft::types::Time;
 
 impl Elector {
     pub(crate) fn mark_as_service(&self) {
-        self.shared.handle.gauges.running_work().mark_as_service();
+        self.running_work().mark_as_service();
         self.report_application(ApplicationEvent::ServiceStarted);
     }
 
     /// Has the work check from now on whether its runtime has shut down.
     pub(crate) fn mark_service_stopping(&self) {
-        self.shared.handle.gauges.running_work().mark_service_stopping();
+        self.running_work().mark_service_stopping();
     }
 
     pub(crate) fn journal(&self) -> Option<journal::Source> {
@@ -27,7 +28,7 @@ impl Elector {
     }
 
     pub(crate) fn report_runtime(&self, state: RuntimeState) {
-        if let (RuntimeState::Blocked(_), Some(session)) = (state, self.session())
+        if let (RuntimeState::Failed(_), Some(session)) = (state, self.session())
             && !session.lease.is_stop_planned()
         {
             session.hand_over_stalled(WorkFailure::of_error(RUNTIME_BLOCKED));
@@ -35,9 +36,17 @@ impl Elector {
         self.shared.handle.send(Command::Runtime(state));
     }
 
+    pub(crate) fn running_work(&self) -> &RunningWork {
+        self.shared.handle.gauges.running_work()
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.shared.clock.now()
+    }
+
     /// Names the application's code that runs now. A scheduler without attempts does not count.
     pub(crate) fn describe_running_work(&self) -> Option<String> {
-        let running = self.shared.handle.gauges.running_work();
+        let running = self.running_work();
         let jobs: Vec<String> =
             running.job_names().iter().map(|job| format!("job {job}")).collect();
         if !jobs.is_empty() {

@@ -299,15 +299,23 @@ impl fmt::Display for PeerState {
     }
 }
 
-/// `no quorum is reachable, so no leader can be elected: b: no answer in time; c: ... (12 campaigns)`
-impl fmt::Display for Condition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match (self.kind, self.severity) {
+impl Condition {
+    /// The words of its kind, unless a lower severity stands for another case.
+    pub(crate) fn words(&self) -> &'static str {
+        match (self.kind, self.severity) {
             (ConditionKind::NoLeader, Severity::Ticket) => {
                 "the group has a leader, but the link between it and this node is broken"
             }
+            (ConditionKind::WorkStuck, Severity::Ticket) => "the tokio runtime is blocked",
             _ => self.kind.words(),
-        })?;
+        }
+    }
+}
+
+/// `no quorum is reachable, so no leader can be elected: b: no answer in time; c: ... (12 campaigns)`
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.words())?;
         for (at, peer) in self.peers.iter().enumerate() {
             write!(f, "{}{peer}", if at == 0 { ": " } else { "; " })?;
         }

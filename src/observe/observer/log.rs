@@ -113,7 +113,7 @@ impl Log {
             ConditionStage::Began => log_stage!(WARN, "began", "{condition}"),
             ConditionStage::Lasts => log_stage!(WARN, "lasts", "{condition}, for {lasted} now"),
             ConditionStage::Ended => {
-                log_stage!(INFO, "ended", "resolved after {lasted}: {}", condition.kind.words());
+                log_stage!(INFO, "ended", "resolved after {lasted}: {}", condition.words());
             }
         }
     }

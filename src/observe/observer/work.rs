@@ -27,6 +27,8 @@ pub struct RunningWork {
     /// The `Service` has begun to stop, so its tokio runtime may shut down at any time.
     #[cfg(feature = "jobs")]
     is_service_stopping: AtomicBool,
+    /// When work last exceeded a limit at which it is stopped, while no handover had begun.
+    timed_out_at: AtomicU64,
     summary: Mutex<WorkSummary>,
     /// Why the scheduler on this leader cannot use the job table.
     job_table_problem: Mutex<Option<String>>,
@@ -119,6 +121,10 @@ pub(crate) struct Purpose {
     pub(crate) job: Option<String>,
     /// Whether the user has limited its time without progress.
     pub(crate) must_progress: bool,
+    /// Whether the user has limited its duration, or its time without progress.
+    pub(crate) has_time_limit: bool,
+    /// Whether it is an attempt of a scheduled run.
+    pub(crate) is_run: bool,
 }
 
 /// An instance of work that reported progress regularly, until `since`.
@@ -289,6 +295,33 @@ impl RunningWork {
             .iter()
             .map(|work| work.reported.before(now))
             .fold(Progress::default(), Progress::merge)
+    }
+
+    pub(crate) fn has_time_limit(&self) -> bool {
+        self.running.lock().iter().any(|work| work.purpose().has_time_limit)
+    }
+
+    pub(crate) fn record_timeout(&self, now: Time) {
+        self.timed_out_at.fetch_max(now.0, Ordering::Relaxed);
+    }
+
+    #[cfg(feature = "service")]
+    pub(crate) fn has_timed_out_since(&self, since: Time) -> bool {
+        Time(self.timed_out_at.load(Ordering::Relaxed)) > since
+    }
+
+    /// Whether work from before `since` still has time: a scheduled run, or other work that has been
+    /// silent since then. Runs without a limit count only if `awaits_unlimited`.
+    #[cfg(feature = "service")]
+    pub(crate) fn has_time_left(&self, since: Time, awaits_unlimited: bool) -> bool {
+        let running = self.running.lock();
+        let mut live = running.iter().filter(|it| !it.is_stalled() && it.stuck.get().is_none());
+        live.any(|work| match *work.purpose() {
+            Purpose { is_run: true, has_time_limit, .. } => {
+                work.began <= since && (has_time_limit || awaits_unlimited)
+            }
+            Purpose { has_time_limit, .. } => has_time_limit && work.alive_at() <= since,
+        })
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -271,7 +271,7 @@ pub const METRICS: &[Metric] = {
             Gauge,
             "{work}",
             &[],
-            "1 while this node has the condition `work_stuck`, otherwise 0",
+            "1 while this node has the condition `work_stuck` as a page, otherwise 0",
         ),
         metric(
             "raft.command.failing",

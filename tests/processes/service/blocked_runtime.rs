@@ -3,7 +3,8 @@
 //!
 //! A replica's runtime is blocked while the file `NODE.block` exists. The service *probes* its
 //! runtime by spawning an empty task, and reports `work_stuck` once the runtime has been blocked
-//! for a limit of 30 s. That is real time, so these tests are long.
+//! for a limit of 30 s. It acts only once the work has timed out too. That is real time, so these
+//! tests are long.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,6 +22,10 @@ use crate::support::waiting::{until, wait_for};
 
 /// Longer than the limit and the interval between two probes together.
 const PAST_THE_LIMIT: Duration = Duration::from_secs(45);
+
+/// A drain limit that no test may wait for, and a timeout that passes before the block is reported.
+const WITH_TIMEOUT: [(&str, &str); 2] =
+    [("HUSTINGS_DRAIN_LIMIT", "10m"), ("HUSTINGS_WORK_TIMEOUT", "10s")];
 
 fn block_while_ordered() {
     let order = format!("{}.block", env::var("HUSTINGS_ID").unwrap());
@@ -44,6 +49,7 @@ async fn handler() {
 async fn consume(lead: Leadership) -> Result<(), BoxError> {
     while lead.is_valid() {
         fs::write(format!("{}.works", lead.node()), "")?;
+        lead.alive();
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(())
@@ -79,6 +85,18 @@ fn is_reported(replicas: &Replicas, replica: usize) -> bool {
     replicas.condition(replica, "work_stuck").contains("the tokio runtime is blocked")
 }
 
+/// Waits for the ticket, and checks that the member does nothing else. Returns the ticket's text.
+fn await_ticket(replicas: &Replicas, replica: usize) -> String {
+    wait_for("the condition", || is_reported(replicas, replica));
+
+    let status = replicas.status(replica);
+    let conditions = status["conditions"].as_array().unwrap();
+    let stuck = conditions.iter().find(|it| it["kind"] == "work_stuck").unwrap();
+    assert_eq!((&stuck["severity"], &stuck["blocks_rollout"]), (&"ticket".into(), &false.into()));
+    assert_eq!(replicas.answering("/live", 200), ALL);
+    replicas.condition(replica, "work_stuck")
+}
+
 fn assert_never_reported(replicas: &Replicas) {
     for replica in ALL {
         let journal = replicas.read(&format!("n{replica}/hustings.journal"));
@@ -91,11 +109,11 @@ mod long {
 
     #[test]
     #[ignore = "takes a minute"]
-    fn a_blocked_leader_hands_over_fails_liveness_and_recovers() {
+    fn a_blocked_leader_whose_work_times_out_hands_over_fails_liveness_and_recovers() {
         if is_child() {
             return serve();
         }
-        let replicas = Replicas::start(&[("HUSTINGS_DRAIN_LIMIT", "10m")]);
+        let replicas = Replicas::start(&WITH_TIMEOUT);
         let leader = replicas.leader();
 
         block(&replicas, leader);
@@ -109,18 +127,23 @@ mod long {
 
         unblock(&replicas, leader);
         wait_for("/live to pass", || replicas.answering("/live", 200) == ALL);
-        wait_for("no condition", || replicas.status(leader)["verdict"] == "healthy");
+        wait_for("no condition", || replicas.condition(leader, "work_stuck").is_empty());
     }
 
     #[test]
     #[ignore = "takes a minute"]
-    fn blocked_members_restart_in_turn_and_a_signal_ends_each() {
+    fn failed_members_restart_in_turn_and_a_signal_ends_each() {
         if is_child() {
-            return serve();
+            return main(async |service| {
+                tokio::spawn(handler());
+                service.run(consume).await
+            });
         }
-        let mut replicas = Replicas::start(&[("HUSTINGS_DRAIN_LIMIT", "10m")]);
+        let mut replicas =
+            Replicas::start(&[("HUSTINGS_DRAIN_LIMIT", "1s"), ("HUSTINGS_WORK_TIMEOUT", "1s")]);
         replicas.leader();
 
+        // The work times out on each of them in turn.
         ALL.into_iter().for_each(|replica| block(&replicas, replica));
         let waits = |n: &usize| replicas.condition(*n, "work_stuck").contains("which is stuck too");
         wait_for("two to wait", || {
@@ -139,21 +162,72 @@ mod long {
 
     #[test]
     #[ignore = "takes a minute"]
-    fn a_signal_waits_for_a_short_block_and_not_for_a_lasting_one() {
+    fn without_a_timeout_a_block_is_a_ticket_that_asks_for_one() {
         if is_child() {
             return serve();
         }
-        let mut replicas = Replicas::start(&[]);
+        let replicas = Replicas::start(&[]);
+        let leader = replicas.leader();
+        let follower = (leader + 1) % 3;
 
-        for replica in [0, 1] {
-            block(&replicas, replica);
-            replicas.signal(replica, Signal::TERM);
+        block(&replicas, leader);
+        block(&replicas, follower);
+
+        assert!(await_ticket(&replicas, leader).contains("set a timeout"));
+        await_ticket(&replicas, follower);
+        unblock(&replicas, leader);
+        wait_for("its end", || !is_reported(&replicas, leader));
+        assert_eq!(replicas.leader(), leader);
+    }
+
+    #[test]
+    #[ignore = "takes a minute"]
+    fn a_batch_that_blocks_the_runtime_gets_its_own_timeout_and_not_that_of_another_job() {
+        if is_child() {
+            let batch = Job::scheduled("batch", "@yearly", async |_, run| {
+                tokio::spawn(async { block_while_ordered() }).await?;
+                Ok(fs::write("done", run.attempt.to_string())?)
+            });
+            let ping = Job::scheduled("ping", "2s", async |_, _| Ok(tokio::spawn(async {}).await?));
+            let jobs =
+                [batch.timeout(Duration::from_secs(600)), ping.timeout(Duration::from_secs(1))];
+            return main(async |service| service.run_jobs(jobs).await);
         }
-        wait_for("the member's stop", || replicas.get(0, "/live").is_none());
-        unblock(&replicas, 0);
+        let replicas = Replicas::start(&[]);
+        let leader = replicas.leader();
 
-        assert!(replicas.wait_for_exit(0).success());
-        assert_eq!(replicas.wait_for_exit(1).code(), Some(143));
+        fs::write(replicas.path(&format!("n{leader}.block")), "").unwrap();
+        replicas.order_run(leader, "batch");
+        assert!(await_ticket(&replicas, leader).contains("once the work's timeout has passed"));
+        let timeouts = || replicas.log(leader).matches("ran longer than 1s").count();
+        let before = timeouts();
+        wait_for("the other job to time out again", || timeouts() >= before + 2);
+        await_ticket(&replicas, leader);
+        unblock(&replicas, leader);
+
+        assert_eq!(
+            wait_for("the run's end", || Some(replicas.read("done")).filter(|it| !it.is_empty())),
+            "1"
+        );
+    }
+
+    #[test]
+    #[ignore = "takes a minute"]
+    fn a_final_save_beside_a_spawned_service_is_not_cut_short() {
+        if is_child() {
+            return main(async |service| {
+                let elector = service.elector().clone();
+                tokio::spawn(service.run(consume));
+                until("the stop", || !elector.health().is_serving()).await;
+                thread::sleep(PAST_THE_LIMIT);
+                Ok(())
+            });
+        }
+        let mut replicas = Replicas::start(&[("HUSTINGS_WORK_TIMEOUT", "5s")]);
+
+        ALL.into_iter().for_each(|replica| replicas.signal(replica, Signal::TERM));
+
+        assert!(ALL.into_iter().all(|replica| replicas.wait_for_exit(replica).success()));
     }
 
     #[test]
@@ -211,7 +285,8 @@ mod long {
             });
             return main(async |service| {
                 tokio::spawn(handler());
-                service.run_jobs([job]).await
+                let consumer = Job::continuous("consumer", consume).timeout(Duration::from_secs(5));
+                service.run_jobs([job, consumer]).await
             });
         }
         let replicas = Replicas::start(&[("HUSTINGS_DRAIN_LIMIT", "10m")]);
@@ -220,8 +295,7 @@ mod long {
         wait_for("the run", || replicas.path("began").exists());
 
         block(&replicas, leader);
-        wait_for("the condition", || is_reported(&replicas, leader));
-        assert_eq!(replicas.answering("/live", 200), ALL);
+        await_ticket(&replicas, leader);
         fs::write(replicas.path("finish"), "").unwrap();
 
         wait_for("/live to fail", || replicas.answering("/live", 503) == [leader]);

@@ -37,6 +37,11 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
 
 /// Describes the work of a member whose `working` is `yes`.
 pub(crate) fn started(status: &Status) -> &'static str {
+    // It may be the work's own computation that blocks the runtime.
+    if status.conditions.iter().any(|it| it.kind == "work_stuck" && it.is_ticket()) {
+        return "work is running, but its tokio runtime is blocked";
+    }
+
     let standstill = STANDSTILLS.iter().find(|(kind, _)| has_condition(status, kind));
     standstill.map_or("work is running", |(_, words)| words)
 }

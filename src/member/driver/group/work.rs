@@ -47,7 +47,7 @@ impl Group {
     fn work_starts_at(&self) -> Time {
         let is_barred = self.maintenance.standby().is_some()
             || self.has_unhandled_failure()
-            || self.blocked_runtime.is_some();
+            || self.failed_runtime.is_some();
         match self.node.lease() {
             Some(lease) if !is_barred => {
                 self.lifecycle.starts_at(self.node.term(), lease.committed_at)

@@ -151,6 +151,7 @@ impl Session {
         guard.lease.takeover.begin_work(guard.lease.now());
         let liveness = guard.running_work.begin(guard.lease.now());
         liveness.purpose().must_progress = timeout.is_some();
+        liveness.purpose().has_time_limit = matches!(timeout, Some((_, OnStall::HandOver)));
 
         Session {
             running_work: guard.running_work.clone(),
@@ -311,6 +312,7 @@ impl Session {
             return;
         }
         if is_stalled && on_stall == OnStall::HandOver {
+            self.running_work.record_timeout(now);
             self.hand_over_stalled(WorkFailure::Stalled);
         }
     }

@@ -238,9 +238,9 @@ impl Diagnosis {
         self.symptoms.failing = failing;
     }
 
-    pub(crate) fn record_stuck(&mut self, detail: Option<String>) {
-        self.is_stale |= self.symptoms.stuck != detail;
-        self.symptoms.stuck = detail;
+    pub(crate) fn record_stuck(&mut self, stuck: Option<(Severity, String)>) {
+        self.is_stale |= self.symptoms.stuck != stuck;
+        self.symptoms.stuck = stuck;
     }
 
     pub(crate) fn record_application(&mut self, fault: Option<ApplicationFault>) {
@@ -364,6 +364,7 @@ impl Diagnosis {
             ConditionKind::ClocksDiffer => self.anomalies.clock_offset_max() < CLOCK_OFFSET_HARMFUL,
             ConditionKind::CommandFailing => is_drained,
             ConditionKind::JobOverdue => self.jobs.is_overdue_minor,
+            ConditionKind::WorkStuck => matches!(self.symptoms.stuck, Some((Severity::Ticket, _))),
             // One failed run has a condition of its own, and must not block the rollout of its fix.
             ConditionKind::WorkFailing => is_drained || self.jobs.only_single_runs_failed,
             _ => false,

@@ -3,7 +3,7 @@
 //!
 //! A stalled database gets the work stuck on each member in turn, and a restarted replica may be
 //! unable to start. So members go one at a time, in the order of the terms of their stuck work, and
-//! within a term by name. A blocked runtime counts as stuck work of the term in which it was found.
+//! within a term by name. A failed runtime counts as stuck work of the term in which it was found.
 //!
 //! There may be no leader to arrange that, so each stuck member asks all others for their state.
 
@@ -51,9 +51,9 @@ pub(crate) enum Ability {
     },
 }
 
-/// A runtime that was found in `term` to have run no task for `after`.
+/// A runtime that has run no task for `after`, and was found in `term` to have failed the work.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct BlockedRuntime {
+pub(crate) struct FailedRuntime {
     pub(crate) term: Term,
     pub(crate) after: Duration,
 }

@@ -11,9 +11,10 @@ use crate::member::driver::command::RuntimeState;
 use crate::member::driver::lease::lease_cell::CUT_OFF_LIMIT;
 use crate::member::driver::peers::{is_member, members};
 use crate::member::driver::policy::restart::{
-    Ability, Answer, BlockedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait,
+    Ability, Answer, FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait,
 };
 use crate::net::transport::StuckProbes;
+use crate::observe::observer::Severity;
 use crate::raft::message::{Reply, ReplyBody, Request, RequestId, Willingness};
 use crate::raft::node::Input;
 use crate::raft::types::{Term, Time};
@@ -22,13 +23,18 @@ use crate::raft::types::{Term, Time};
 const STATE_QUERY: RequestId = RequestId(u64::MAX - 1);
 
 impl GroupMut<'_> {
-    /// Async work cannot finish without its runtime, so the handover does not wait for the drain limit.
+    /// Async work cannot finish without its runtime, so the handover for a failed one does not wait
+    /// for the drain limit.
     pub(super) fn record_runtime(&mut self, state: RuntimeState) -> Result<(), HasLeft> {
         match state {
-            RuntimeState::Running => self.group.blocked_runtime = None,
-            RuntimeState::Blocked(after) => {
+            RuntimeState::Running => {
+                self.group.runtime_blocked_for = None;
+                self.group.failed_runtime = None;
+            }
+            RuntimeState::Blocked(after) => self.group.runtime_blocked_for = Some(after),
+            RuntimeState::Failed(after) => {
                 let term = self.group.node.term();
-                self.group.blocked_runtime = Some(BlockedRuntime { term, after });
+                self.group.failed_runtime = Some(FailedRuntime { term, after });
                 if let Some(lease) = self.group.work_lease() {
                     lease.cut_off_for_block();
                 }
@@ -47,17 +53,19 @@ impl GroupMut<'_> {
     }
 
     pub(super) fn drive_stuck_work(&mut self, now: Time) {
-        let stuck_names = match self.group.blocked_runtime {
-            Some(BlockedRuntime { after, .. }) => {
-                Some(format!("{RUNTIME_BLOCKED}: it has run no task for {} s", after.as_secs()))
-            }
+        let stuck_names = match self.group.failed_runtime {
+            Some(FailedRuntime { after, .. }) => Some(format!(
+                "{RUNTIME_BLOCKED}: it has run no task for {} s or more, and the work has timed out",
+                after.as_secs()
+            )),
             None => self.group.heartbeats.gauges().running_work().stuck(),
         };
         let Some(mut detail) = self.group.lifecycle.judge_stuck(now, stuck_names) else {
             if self.group.survey.take().is_some() {
                 self.io.inbox.condition().set_stuck(self.group.index, None);
             }
-            return self.group.diagnosis.record_stuck(None);
+            let blocked = self.group.runtime_blocked_for.map(|after| self.describe_block(after));
+            return self.group.diagnosis.record_stuck(blocked.map(|it| (Severity::Ticket, it)));
         };
 
         // Only `hustings run` can end the work of a socket's client.
@@ -76,7 +84,7 @@ impl GroupMut<'_> {
                 Err(wait) => detail += &format!("; /live passes {wait}"),
             }
         }
-        self.group.diagnosis.record_stuck(Some(detail));
+        self.group.diagnosis.record_stuck(Some((Severity::Page, detail)));
 
         // The work will not end, and a wait for the drain limit would only delay the restart.
         if self.is_service()
@@ -84,6 +92,18 @@ impl GroupMut<'_> {
         {
             self.group.node.abandon_work(term);
         }
+    }
+
+    fn describe_block(&self, after: Duration) -> String {
+        let next = if self.group.heartbeats.gauges().running_work().has_time_limit() {
+            "It counts as stuck once the work's timeout has passed"
+        } else {
+            "To have a deadlock restart this replica, set a timeout for each job, or work_timeout"
+        };
+        format!(
+            "it has run no task for {} s or more, as in a deadlock or a long computation. {next}",
+            after.as_secs()
+        )
     }
 
     /// Asks the other voters for their state if that is due, and decides on the answers so far.
@@ -98,7 +118,7 @@ impl GroupMut<'_> {
         let own = Own {
             node: node.config().node.clone(),
             term,
-            may_tie: self.group.blocked_runtime.is_some(),
+            may_tie: self.group.failed_runtime.is_some(),
             restarts: self.is_service(),
             is_volatile: node.config().volatile,
             other_voters: others.map(|(name, _)| name.clone()).collect(),
@@ -170,12 +190,12 @@ impl GroupMut<'_> {
     fn stuck_term(&self) -> Option<Term> {
         match self.group.node.working() {
             Some(_) => self.former_work(),
-            None => self.group.blocked_runtime.map(|blocked| blocked.term),
+            None => self.group.failed_runtime.map(|blocked| blocked.term),
         }
     }
 
     fn may_lack_transport(&self) -> bool {
-        self.group.blocked_runtime.is_some() && self.io.gauges.has_custom_transport()
+        self.group.failed_runtime.is_some() && self.io.gauges.has_custom_transport()
     }
 
     /// The term of work that has outlasted its leadership.

@@ -52,6 +52,7 @@ impl OwnedSession {
         let mut purpose = session.liveness.purpose();
         purpose.job = Some(job.to_owned());
         purpose.must_progress = sleep_limit.is_some();
+        purpose.is_run = on_handover == OnHandover::Finish;
         drop(purpose);
 
         // The parent logs a slow drain for all attempts.
@@ -66,6 +67,14 @@ impl Session {
     /// Makes this session invalid. It keeps the guard until its owner is dropped.
     pub(crate) fn cancel(&self) {
         self.invalidate(LossCause::WorkEnded);
+    }
+
+    /// Records that this attempt has exceeded its timeout. After a stop has begun, that says nothing
+    /// about the application, which may be busy with its own shutdown.
+    pub(crate) fn record_timeout(&self, now: Time) {
+        if self.lease.stop_cause().is_none() {
+            self.running_work.record_timeout(now);
+        }
     }
 
     /// Whether this is the session of a scheduler, and not that of the application's own code.

@@ -55,8 +55,8 @@ pub(super) struct Symptoms {
     pub(super) failing: Option<(WorkFailure, Duration)>,
     /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
-    /// A description of the work that runs on although it was cancelled.
-    pub(super) stuck: Option<String>,
+    /// Work that runs on although it was cancelled, or as a ticket, a runtime that is only blocked.
+    pub(super) stuck: Option<(Severity, String)>,
     /// The healthy voters that this leader's records do not reach.
     pub(super) unreplicated: Vec<NodeId>,
     pub(super) is_commit_stalled: bool,
@@ -184,7 +184,7 @@ impl Symptoms {
             let cause = matches!(fault, ApplicationFault::SocketLost).then_some("socket_lost");
             findings.push(Finding::new(fault.kind()).with_detail(fault.detail()).with_cause(cause));
         }
-        if let Some(detail) = &self.stuck {
+        if let Some((_, detail)) = &self.stuck {
             let finding = Finding::new(ConditionKind::WorkStuck).with_detail(detail.clone());
             findings.push(finding.on_change_or_every(REPORT_EVERY));
         }
