@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::raft::codes::codes;
 use crate::raft::config::{Config, Timing};
 use crate::raft::record::{HardState, Record, RecordId};
+use crate::raft::types::error_marker::Marker;
 use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
@@ -511,28 +512,48 @@ described_codes! {
 }
 
 /// The reason why a call got no reply. The peer's state is unknown, unless the variant says more.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum CallError {
     /// The deadline passed. The peer may have acted.
-    #[error("no answer within the deadline")]
     Timeout,
     /// The connection was refused. The peer did not see the request.
-    #[error("connection refused")]
     Refused,
     /// The connection broke. The peer may have acted.
-    #[error("connection closed")]
     Closed,
     /// The address could not be resolved or reached, or a custom transport failed for this reason.
-    #[error("unreachable: {0}")]
     Unreachable(String),
     /// The TLS handshake failed. The peer did not see the request.
-    #[error("tls: {0}")]
     Tls(String),
     /// The peer answered something that is not a reply.
-    #[error("malformed reply: {0}")]
     Malformed(String),
+}
+
+impl std::fmt::Display for CallError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            CallError::Timeout => f.write_str("no answer within the deadline"),
+            CallError::Refused => f.write_str("connection refused"),
+            CallError::Closed => f.write_str("connection closed"),
+            CallError::Unreachable(text) => write!(f, "unreachable: {text}"),
+            CallError::Tls(text) => write!(f, "tls: {text}"),
+            CallError::Malformed(text) => write!(f, "malformed reply: {text}"),
+        }
+    }
+}
+
+impl std::error::Error for CallError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(match self {
+            CallError::Timeout => &Marker::CallFailed("timeout"),
+            CallError::Refused => &Marker::CallFailed("connection_refused"),
+            CallError::Closed => &Marker::CallFailed("connection_closed"),
+            CallError::Unreachable(_) => &Marker::CallFailed("unreachable"),
+            CallError::Tls(_) => &Marker::CallFailed("tls"),
+            CallError::Malformed(_) => &Marker::CallFailed("malformed_reply"),
+        })
+    }
 }
 
 impl CallError {

@@ -1,5 +1,6 @@
 //! The protocol's basic types: names, ids, terms and points in time.
 
+pub(crate) mod error_marker;
 pub(crate) mod error_text;
 pub(crate) mod passwords;
 mod text;

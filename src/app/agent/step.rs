@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::error::Error;
 use std::future::{Future, poll_fn};
-use std::iter::successors;
 use std::panic::resume_unwind;
 use std::pin::pin;
 use std::task::Poll;
@@ -16,8 +15,9 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::{TARGET, Task, set};
 use crate::member::elector::work::{catch_panic, panic_message};
-use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
+use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 use crate::observe::observer::WorkFailure;
+use crate::raft::types::error_marker::Marker;
 
 /// A step that runs this long is logged.
 const SLOW_STEP: Duration = Duration::from_secs(600);
@@ -31,19 +31,42 @@ pub struct Step {
 }
 
 /// An error that ends a step because the leadership is over.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StepError {
     /// Leadership was lost or is being given up. Nothing of the step ran.
-    #[error("the step was not started, and is left to the next leader: {0}")]
-    NotStarted(#[source] LossCause),
+    NotStarted(LossCause),
     /// The lease ended while the step ran, so it was dropped. Its effects may have happened.
-    #[error("the step was dropped because the lease ended, and is left to the next leader: {0}")]
     LeaseLost(LossCause),
     /// A store or a worker refused the step's fence. The step returns this itself, so that
     /// [`Task::attempt_stored`] ends the work instead of counting a failure.
-    #[error("the fence was refused: a newer leader, or another cluster, has written there")]
     FenceRefused,
+}
+
+impl std::fmt::Display for StepError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            StepError::NotStarted(cause) => {
+                write!(f, "the step was not started, and is left to the next leader: {cause}")
+            }
+            StepError::LeaseLost(cause) => write!(
+                f,
+                "the step was dropped because the lease ended, and is left to the next leader: {cause}"
+            ),
+            StepError::FenceRefused => f.write_str(
+                "the fence was refused: a newer leader, or another cluster, has written there",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for StepError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            StepError::NotStarted(cause) | StepError::LeaseLost(cause) => Some(cause),
+            StepError::FenceRefused => Some(&Marker::FenceRefused),
+        }
+    }
 }
 
 impl Step {
@@ -198,16 +221,10 @@ pub(super) fn interruption(
     lead: &Leadership,
     error: &(dyn Error + 'static),
 ) -> Option<&'static str> {
-    successors(Some(error), |error| (*error).source()).find_map(|error| {
-        let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
-            || matches!(
-                error.downcast_ref(),
-                Some(crate::member::elector::FenceError::Refused { .. })
-            )
-            || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
-        let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
-        is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))
-    })
+    if Marker::FenceRefused.is_in(error) {
+        return Some("fence_refused");
+    }
+    (Marker::LeadershipEnded.is_in(error) && !lead.is_valid()).then_some("stopped")
 }
 
 /// Polls `work` only while the lease is held.

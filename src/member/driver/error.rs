@@ -8,6 +8,7 @@ use crate::raft::codes::codes;
 use crate::raft::config::ConfigError;
 use crate::raft::event::{LeadershipEnd, Revocation};
 use crate::raft::node::{MembershipRefused, TransferRefused};
+use crate::raft::types::error_marker::{GivenUp, Marker};
 use crate::raft::types::{GroupId, NameError, NodeId, error_text};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
@@ -141,20 +142,38 @@ impl StartError {
 /// }
 /// # work().unwrap();
 /// ```
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub struct GiveUp(BoxError);
+///
+/// It also works inside an `anyhow` or `eyre` error, or as a variant of your own error.
+pub struct GiveUp(GivenUp);
 
 impl GiveUp {
     /// Marks `error` as fatal, so that the work that returns it is not restarted.
     pub fn new(error: impl Into<BoxError>) -> GiveUp {
-        GiveUp(error.into())
+        GiveUp(GivenUp(error.into()))
     }
 
     /// Returns the wrapped error.
     #[must_use]
     pub fn into_inner(self) -> BoxError {
-        self.0
+        self.0.0
+    }
+}
+
+impl std::fmt::Debug for GiveUp {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("GiveUp").field(&self.0.0).finish()
+    }
+}
+
+impl std::fmt::Display for GiveUp {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.0.fmt(f)
+    }
+}
+
+impl std::error::Error for GiveUp {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(&self.0)
     }
 }
 
@@ -254,7 +273,11 @@ impl std::fmt::Display for LossCause {
     }
 }
 
-impl std::error::Error for LossCause {}
+impl std::error::Error for LossCause {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(&Marker::LeadershipEnded)
+    }
+}
 
 /// The error of a request to resign, that is, to give up leadership.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]

@@ -16,6 +16,7 @@ use super::{BoxError, Elector, GiveUp, LeadError, Leadership, StopReason};
 use crate::member::driver::{LossCause, OwnedSession, Session, WorkEnd};
 use crate::observe::observer::WorkFailure;
 use crate::raft::quorum::quorum;
+use crate::raft::types::error_marker::{GivenUp, Marker, chain};
 use crate::raft::types::{Millis, Term, error_text};
 
 /// The way in which one run of the work ended.
@@ -219,7 +220,7 @@ fn finish_run(
     }
 
     // A propagated `LossCause`, as from `lead.sleep(..).await?`, is no failure.
-    if is_caused_by::<LossCause>(&error) {
+    if Marker::LeadershipEnded.is_in(&*error) {
         return ControlFlow::Continue(());
     }
 
@@ -235,12 +236,7 @@ fn finish_run(
 }
 
 pub(crate) fn gives_up(error: &BoxError) -> bool {
-    is_caused_by::<GiveUp>(error)
-}
-
-fn is_caused_by<E: Error + 'static>(error: &BoxError) -> bool {
-    let error: &(dyn Error + 'static) = &**error;
-    std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<E>)
+    chain(&**error).any(<dyn Error>::is::<GivenUp>)
 }
 
 /// Polls the work until it returns or must have ended. The work is dropped before this returns.

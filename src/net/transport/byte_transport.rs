@@ -11,6 +11,7 @@ use super::{Boxed, HandleError, Inbox, Transport, TransportError};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{self, Envelope, WireError};
 use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::types::error_marker::{Marker, chain};
 use crate::raft::types::{NodeId, Time, TraceContext, error_text};
 
 /// The longest error text, which is bounded because it goes into logs, journals and the status.
@@ -239,11 +240,11 @@ fn check_address(address: &str) -> Result<(), TransportError> {
 fn classify(error: &(dyn Error + 'static)) -> CallError {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
 
-    for cause in std::iter::successors(Some(error), |&error| error.source()) {
-        if let Some(chosen) = cause.downcast_ref::<CallError>() {
-            return chosen.clone();
+    for cause in chain(error) {
+        if let Some(chosen) = as_call_error(cause) {
+            return chosen;
         }
-        match cause.downcast_ref().map(io::Error::kind) {
+        match io_kind(cause) {
             Some(ConnectionRefused) => return CallError::Refused,
             Some(ConnectionReset | BrokenPipe | UnexpectedEof) => return CallError::Closed,
             Some(TimedOut) => return CallError::Timeout,
@@ -253,4 +254,27 @@ fn classify(error: &(dyn Error + 'static)) -> CallError {
 
     let text = error_text::with_causes(error).replace(char::is_control, " ");
     CallError::Unreachable(error_text::shortened(&text, ERROR_LEN_MAX))
+}
+
+/// Rebuilds a `CallError` from its marker and its message, since a wrapper may hide its type.
+fn as_call_error(error: &(dyn Error + 'static)) -> Option<CallError> {
+    use CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
+
+    let Marker::CallFailed(code) = error.source()?.downcast_ref()? else { return None };
+    let message = error.to_string();
+    let text = || message.split_once(": ").map_or("", |(_, text)| text).to_owned();
+    let all = [Timeout, Refused, Closed, Unreachable(text()), Tls(text()), Malformed(text())];
+    all.into_iter().find(|candidate| candidate.code() == *code)
+}
+
+/// Also recognizes an error of the operating system whose type is hidden, by its exact message.
+fn io_kind(error: &(dyn Error + 'static)) -> Option<io::ErrorKind> {
+    if let Some(error) = error.downcast_ref::<io::Error>() {
+        return Some(error.kind());
+    }
+
+    let message = error.to_string();
+    let (_, code) = message.strip_suffix(')')?.rsplit_once("(os error ")?;
+    let rebuilt = io::Error::from_raw_os_error(code.parse().ok()?);
+    (rebuilt.to_string() == message).then(|| rebuilt.kind())
 }

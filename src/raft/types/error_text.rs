@@ -1,8 +1,8 @@
 //! Formats an error with its causes, and shortens that text without losing the root cause.
 
 use std::error::Error;
-use std::iter::successors;
 
+use super::error_marker::{chain, is_marker};
 use super::passwords::without_passwords;
 use super::truncated;
 
@@ -15,7 +15,7 @@ const MESSAGE_LEN_MIN: usize = 60;
 /// not repeated.
 pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
-    for cause in successors(error.source(), |&error| error.source()) {
+    for cause in chain(error).skip(1).filter(|cause| !is_marker(*cause)) {
         let cause = cause.to_string();
         if !text.contains(&cause) {
             text = format!("{text}{SEPARATOR}{cause}");

@@ -2,6 +2,7 @@
 
 use super::Fence;
 use crate::member::elector::{BoxError, FenceRefusal, LossCause};
+use crate::raft::types::error_marker::Marker;
 
 pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(
     "no transaction is open, so the fence would protect nothing. Pass a transaction, and run the \
@@ -16,11 +17,10 @@ pub(super) const NO_RESULT: FenceError = FenceError::Misuse(
 ///
 /// Return it with `?`. In a task's step, `Refused` and `Ended` end the work without using up a
 /// retry. In a job, `Ended` is no failure, and the others fail the attempt.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub enum FenceError {
     /// The database refused the token. End the work: a retry in this attempt cannot succeed.
-    #[error("fence {fence} was refused for {resource:?}: {}", explain(*reason))]
     #[non_exhaustive]
     Refused {
         /// The resource's name.
@@ -31,14 +31,37 @@ pub enum FenceError {
         reason: FenceRefusal,
     },
     /// The attempt has timed out or was cancelled, or the leadership is over.
-    #[error("the fence was refused, because its attempt or its leadership has ended")]
-    Ended(#[source] LossCause),
+    Ended(LossCause),
     /// A statement failed, or the wait for the resource timed out. This holds the driver's error.
-    #[error("the fence failed")]
-    Database(#[source] BoxError),
+    Database(BoxError),
     /// The call is wrong. The text has the remedy.
-    #[error("cannot fence: {0}")]
     Misuse(&'static str),
+}
+
+impl std::fmt::Display for FenceError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            FenceError::Refused { resource, fence, reason } => {
+                write!(f, "fence {fence} was refused for {resource:?}: {}", explain(*reason))
+            }
+            FenceError::Ended(_) => f.write_str(
+                "the fence was refused, because its attempt or its leadership has ended",
+            ),
+            FenceError::Database(_) => f.write_str("the fence failed"),
+            FenceError::Misuse(remedy) => write!(f, "cannot fence: {remedy}"),
+        }
+    }
+}
+
+impl std::error::Error for FenceError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        match self {
+            FenceError::Refused { .. } => Some(&Marker::FenceRefused),
+            FenceError::Ended(cause) => Some(cause),
+            FenceError::Database(error) => Some(&**error),
+            FenceError::Misuse(_) => None,
+        }
+    }
 }
 
 fn explain(reason: FenceRefusal) -> &'static str {

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use crate::member::elector::FENCE_JUMP_MAX;
+use crate::raft::types::error_marker::Marker;
 
 /// The error of a [`FenceGate`](super::FenceGate) that refused a fencing token, and gave no access.
 ///
@@ -86,4 +87,8 @@ impl fmt::Display for OutdatedFence {
     }
 }
 
-impl std::error::Error for OutdatedFence {}
+impl std::error::Error for OutdatedFence {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        if self.is_retryable() { None } else { Some(&Marker::FenceRefused) }
+    }
+}
