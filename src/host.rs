@@ -5,6 +5,7 @@
 //! Read `storage.rs` first.
 
 pub mod clock;
+pub(crate) mod debug;
 #[doc(hidden)]
 pub mod logging;
 pub mod storage;

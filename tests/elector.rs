@@ -26,6 +26,8 @@ mod elector {
     mod faulty_links;
     mod gate;
     mod groups;
+    #[cfg(all(feature = "agent", feature = "jobs"))]
+    mod habits;
     mod handle;
     mod healing;
     #[cfg(all(feature = "sim", feature = "grpc", feature = "jobs"))]

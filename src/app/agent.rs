@@ -65,6 +65,7 @@ mod stored_attempt;
 mod takeover;
 mod task;
 
+use crate::host::debug::short_debug;
 use std::fmt;
 use std::sync::Arc;
 
@@ -89,7 +90,7 @@ pub use task::Task;
 pub const TARGET: &str = "hustings::agent";
 
 /// An agent's identity, from which its spans are created. Clones are cheap.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Agent {
     name: Arc<str>,
     id: Option<Arc<str>>,
@@ -98,6 +99,8 @@ pub struct Agent {
     conversation: Option<Arc<str>>,
     rule: Option<RedactionRule>,
 }
+
+short_debug!(Agent, |it| name: it.name);
 
 /// The kind of content that is exchanged with a model or a tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -96,6 +96,7 @@ pub use crate::observe::observer::{
 pub use crate::telemetry::LinkOutcome;
 
 use crate::host::clock::Clock;
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex, Weak};
 use crate::member::driver::{Command, Handle, Session};
 use crate::net::transport::HandleError;
@@ -127,10 +128,12 @@ use crate::raft::types::{GroupId, NodeId, Term, TraceContext};
 /// The member's event loop, the driver, answers these calls. While it is blocked, as by a custom
 /// transport, they wait for it ([`Elector::health`] is `Stalled` then). Once it has ended, for
 /// whatever reason, each returns at once with an error that the elector has stopped.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Elector {
     shared: Arc<Shared>,
 }
+
+short_debug!(Elector, |it| group: it.group().as_str(), node: it.shared.handle.node.as_str());
 
 /// The state that all clones of an [`Elector`] share. Dropping it shuts the group down.
 #[derive(Debug)]

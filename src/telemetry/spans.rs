@@ -10,6 +10,7 @@ use std::time::Duration;
 use opentelemetry::trace::{Span, Tracer, TracerProvider};
 
 use crate::host::clock::Anchor;
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
@@ -70,10 +71,12 @@ use tree::{Clocks, Tree};
 /// let (observer, propagator): (Box<dyn Observer>, Box<dyn Propagator>) = (Box::new(spans.clone()), Box::new(spans));
 /// # let _ = (observer, propagator);
 /// ```
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Spans {
     shared: Arc<Shared>,
 }
+
+short_debug!(Spans);
 
 /// A builder for [`Spans`], from [`Spans::builder`].
 #[must_use]

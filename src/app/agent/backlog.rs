@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::instruments::{Instruments, instruments};
+use crate::host::debug::short_debug;
 
 /// The number of open tasks, exported as the metric `agent.tasks.open`. Keep a `Backlog` for as
 /// long as this member leads: dropping it subtracts its count from the metric.
@@ -13,11 +14,13 @@ use super::instruments::{Instruments, instruments};
 /// let mut backlog = Backlog::default();
 /// backlog.set(17); // after each look into the store
 /// ```
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Backlog {
     /// The last reported number, and the instruments that it was added to.
     reported: Option<(i64, Arc<[Instruments]>)>,
 }
+
+short_debug!(Backlog);
 
 impl Backlog {
     /// Sets the number of open tasks.

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tower_layer::Layer;
 use tower_service::Service;
 
+use crate::host::debug::short_debug;
 use crate::member::elector::gate::admission::Admission;
 use crate::member::elector::{
     BoxError, CarrierError, FENCE_WAIT_MAX, Fence, FenceRefusal, OutdatedFence,
@@ -66,7 +67,7 @@ const NEWEST_FENCE_HEADER: &str = "raft-fence";
 /// across restarts, see [`store_with`](FenceLayer::store_with).
 ///
 /// Any client can forge a fence, so authenticate requests before they reach this layer.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct FenceLayer {
     cluster: Arc<str>,
     group: Arc<str>,
@@ -75,12 +76,16 @@ pub struct FenceLayer {
     store: Option<Arc<Store>>,
 }
 
+short_debug!(FenceLayer, |it| cluster: it.cluster, group: it.group);
+
 /// A service behind a [`FenceLayer`].
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Fenced<S> {
     inner: S,
     layer: FenceLayer,
 }
+
+short_debug!([S] Fenced<S>, |it| layer: it.layer);
 
 /// Tells a handler behind a [`FenceLayer`] that a newer leader is waiting for it to return.
 ///

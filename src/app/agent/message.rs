@@ -7,6 +7,7 @@ use tracing::Span;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
 use super::measurement::registered;
+use crate::host::debug::short_debug;
 use crate::member::elector::carrier::{self, baggage};
 use crate::member::elector::{Carrier, Fence, LinkOutcome};
 use crate::raft::types::{ClusterId, GroupId, TraceContext};
@@ -31,12 +32,14 @@ pub fn inject(span: &Span, into: &mut impl Carrier) {
 }
 
 /// The trace context and baggage of a received message. Unauthenticated: use it only for tracing.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Sender {
     context: TraceContext,
     state: String,
     baggage: String,
 }
+
+short_debug!(Sender, |it| context: it.context);
 
 impl Sender {
     /// Reads the trace context and baggage from HTTP headers, a queue message's attributes, or

@@ -7,17 +7,19 @@ use tracing::instrument::WithSubscriber;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::{Agent, AgentState, TARGET, set, setup};
+use crate::host::debug::short_debug;
 
 /// An unchanged state is recorded again after this time, so that a reader can tell a dead agent.
 const REFRESH: Duration = Duration::from_secs(10);
 
 /// Publishes an agent's state until it is dropped. [`Agent::publish`] creates it.
-#[derive(Debug)]
 #[must_use = "the state is withdrawn when this is dropped"]
 pub struct StatePublisher {
     source: Source,
     state: watch::Sender<Option<String>>,
 }
+
+short_debug!(StatePublisher);
 
 #[derive(Debug, Clone)]
 struct Source {

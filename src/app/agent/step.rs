@@ -14,6 +14,7 @@ use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::{TARGET, Task, set};
+use crate::host::debug::short_debug;
 use crate::member::elector::work::{catch_panic, panic_message};
 use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 use crate::observe::observer::WorkFailure;
@@ -23,12 +24,14 @@ use crate::raft::types::error_marker::Marker;
 const SLOW_STEP: Duration = Duration::from_secs(600);
 
 /// A step's fencing token, idempotency key and outgoing headers, which [`Task::run`] passes to it.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Step {
     fence: Fence,
     key: String,
     headers: BTreeMap<String, String>,
 }
+
+short_debug!(Step, |it| key: it.key, fence: it.fence.get());
 
 /// An error that ends a step because the leadership is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,6 +14,7 @@ use super::instruments::measure;
 use super::progress::Progress;
 use super::{Sender, TARGET, set, setup};
 use crate::host::clock;
+use crate::host::debug::short_debug;
 use crate::member::elector::{Carrier, carrier};
 use crate::telemetry;
 
@@ -50,7 +51,7 @@ use crate::telemetry;
 /// If a step is not one future, record it with [`award`](Task::award) and
 /// [`answered`](Task::answered) instead of `run`. [`resume`](Task::resume) and
 /// [`waited`](Task::waited) record the spans of `take_over` by hand.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "Stored", into = "Stored")]
 pub struct Task {
     id: String,
@@ -62,6 +63,8 @@ pub struct Task {
     /// The step that the steps of this value undo.
     compensates: Option<String>,
 }
+
+short_debug!(Task, |it| id: it.id);
 
 /// The serialized form of a [`Task`]. Fields may be added, but never changed.
 #[derive(Serialize, Deserialize)]

@@ -65,6 +65,7 @@ use std::path::PathBuf;
 use self::directory::{Directory, OsDirectory, is_temporary};
 use self::store::Store;
 use super::{Storage, StorageError};
+use crate::host::debug::short_debug;
 use crate::raft::record::HardState;
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
@@ -96,12 +97,13 @@ mod tests;
 /// With up to eight groups, each has its own file of 256 KiB. More groups share one file, which
 /// takes about 2 KiB per group while their states are small. The files are kept open, and the
 /// directory is locked until this value is dropped or the process ends.
-#[derive(Debug)]
 pub struct FileStorage {
     store: Store<OsDirectory>,
     path: PathBuf,
     is_drained: bool,
 }
+
+short_debug!(FileStorage, |it| path: it.path);
 
 impl FileStorage {
     /// Creates the directory if it is missing, and locks it for this node.

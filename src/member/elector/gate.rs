@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{FENCE_WAIT_MAX, Fence, fence};
+use crate::host::debug::short_debug;
 use admission::{Admission, Pass};
 pub use refusal::{FenceRefusal, OutdatedFence};
 
@@ -35,7 +36,6 @@ pub use refusal::{FenceRefusal, OutdatedFence};
 ///
 /// For a resource that outlives the process, keep the token beside it, in the transaction of the
 /// write: see [`FencedResource`](super::FencedResource).
-#[derive(Debug)]
 pub struct FenceGate<T> {
     admission: Arc<Admission>,
     group_key: Option<i64>,
@@ -43,20 +43,24 @@ pub struct FenceGate<T> {
     resource: RwLock<T>,
 }
 
+short_debug!([T] FenceGate<T>);
+
 /// An exclusive guard of the resource, returned by `FenceGate::enter`.
-#[derive(Debug)]
 pub struct Entered<'g, T> {
     resource: RwLockWriteGuard<'g, T>,
     _pass: Pass,
 }
 
+short_debug!([T] Entered<'_, T>);
+
 /// A shared guard of the resource, returned by `FenceGate::share`. No newer leader can enter while
 /// it is held.
-#[derive(Debug)]
 pub struct Passing<'g, T> {
     resource: RwLockReadGuard<'g, T>,
     _pass: Pass,
 }
+
+short_debug!([T] Passing<'_, T>);
 
 impl<T> FenceGate<T> {
     /// Creates a gate that has seen no token.

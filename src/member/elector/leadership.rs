@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fence, StatusError, TransferDone, TransferError, current_work};
+use crate::host::debug::short_debug;
 use crate::member::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
     WorkEvent,
@@ -84,13 +85,15 @@ impl CancelToken {
 /// child task, thread or process must check the token, and no task runs on a runtime whose threads
 /// are all blocked. `while_leader` also drops the work one margin before the lease ends, or as soon
 /// after that as its task is polled.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Leadership {
     pub(crate) session: Arc<Session>,
     /// Keeps the leadership alive; `None` in a non-owning handle.
     _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
 }
+
+short_debug!(Leadership, |it| group: it.session.who.group.as_str(), node: it.node().as_str(), fence: it.fence().get());
 
 impl Leadership {
     pub(crate) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {

@@ -278,3 +278,28 @@ fn io_kind(error: &(dyn Error + 'static)) -> Option<io::ErrorKind> {
     let rebuilt = io::Error::from_raw_os_error(code.parse().ok()?);
     (rebuilt.to_string() == message).then(|| rebuilt.kind())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn through_anyhow(error: impl Error + Send + Sync + 'static) -> CallError {
+        let boxed: Box<dyn Error> = anyhow::Error::from(error).into();
+        classify(&*boxed)
+    }
+
+    #[test]
+    fn an_error_keeps_its_meaning_inside_anyhow() {
+        for error in [CallError::Refused, CallError::Timeout, CallError::Tls("a: b".to_owned())] {
+            assert_eq!(through_anyhow(error.clone()), error);
+        }
+
+        let refused = (1..20_000)
+            .map(io::Error::from_raw_os_error)
+            .find(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+            .unwrap();
+        let quoted = io::Error::other(format!("the proxy said: {refused}"));
+        assert_eq!(through_anyhow(refused), CallError::Refused);
+        assert!(matches!(through_anyhow(quoted), CallError::Unreachable(_)));
+    }
+}

@@ -34,6 +34,7 @@ use self::backoff::Pacing;
 use self::net::{Listener, Net};
 use self::peers::{PeerContext, Peers};
 use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex};
 use crate::raft::config::Config;
 use crate::raft::message::{CallError, Reply, Request};
@@ -104,7 +105,6 @@ pub struct GrpcConfig {
 /// A [`Transport`] over gRPC.
 ///
 /// Create and start it within a tokio runtime, which runs its tasks. Dropping it stops it.
-#[derive(Debug)]
 pub struct GrpcTransport {
     config: GrpcConfig,
     rule: Option<AddressRule>,
@@ -115,6 +115,8 @@ pub struct GrpcTransport {
     listener: Mutex<Option<std::net::TcpListener>>,
     running: Mutex<Option<Running>>,
 }
+
+short_debug!(GrpcTransport, |it| node: it.config.node.as_str(), listen: it.config.listen);
 
 #[derive(Debug)]
 struct Running {

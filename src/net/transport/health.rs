@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::Unready;
 use crate::host::clock::Clock;
+use crate::host::debug::short_debug;
 use crate::raft::codes::codes;
 use crate::raft::types::{Time, nanos};
 
@@ -269,11 +270,13 @@ fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
 }
 
 /// Watches the [`Health`] of a member.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct HealthWatch {
     cell: Arc<HealthCell>,
     state: watch::Receiver<State>,
 }
+
+short_debug!(HealthWatch);
 
 impl HealthWatch {
     pub(crate) fn new(cell: &Arc<HealthCell>) -> HealthWatch {

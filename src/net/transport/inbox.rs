@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
 use crate::host::clock::Clock;
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex, OnceLock};
 use crate::net::wire::Envelope;
 use crate::observe::observer::{DriverGauges, HandoverNote, Traffic};
@@ -40,7 +41,7 @@ const NON_MEMBER_CAPACITY: usize = 64;
 
 /// The handle through which a transport delivers requests and connection events to a member. An
 /// application that runs its own server can use it too.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Inbox {
     members: mpsc::Sender<InboundRequest>,
     non_members: mpsc::Sender<InboundRequest>,
@@ -54,6 +55,8 @@ pub struct Inbox {
     /// An unauthenticated sender has been logged.
     has_warned: Arc<AtomicBool>,
 }
+
+short_debug!(Inbox);
 
 /// The data that travels with this member's requests, in their [`Envelope`]. It is kept here, so
 /// that it also reaches a built-in transport which an application has wrapped in its own.

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::host::clock::Clock;
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{self, Envelope, WireError};
 use crate::observe::observer::Traffic;
@@ -34,11 +35,13 @@ pub struct Link {
 }
 
 /// An in-memory network that connects [`MemoryTransport`]s. Clones share the same network.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct MemoryNetwork {
     state: Arc<Mutex<State>>,
     clock: Clock,
 }
+
+short_debug!(MemoryNetwork);
 
 #[derive(Debug)]
 struct State {
@@ -221,12 +224,13 @@ impl State {
 }
 
 /// One node's [`Transport`] on a [`MemoryNetwork`], for one run of the node.
-#[derive(Debug)]
 pub struct MemoryTransport {
     network: MemoryNetwork,
     node: NodeId,
     start_id: Mutex<Option<u64>>,
 }
+
+short_debug!(MemoryTransport, |it| node: it.node.as_str());
 
 impl MemoryTransport {
     fn start_id(&self) -> Option<u64> {

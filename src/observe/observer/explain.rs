@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::observe::observer::Observer;
 use crate::raft::event::{
@@ -25,11 +26,13 @@ mod tree;
 pub const CAPACITY: usize = 16;
 
 /// An observer that keeps summaries of each group's last elections. Clones share their state.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Recent {
     capacity: usize,
     groups: Arc<Mutex<BTreeMap<GroupId, fold::GroupHistory>>>,
 }
+
+short_debug!(Recent, |it| capacity: it.capacity);
 
 impl Recent {
     /// Keeps `capacity` elections per group, at least one. [`Recent::default`] keeps [`CAPACITY`].

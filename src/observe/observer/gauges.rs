@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::condition::{CertificateReport, Condition};
 use super::peers::{PeerGauges, Peers};
 use super::work::RunningWork;
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::status::TelemetryStatus;
 use crate::raft::event::Role;
@@ -28,7 +29,6 @@ const LAG_WINDOW: Duration = Duration::from_secs(60);
 
 /// The live metrics of one group on one node, such as its role, term and heartbeat counts. The
 /// node's event loop updates them without locks or allocations; any thread may read them.
-#[derive(Debug)]
 pub struct Gauges {
     who: Arc<Identity>,
     driver_gauges: Arc<DriverGauges>,
@@ -47,8 +47,10 @@ pub struct Gauges {
     conditions: Mutex<Option<watch::Receiver<Vec<Condition>>>>,
 }
 
+short_debug!(Gauges, |it| group: it.who.group.as_str(), node: it.who.node.as_str());
+
 /// The gauges of a driver, shared by all of its groups.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct DriverGauges {
     traffic: Arc<Traffic>,
     busy_ns: AtomicU64,
@@ -65,6 +67,8 @@ pub struct DriverGauges {
     #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]
     spans: Mutex<Option<WeakSpans>>,
 }
+
+short_debug!(DriverGauges);
 
 /// The member's `Spans`, whose provider also gets the spans of jobs. This layer cannot name it.
 #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]

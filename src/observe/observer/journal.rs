@@ -82,6 +82,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use self::sink::{RotatingFile, Sink, WriterSink};
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use crate::observe::observer::{MemberReport, Notice, Observer, ReportKind, RoutineEvents};
 use crate::raft::event::Event;
@@ -208,12 +209,14 @@ impl JournalError {
 /// Clones share one file: register one as an observer, and keep one for [`Journal::flush`].
 /// Dropping the last clone blocks until the queued entries are written. After two seconds it stops
 /// waiting and logs an error.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Journal {
     handle: Arc<Handle>,
     routine: Option<RoutineEvents>,
     statuses: status::Statuses,
 }
+
+short_debug!(Journal);
 
 impl Journal {
     /// Opens or creates `path` for appending, with the size limit [`BYTES_MAX`]. A line that a

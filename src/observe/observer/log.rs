@@ -1,6 +1,7 @@
 //! Logs election events through `tracing`, with the ids of their spans.
 
 use super::repeats::{Output, RepeatFilter, Repeated, peer};
+use crate::host::debug::short_debug;
 use crate::observe::observer::{ConditionNews, ConditionStage, Notice, Observer};
 use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::raft::message::{Reason, RequestKind, Verdict};
@@ -72,10 +73,12 @@ event_kinds!(lines);
 
 /// An observer that logs events and lasting problems through `tracing`. An elector adds one unless
 /// its telemetry already logs them.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Log {
     repeats: RepeatFilter<TraceContext>,
 }
+
+short_debug!(Log);
 
 impl Log {
     /// Logs `event` with the trace and span ids in `context`. The events of an election that may

@@ -4,17 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::ClockOffset;
 use crate::raft::types::{NodeId, Time, nanos};
 
 /// The metrics of a node's peers: one [`PeerGauges`] for each, listed by [`Peers::known`].
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Peers {
     known: Mutex<BTreeMap<NodeId, Arc<PeerGauges>>>,
     /// How long a silent peer still counts as in contact, in nanoseconds.
     contact_max: AtomicU64,
 }
+
+short_debug!(Peers);
 
 /// The gauges of one peer: its last contact, heartbeat gaps and clock offset.
 #[derive(Debug, Default)]

@@ -10,12 +10,13 @@ use super::job_wait::JobWait;
 use super::pace::Pace;
 use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
+use crate::host::debug::short_debug;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Each call of `while_leader`
 /// or `campaign` that leads is one instance of work, and so is each running attempt of a job.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
     /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
@@ -41,6 +42,8 @@ pub struct RunningWork {
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
 }
+
+short_debug!(RunningWork);
 
 /// A job's last success and failure on this member. The job table does not keep these for each
 /// member, and forgets a failure when the retry succeeds.

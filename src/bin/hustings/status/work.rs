@@ -38,7 +38,8 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
 /// Describes the work of a member whose `working` is `yes`.
 pub(crate) fn started(status: &Status) -> &'static str {
     // It may be the work's own computation that blocks the runtime.
-    if status.conditions.iter().any(|it| it.kind == "work_stuck" && it.is_ticket()) {
+    let mut stuck = status.conditions.iter().filter(|it| it.kind == "work_stuck");
+    if stuck.any(|it| it.severity.as_deref() == Some("ticket")) {
         return "work is running, but its tokio runtime is blocked";
     }
 

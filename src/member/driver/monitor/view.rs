@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use tokio::sync::{broadcast, watch};
 
+use crate::host::debug::short_debug;
 use crate::raft::codes::codes;
 use crate::raft::event::{Event, EventKind, LeadershipEnd, LossOfLeader, Role, StopCause, Trigger};
 use crate::raft::message::Willingness;
@@ -161,10 +162,12 @@ fn works(node: &Node) -> bool {
 }
 
 /// Watches the latest [`View`]. A slow reader sees the newest one and delays nobody.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct ViewWatch {
     receiver: watch::Receiver<View>,
 }
+
+short_debug!(ViewWatch);
 
 impl ViewWatch {
     pub(crate) fn new(receiver: watch::Receiver<View>) -> ViewWatch {
@@ -193,12 +196,13 @@ impl ViewWatch {
 
 /// A stream of one node's election events. A reader more than 1,024 events behind loses the oldest,
 /// and [`Events::dropped`] counts them.
-#[derive(Debug)]
 pub struct Events {
     /// `None` if the node had stopped before.
     receiver: Option<broadcast::Receiver<Arc<Event>>>,
     dropped: u64,
 }
+
+short_debug!(Events, |it| dropped: it.dropped);
 
 const EVENTS_CAPACITY: usize = 1024;
 
