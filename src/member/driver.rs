@@ -69,7 +69,7 @@ pub use error::{
     BoxError, GiveUp, LeadError, LossCause, MembershipError, ProclaimError, ResignError,
     StartError, StatusError, TransferError,
 };
-pub(crate) use lease::fenced_databases::Place;
+pub(crate) use lease::fenced_databases::{Place, Visit};
 pub(crate) use lease::fences::FenceEntry;
 pub(crate) use lease::guard::{Delivery, Guard};
 #[cfg(feature = "jobs")]

@@ -60,7 +60,7 @@ async fn each_handle_prints_one_short_line() {
 
     let task = Task::announce("ticket-1");
     assert_short(&task);
-    task.run(&lead, "reply", async |step| Ok::<_, BoxError>(assert_short(step))).await.unwrap();
+    task.run(&lead, "reply", async |step| Ok::<_, BoxError>(step)).await.map(assert_short).unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,6 +23,7 @@ BOTH = ["public.raft_fence", "public.raft_fence_group"]
 CREATED = "have been created for"
 WARNED = "If a migration dropped them"
 IN_TENANT = "SET LOCAL search_path = tenant"
+REQUIRE_TENANT = "DO $$ BEGIN ASSERT current_setting('search_path') = 'tenant'; END $$"
 # A stand-in for Alembic's `context`. With no models, `changes` has each table that it would drop.
 ALEMBIC = """
 import sqlalchemy
@@ -43,6 +44,18 @@ connection = sqlalchemy.create_engine(url).connect()
 def documented(language, first_line):
     manual = (HERE.parents[2] / "docs/fences.md").read_text()
     return re.search(f"```{language}\n({first_line}\n.*?)```", manual, re.DOTALL)[1]
+
+
+def by_connection(db):
+    return {"url": db.url() + "&options=-csearch_path%3Dtenant"}
+
+
+def by_transaction(db):
+    return {"before": IN_TENANT}
+
+
+# The ways to select the tenant's schema.
+each_way = pytest.mark.parametrize("way", [by_connection, by_transaction])
 
 
 def add_tenant(db):
@@ -98,18 +111,70 @@ def test_tables_that_were_restored_with_their_rows_still_serve(db, start, driver
 
 
 @each_mode
-def test_a_transaction_creates_no_second_fence_in_another_schema(db, start, driver, shared):
+@each_way
+def test_a_new_tenant_uses_the_entered_fence_and_keeps_its_path(db, start, driver, shared, way):
+    add_tenant(db)
+    old = entered(start(driver, 1))
+    in_tenant = {"shared": shared, **way(db)}
+
+    for _ in range(2):
+        assert old.write(REQUIRE_TENANT, **in_tenant).result() == "done"
+    assert sorted(db.query(TABLES)) == BOTH
+
+    new = entered(start(driver, 2))
+    assert old.write(**in_tenant).result() == "refused"
+    assert new.write(**in_tenant).result() == "done"
+    assert db.query("SELECT token FROM tenant.writes ORDER BY 1") == [1, 1, 2]
+
+
+@each_way
+def test_the_shared_blocks_of_tenants_run_beside_each_other(db, start, driver, way):
     add_tenant(db)
     writer = entered(start(driver, 1))
+    in_tenant = {"shared": True, **PATIENT, **way(db)}
 
-    assert writer.write(shared=shared, before=IN_TENANT).result() == "refused"
-    assert sorted(db.query(TABLES)) == BOTH
+    held = writer.write("hold", **in_tenant).inside()
+    assert writer.write(**in_tenant).result() == "done"
+
+    writer.go()
+    assert held.result() == "done"
+
+
+@each_mode
+@each_way
+@pytest.mark.parametrize("dropped", ["raft_fence", "raft_fence_group"])
+def test_a_tenant_is_refused_once_the_entered_fence_is_dropped(db, start, driver, shared, way, dropped):
+    add_tenant(db)
+    writer = entered(start(driver, 1))
+    db.query(f"DROP TABLE {dropped}")
+
+    assert writer.write(shared=shared, **way(db)).result() == "refused"
+    assert len(db.query(TABLES)) == 1
+
+
+def test_a_tenant_whose_own_fence_is_dropped_gets_no_other(db, start, driver):
+    add_tenant(db)
+    writer = entered(start(driver, 1))
+    tenant = {"resource": "tenant", **by_connection(db)}
+    assert writer.enter(**tenant).result() == "done"
+    db.query("DROP TABLE tenant.raft_fence, tenant.raft_fence_group")
+
+    assert writer.write(**tenant).result() == "refused"
+
+
+def test_a_path_without_a_fence_uses_the_one_that_its_resource_entered(db, start, driver):
+    add_tenant(db)
+    old, new = entered(start(driver, 1)), start(driver, 2)
+    tenant = {"resource": "tenant", **by_connection(db)}
+    assert old.enter(**tenant).result() == new.enter(**tenant).result() == "done"
+
+    assert old.write(resource="tenant", before="SET LOCAL search_path = ''").result() == "refused"
 
 
 def test_each_tenant_s_schema_can_have_its_own_fence(db, start, driver):
     add_tenant(db)
     writer = entered(start(driver, 1))
-    tenant = {"resource": "tenant", "url": db.url() + "&options=-csearch_path%3Dtenant"}
+    tenant = {"resource": "tenant", **by_connection(db)}
 
     assert writer.enter(**tenant).result() == writer.write(**tenant).result() == "done"
     assert len(db.query(TABLES)) == 4

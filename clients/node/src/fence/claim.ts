@@ -55,6 +55,8 @@ export class Claim {
   /** An `enter` that runs beside this call may create the tables after this call has missed them. */
   readonly #earlierEntries: number;
   #missesTables = false;
+  /** The id of the `raft_fence` that this call uses, if that is not on the search path. */
+  #enteredTable = 0;
 
   constructor(
     readonly resource: string,
@@ -91,11 +93,11 @@ export class Claim {
     const facts = await this.#open(session, [this.#fill(postgres.PREPARE)], { mayCreate: true });
 
     if (facts?.has_tables) {
-      entries.databases.record(facts);
+      entries.databases.record(facts, this.resource);
     } else if (facts !== undefined) {
       const isRepeated = this.#entries(facts).some(({ schema }) => schema === facts.schema);
       logCreation(this.resource, { isExpected: !isRepeated });
-      entries.databases.record(await this.#prepare(session));
+      entries.databases.record(await this.#prepare(session), this.resource);
     }
     if (isFirst) await this.#reportBlockers(session);
   }
@@ -119,9 +121,13 @@ export class Claim {
     const facts = await this.#prepare(session);
     if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks();
 
-    const mayCreate = !facts.has_tables;
     const entries = this.#entries(facts);
-    if (mayCreate && entries.length > 0) throw this.#refusal(NO_TABLES);
+    const mayCreate = !facts.has_tables && entries.length === 0;
+    if (!facts.has_tables && !mayCreate) {
+      const { databases } = entriesOf(this.#identity.lease);
+      this.#enteredTable = databases.enteredTable(facts, this.#earlierEntries, this.resource);
+      if (this.#enteredTable === 0) throw this.#refusal(NO_TABLES);
+    }
 
     const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
     const isReplaced = tables.length > 0 && !tables.includes(facts.table);
@@ -136,7 +142,7 @@ export class Claim {
 
   /** Call it once the token's row is locked. */
   async verifyNoSavepoint(session: Session): Promise<void> {
-    if (this.isShared) return this.#checkAfterBlock(session, postgres.IS_OUTSIDE_SAVEPOINT);
+    if (this.isShared || this.#enteredTable !== 0) return this.#checkAfterBlock(session, postgres.IS_OUTSIDE_SAVEPOINT);
     if ((await session.fetch(this.#fill(postgres.IS_OUTSIDE_SAVEPOINT))) !== "held") throw savepointError();
   }
 
@@ -195,6 +201,7 @@ export class Claim {
         is_prepared: false,
         may_create: mayCreate,
         needs_row: needsRow,
+        entered_table: String(this.#enteredTable),
         wait_max_name: "waitMax",
       });
 

@@ -23,6 +23,7 @@ export const OPEN = `DO $$ DECLARE
   stamp_row text := 'hustings.bootstrap/' || fenced;
   fences text := coalesce(current_setting('hustings.fences', true), '');
   lock_timeout text := current_setting('lock_timeout');
+  own_path text := current_setting('search_path');
   key bigint;
   wanted bigint;
   left_ms bigint;
@@ -35,6 +36,11 @@ BEGIN
   PERFORM set_config('statement_timeout', '{statement_ms}', true),
     set_config('idle_in_transaction_session_timeout', '{idle_ms}', true),
     set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+
+  IF {entered_table} <> 0 THEN
+    PERFORM set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class
+      WHERE oid = {entered_table}::oid AND relname = 'raft_fence';
+  END IF;
 
   IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
     IF NOT {may_create} THEN
@@ -129,12 +135,15 @@ BEGIN
     END IF;
   END IF;
 
-  IF '{mode}' = 'shared' THEN
+  IF '{mode}' = 'shared' OR {entered_table} <> 0 THEN
     PERFORM set_config('hustings.scopes', (
       coalesce(nullif(current_setting('hustings.scopes', true), '')::jsonb, jsonb_build_object()) || jsonb_build_object('{resource_hex}',
         ARRAY[current_setting('session_authorization'), current_setting('role'), current_setting('search_path')]::text))::text, true);
   END IF;
 
+  IF {entered_table} <> 0 THEN
+    PERFORM set_config('search_path', own_path, true);
+  END IF;
   PERFORM set_config('lock_timeout', lock_timeout, true), pg_stat_clear_snapshot(),
     set_config('hustings.fences', concat(fences, CASE WHEN strpos(fences, key::text) = 0 THEN ' ' || key || '={mode}' END), true);
 END $$`;

@@ -16,17 +16,38 @@ export interface Facts {
   now: number;
 }
 
+/** An entry remembers this many resources. */
+const RESOURCES_MAX = 10_000;
+
 /** The databases in which an attempt has called `enter`. */
 export class EnteredDatabases {
   readonly #entries: Facts[] = [];
+  readonly #resources = new Map<Facts, Set<string>>();
 
   get length(): number {
     return this.#entries.length;
   }
 
-  record(facts: Facts): void {
+  record(facts: Facts, resource: string): void {
     const isKnown = ({ schema, table }: Facts) => schema === facts.schema && table === facts.table;
-    if (!this.entries(facts, this.length).some(isKnown)) this.#entries.push(facts);
+    const entry = this.entries(facts, this.length).find(isKnown) ?? facts;
+    if (entry === facts) this.#entries.push(facts);
+
+    const resources = this.#resources.get(entry) ?? new Set();
+    if (resources.size < RESOURCES_MAX) this.#resources.set(entry, resources.add(resource));
+  }
+
+  /**
+   * Returns the id of the `raft_fence` to use if the search path has none, or 0 for a refusal. That is
+   * where the resource was first entered, or else any other resource.
+   */
+  enteredTable(here: Facts, count: number, resource: string): number {
+    const entries = this.entries(here, count);
+    if (entries.some(({ schema }) => schema === here.schema)) return 0;
+
+    const first = entries.find((entry) => this.#resources.get(entry)?.has(resource)) ?? entries[0];
+    // A later entry of that schema has found tables that replaced these.
+    return entries.filter(({ schema }) => schema === first?.schema).at(-1)?.table ?? 0;
   }
 
   /** Returns the entries of this database, among the first `count`. */

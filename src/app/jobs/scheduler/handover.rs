@@ -99,7 +99,7 @@ impl Scheduler<'_> {
                 Hold::Requested => admission = Admission::Short,
                 // Long runs that overlap would otherwise keep a leader with a dead disk for ever.
                 Hold::Stall { since } if !self.has_run_from_before(*since) => {
-                    admission = Admission::Short
+                    admission = Admission::Short;
                 }
                 // Nobody has ordered these moves, and a long run blocks them anyway.
                 Hold::Stall { .. } | Hold::FailingJob => {}

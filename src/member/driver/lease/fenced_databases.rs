@@ -2,9 +2,12 @@
 //! the fence's tables. A former leader that created lost tables again would find no newer token in
 //! them, and write.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use serde::Deserialize;
+
+/// A visit remembers this many resources.
+const RESOURCES_MAX: usize = 10_000;
 
 /// A schema of a PostgreSQL database, as a transaction sees it.
 #[derive(Debug, Clone, Deserialize)]
@@ -29,7 +32,8 @@ pub(crate) struct Visit {
 
 #[derive(Debug, Default)]
 pub(crate) struct FencedDatabases {
-    postgres: Vec<Visit>,
+    /// Each visit, with the resources that were fenced in it.
+    postgres: Vec<(Visit, HashSet<String>)>,
     /// For each file, a `schema_version` at which it had the tables.
     pub(crate) sqlite: HashMap<String, u64>,
 }
@@ -39,20 +43,27 @@ impl FencedDatabases {
         self.postgres.is_empty() && self.sqlite.is_empty()
     }
 
-    /// The visits of this database, in any schema.
-    pub(crate) fn visits(&self, here: &Place) -> Vec<Visit> {
-        self.postgres.iter().filter(|it| it.place.has_database_of(here)).cloned().collect()
+    /// The visits of this database, in any schema. Those that fenced `resource` come first.
+    pub(crate) fn visits(&self, here: &Place, resource: &str) -> Vec<Visit> {
+        let mut visits =
+            Vec::from_iter(self.postgres.iter().filter(|(it, _)| it.place.has_database_of(here)));
+        visits.sort_by_key(|(_, resources)| !resources.contains(resource));
+        visits.into_iter().map(|(visit, _)| visit.clone()).collect()
     }
 
     /// Records that the tables exist. `creator` is the open transaction, if it has created them.
-    pub(crate) fn record(&mut self, here: Place, creator: Option<u64>) {
+    pub(crate) fn record(&mut self, here: Place, resource: &str, creator: Option<u64>) {
         let is_here =
-            |it: &&mut Visit| it.place.schema == here.schema && it.place.has_database_of(&here);
+            |it: &Visit| it.place.schema == here.schema && it.place.has_database_of(&here);
 
-        let Some(visit) = self.postgres.iter_mut().find(is_here) else {
-            return self.postgres.push(Visit { place: here, creators: Vec::from_iter(creator) });
+        let Some((visit, resources)) = self.postgres.iter_mut().find(|(it, _)| is_here(it)) else {
+            let visit = Visit { place: here, creators: Vec::from_iter(creator) };
+            return self.postgres.push((visit, HashSet::from([resource.to_owned()])));
         };
 
+        if resources.len() < RESOURCES_MAX && !resources.contains(resource) {
+            resources.insert(resource.to_owned());
+        }
         visit.place.table = here.table;
         match creator {
             Some(creator) => visit.creators.push(creator),

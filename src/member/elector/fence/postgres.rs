@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
-use crate::member::driver::{FenceEntry, Place, Session};
+use crate::member::driver::{FenceEntry, Place, Session, Visit};
 use crate::member::elector::{BoxError, FenceRefusal, Leadership};
 use crate::raft::config::TOLERANCE_RECOMMENDED;
 
@@ -34,6 +34,10 @@ enum Tables {
     New,
     /// Those that the attempt has used were dropped, and others created.
     Replaced,
+    /// They are not on the search path, and the attempt has entered the `raft_fence` with this id.
+    Elsewhere(u64),
+    /// Those that the attempt has used were dropped.
+    Lost,
 }
 
 struct Limits {
@@ -71,13 +75,11 @@ pub(super) async fn fence(
     }
 
     let has_entered = matches!(entry, FenceEntry::Done);
-    let were_lost = were_tables_lost(lead, &facts, has_entered, db).await.map_err(failed)?;
-    let tables = match (facts.has_tables, were_lost) {
-        (true, false) => Tables::Present,
-        (true, true) => Tables::Replaced,
-        (false, false) => Tables::New,
-        (false, true) => return Err(resource.refused(lead, FenceRefusal::TablesMissing)),
-    };
+    let visits = fences.databases().visits(&facts.place, &resource.name);
+    let tables = find_tables(visits, &facts, has_entered, db).await.map_err(failed)?;
+    if tables == Tables::Lost {
+        return Err(resource.refused(lead, FenceRefusal::TablesMissing));
+    }
 
     let shares_lock = resource.is_shared && has_entered;
     db.fetch(open_statement(resource, lead, &limits, shares_lock, tables)).await.map_err(failed)?;
@@ -88,12 +90,12 @@ pub(super) async fn fence(
         if let Some((creator, table)) = created.as_deref().and_then(|ids| ids.split_once(' ')) {
             let mut place = facts.place;
             place.table = table.parse().ok();
-            fences.databases().record(place, creator.parse().ok());
+            fences.databases().record(place, &resource.name, creator.parse().ok());
             resource.log_creation(is_first_call);
         }
-    } else if facts.is_first_fence {
+    } else if facts.has_tables && facts.is_first_fence {
         // A later fence may see tables that its own transaction has created.
-        fences.databases().record(facts.place, None);
+        fences.databases().record(facts.place, &resource.name, None);
     }
 
     if let FenceEntry::Begun(entering) = entry {
@@ -108,34 +110,48 @@ pub(super) async fn fence(
     Ok(())
 }
 
-/// Whether this attempt has used committed tables in the database, which are gone or replaced.
+/// Compares the tables on the search path with the attempt's earlier `visits` of the database.
 ///
 /// A resource's first call may create tables in a new schema, as Rust has no separate `enter` call.
-async fn were_tables_lost(
-    lead: &Leadership,
+async fn find_tables(
+    visits: Vec<Visit>,
     facts: &Facts,
     has_entered_resource: bool,
     db: &mut impl Fetch,
-) -> Result<bool, BoxError> {
-    let mut visits = lead.session.fences.databases().visits(&facts.place);
-    visits.retain(|visit| {
-        let is_same_schema = visit.place.schema == facts.place.schema;
-        if facts.has_tables {
-            is_same_schema && visit.place.table != facts.place.table
-        } else {
-            is_same_schema || has_entered_resource
+) -> Result<Tables, BoxError> {
+    let (here, elsewhere): (Vec<_>, Vec<_>) =
+        visits.into_iter().partition(|it| it.place.schema == facts.place.schema);
+
+    for visit in here {
+        let is_unchanged = facts.has_tables && visit.place.table == facts.place.table;
+        if !is_unchanged && are_off_the_path(&visit, facts, db).await? {
+            return Ok(if facts.has_tables { Tables::Replaced } else { Tables::Lost });
         }
-    });
-    if visits.is_empty() {
-        return Ok(false);
+    }
+    if facts.has_tables {
+        return Ok(Tables::Present);
     }
 
+    for visit in elsewhere.iter().filter(|_| has_entered_resource) {
+        if are_off_the_path(visit, facts, db).await? {
+            return Ok(visit.place.table.map_or(Tables::Lost, Tables::Elsewhere));
+        }
+    }
+    Ok(Tables::New)
+}
+
+/// Whether the tables of `visit` were committed, and the search path has other ones or none.
+async fn are_off_the_path(
+    visit: &Visit,
+    facts: &Facts,
+    db: &mut impl Fetch,
+) -> Result<bool, BoxError> {
     // The caller commits, so only the server knows whether the tables' creation was committed.
     let lost = format!(
         include_str!("postgres/lost.sql"),
         is_replaced = facts.has_tables,
-        was_seen = visits.iter().any(|visit| visit.creators.is_empty()),
-        creators = Vec::from_iter(visits.iter().flat_map(|visit| &visit.creators)),
+        was_seen = visit.creators.is_empty(),
+        creators = visit.creators,
     );
     Ok(db.fetch(lost).await?.is_some())
 }
@@ -166,6 +182,7 @@ fn open_statement(
         stamp = lead.stamp().map_or_else(|| "NULL".to_owned(), |stamp| stamp.to_string()),
         may_create = tables == Tables::New,
         needs_row = tables == Tables::Replaced,
+        entered_table = if let Tables::Elsewhere(id) = tables { id } else { 0 },
         mode = if resource.is_shared { "shared" } else { "exclusive" },
         lock_suffix = if shares_lock { "_shared" } else { "" },
         row_lock = if shares_lock { "FOR SHARE" } else { "FOR NO KEY UPDATE" },

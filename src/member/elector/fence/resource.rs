@@ -88,9 +88,9 @@ impl FencedResource {
     /// transaction for your writes.
     ///
     /// An attempt's first call in a database creates the fence's tables if they are missing. So does
-    /// its first call for a resource in another schema. If they are missing later, as after a
-    /// migration has dropped them, the call is refused.
-    /// For a fence in each tenant's schema, give each tenant its own resource name.
+    /// its first call for a resource in another schema. If a later call's search path has no fence,
+    /// it uses that of the resource's first call, so make that with the same path in each attempt.
+    /// If a migration has dropped the tables, the call is refused.
     ///
     /// An attempt that ends after this call can still commit. Its retry waits for that commit.
     ///

@@ -84,6 +84,9 @@ class Claim:
         self._is_enter = is_enter
         self._keeps_role = keeps_role
         self._misses_tables = False
+        self._has_missed_share = False
+        # The id of the `raft_fence` that this call uses, if that is not on the search path.
+        self._entered_table = 0
         self._facts: Facts | None = None
         self._token, self._group_keys, self._stamp = identity_of(lead)
         self._lease = None if lead is None else lead._lease
@@ -122,7 +125,7 @@ class Claim:
     def record_entry(self) -> None:
         """Call it once `enter` has committed."""
         if self._facts is not None:
-            self._entries.databases.record(self._facts)
+            self._entries.databases.record(self._facts, self.resource)
 
     async def create_tables(self, driver: Driver) -> None:
         """Serves `enter` in SQLite and in a test case, whose transactions never create them."""
@@ -168,14 +171,15 @@ class Claim:
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
         # Without restoring the role and the search path, the check takes half the server's time.
-        if not (self._keeps_role and await self._holds(driver, postgres.CLOSE)):
+        is_in_scope = self._keeps_role and not self._entered_table
+        if not (is_in_scope and await self._holds(driver, postgres.CLOSE)):
             await self._check_after_block(driver, postgres.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
         if driver.knows_savepoints:
             return
-        if self.is_shared:
+        if self.is_shared or self._entered_table:
             await self._check_after_block(driver, postgres.IS_OUTSIDE_SAVEPOINT)
         elif not await self._holds(driver, postgres.IS_OUTSIDE_SAVEPOINT):
             raise savepoint_error()
@@ -201,13 +205,24 @@ class Claim:
         facts = self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
         if facts.has_row_locks and facts.is_first_fence:
             self._warn_of_row_locks()
+
+        schemas = self._entered_schemas(facts)
+        if self._has_missed_share and not schemas:
+            # The attempt has entered a resource of this name in another database.
+            self._entries.forget(self.resource)
         if facts.has_tables:
+            return False
+
+        if schemas and not self._is_enter:
+            databases = self._entries.databases
+            self._entered_table = databases.entered_table(facts, self._earlier_entries, self.resource)
+            if not self._entered_table:
+                raise self._refusal(_REFUSALS["no_tables"])
             return False
 
         # The user's `enter` may always create them. That of a LangGraph saver, which is shared, may
         # do so only in a schema that this attempt has not entered.
-        schemas = self._entered_schemas(facts)
-        if (schemas and not self._is_enter) or (self.is_shared and facts.schema in schemas):
+        if self.is_shared and facts.schema in schemas:
             raise self._refusal(_REFUSALS["no_tables"])
         return True
 
@@ -264,9 +279,7 @@ class Claim:
             if sqlstate(error) != _NO_TABLE:
                 raise
 
-        # The attempt may have entered a resource of this name in another database.
-        self._entries.forget(self.resource)
-        self._misses_tables = True
+        self._has_missed_share = self._misses_tables = True
         raise FirstUse
 
     def _entering(self, driver: Driver) -> contextlib.AbstractAsyncContextManager[None]:
@@ -285,6 +298,7 @@ class Claim:
             is_prepared=False,
             may_create=creates,
             needs_row=self._needs_row(),
+            entered_table=self._entered_table,
             wait_max_name="wait_max",
         )
 

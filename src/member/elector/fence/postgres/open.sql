@@ -6,6 +6,7 @@ DO $$ DECLARE
   stamp_row text := 'hustings.bootstrap/' || fenced;
   fences text := coalesce(current_setting('hustings.fences', true), '');
   lock_timeout text := current_setting('lock_timeout');
+  own_path text := current_setting('search_path');
   key bigint;
   wanted bigint;
   left_ms bigint;
@@ -18,6 +19,12 @@ BEGIN
   PERFORM set_config('statement_timeout', '{statement_ms}', true),
     set_config('idle_in_transaction_session_timeout', '{idle_ms}', true),
     set_config('lock_timeout', (4 * {statement_ms} + 500)::text, true);
+
+  -- If the caller's path has no fence, use the one that the attempt has entered.
+  IF {entered_table} <> 0 THEN
+    PERFORM set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class
+      WHERE oid = {entered_table}::oid AND relname = 'raft_fence';
+  END IF;
 
   IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN
     IF NOT {may_create} THEN
@@ -125,13 +132,16 @@ BEGIN
     END IF;
   END IF;
 
-  -- The check at the end of a shared block needs these settings, which the block may change.
-  IF '{mode}' = 'shared' THEN
+  -- A check after this statement needs these settings, which the block may change.
+  IF '{mode}' = 'shared' OR {entered_table} <> 0 THEN
     PERFORM set_config('hustings.scopes', (
       coalesce(nullif(current_setting('hustings.scopes', true), '')::jsonb, jsonb_build_object()) || jsonb_build_object('{resource_hex}',
         ARRAY[current_setting('session_authorization'), current_setting('role'), current_setting('search_path')]::text))::text, true);
   END IF;
 
+  IF {entered_table} <> 0 THEN
+    PERFORM set_config('search_path', own_path, true);
+  END IF;
   PERFORM set_config('lock_timeout', lock_timeout, true), pg_stat_clear_snapshot(),
     set_config('hustings.fences', concat(fences, CASE WHEN strpos(fences, key::text) = 0 THEN ' ' || key || '={mode}' END), true);
 END $$
