@@ -6,10 +6,18 @@ cluster's bootstrap. A volatile member has no data directory and no such hash, a
 before 0.1.4 store no stamp.
 """
 
+import functools
+
+import pytest
 from test_cases import TOKENS, each_mode, entered
 from writer import RELEASE_0_1_2, RELEASE_0_1_4, RUST
 
 STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
+
+
+@pytest.fixture
+def start(start):
+    return functools.partial(start, is_volatile=False)
 
 
 @each_mode

@@ -50,18 +50,27 @@ each_program = pytest.mark.parametrize("program", PROGRAMS)
 
 
 @contextlib.contextmanager
-def member(db, folder, program, *flags):
-    """Runs a cluster of one member. Yields a function that returns the text of its status."""
+def member(db, folder, program, *flags, has_witness=False):
+    """Runs a member, single by default. Yields a function that returns the text of its status."""
     folder.mkdir()
     (folder / program).write_text(PROGRAMS[program])
     interpreter = sys.executable if program.endswith(".py") else "node"
     variables = {**os.environ, "URL": db.url(), "PYTHONPATH": str(CLIENTS / "python/src")}
 
-    with reserved_port() as port, (folder / "log").open("w") as log:
-        run = [os.environ["HUSTINGS_PROGRAM"], "run", "--single", "--data=data", "--drain-limit=1s"]
-        command = [*run, f"--listen=127.0.0.1:{port}", *flags, "--", interpreter, program]
-        with running_process(command, cwd=folder, env=variables, stderr=log):
-            yield lambda: (fetch(f"http://127.0.0.1:{port}/status", PATIENCE) or b"").decode()
+    with contextlib.ExitStack() as stack:
+        port, other = (stack.enter_context(reserved_port()) for _ in range(2))
+        log = stack.enter_context((folder / "log").open("w"))
+
+        def run(*arguments):
+            command = [os.environ["HUSTINGS_PROGRAM"], "run", "--drain-limit=1s", *arguments]
+            stack.enter_context(running_process(command, cwd=folder, env=variables, stderr=log))
+
+        cluster = ["--single", f"--listen=127.0.0.1:{port}"]
+        if has_witness:
+            cluster = [f"--peer=a=127.0.0.1:{port}", f"--peer=w=127.0.0.1:{other}"]
+            run(*cluster, "--id=w", "--data=witness", "--witness")
+        run(*cluster, "--id=a", "--data=data", *flags, "--", interpreter, program)
+        yield lambda: (fetch(f"http://127.0.0.1:{port}/status", PATIENCE) or b"").decode()
 
 
 @each_program
@@ -69,15 +78,26 @@ def member(db, folder, program, *flags):
 # program for each run, and passes the token in its environment.
 @pytest.mark.parametrize("run_mode", ["--standby", "--schedule=1s"])
 def test_a_second_cluster_is_refused_for_the_first_one_s_token(db, tmp_path, program, run_mode):
-    with member(db, tmp_path / "blue", program, run_mode):
+    with member(db, tmp_path / "blue", program, run_mode, has_witness=True):
         wait_until("blue writes", lambda: db.query("SELECT number FROM counter") != [0])
     assert db.query("SELECT newest FROM raft_fence") == [1]
 
     # Green has the same name but a new data directory, so its first token is also 1. Only the
     # cluster's identity lets the fence tell it from blue.
-    with member(db, tmp_path / "green", program, run_mode):
+    with member(db, tmp_path / "green", program, run_mode, has_witness=True):
         log = tmp_path / "green/log"
         wait_until("green is refused", lambda: "cluster of the same name" in log.read_text())
+
+
+@each_program
+@pytest.mark.parametrize("run_mode", ["--standby", "--schedule=1s"])
+def test_a_single_member_writes_after_its_data_is_wiped(db, tmp_path, program, run_mode):
+    for start in ("first", "wiped"):
+        db.query("UPDATE counter SET number = 0")
+        with member(db, tmp_path / start, program, run_mode):
+            wait_until("it writes", lambda: db.query("SELECT number FROM counter") != [0])
+
+        assert "was refused" not in (tmp_path / start / "log").read_text()
 
 
 @each_program

@@ -143,7 +143,9 @@ def test_the_shared_blocks_of_tenants_run_beside_each_other(db, start, driver, w
 @each_mode
 @each_way
 @pytest.mark.parametrize("dropped", ["raft_fence", "raft_fence_group"])
-def test_a_tenant_is_refused_once_the_entered_fence_is_dropped(db, start, driver, shared, way, dropped):
+def test_a_tenant_is_refused_once_the_entered_fence_is_dropped(
+    db, start, driver, shared, way, dropped
+):
     add_tenant(db)
     writer = entered(start(driver, 1))
     db.query(f"DROP TABLE {dropped}")

@@ -54,10 +54,18 @@ class Call:
 
 
 class Writer:
-    """Each is a cluster of its own, unless it is given another's `bootstrap`."""
+    """Each is a cluster of its own, unless it is given another's `bootstrap`.
+
+    A Rust writer needs a peer for that, and then cannot be frozen. So it is volatile by default.
+    """
 
     def __init__(
-        self, driver: str, url: str, token: int, is_volatile: bool = False, bootstrap: str = ""
+        self,
+        driver: str,
+        url: str,
+        token: int,
+        is_volatile: bool | None = None,
+        bootstrap: str = "",
     ) -> None:
         self.driver = driver
         self.token = token
@@ -66,6 +74,7 @@ class Writer:
         self._calls: dict[int, Call] = {}
         self._log = tempfile.TemporaryFile("a+")  # noqa: SIM115 - `close` closes it
         self._folder = tempfile.TemporaryDirectory()
+        is_volatile = driver in RUST if is_volatile is None else is_volatile
         bootstrap = "" if is_volatile else bootstrap or os.urandom(8).hex()
 
         is_released = driver in RELEASES

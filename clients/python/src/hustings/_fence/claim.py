@@ -215,7 +215,9 @@ class Claim:
 
         if schemas and not self._is_enter:
             databases = self._entries.databases
-            self._entered_table = databases.entered_table(facts, self._earlier_entries, self.resource)
+            self._entered_table = databases.entered_table(
+                facts, self._earlier_entries, self.resource
+            )
             if not self._entered_table:
                 raise self._refusal(_REFUSALS["no_tables"])
             return False

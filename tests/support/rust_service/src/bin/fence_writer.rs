@@ -43,11 +43,22 @@ async fn main() -> Result<(), BoxError> {
     let token: u64 = arguments[2].parse()?;
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
 
-    let transport = MemoryNetwork::new(1).transport(&NodeId::new("a")?);
-    let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
-    let builder =
-        if arguments[3].is_empty() { builder.volatile() } else { builder.data_dir("data") };
-    let elector = builder.transport(transport).fence_floor(token - 1).start().await?;
+    let network = MemoryNetwork::new(1);
+    let start = async |name: &str, members: &[&str]| {
+        let builder = Elector::builder().cluster("planner").node(name).members(members.to_vec());
+        let builder = match members {
+            [_] => builder.volatile(),
+            _ => builder.data_dir(name).tolerate_pauses(Duration::from_secs(2)),
+        };
+        let builder = builder.transport(network.transport(&NodeId::new(name)?));
+        Ok::<_, BoxError>(builder.priority(u8::from(name == "a").into()).fence_floor(token - 1).start().await?)
+    };
+
+    // A single member keeps its lease through a freeze, and sends no hash of its bootstrap.
+    let has_peer = !arguments[3].is_empty();
+    let members = if has_peer { &["a", "b"][..] } else { &["a"] };
+    let elector = start("a", members).await?;
+    let _peer = if has_peer { Some(start("b", members).await?) } else { None };
     let mut leadership = Some(elector.campaign().await?);
     assert_eq!(leadership.as_ref().map(|lead| lead.fence().get()), Some(token));
 
