@@ -21,7 +21,7 @@ from langgraph.graph import MessagesState, StateGraph
 from psycopg_pool import AsyncConnectionPool
 
 from hustings import Leadership
-from hustings._leadership import Lease
+from hustings._lease import Lease
 from hustings.langgraph import AsyncFencedPostgresSaver
 
 CONVERSATIONS = 40

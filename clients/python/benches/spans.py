@@ -13,8 +13,8 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace import Tracer
 
 import hustings
-from hustings._leadership import Lease
-from hustings._spans import traced
+from hustings._lease import Lease
+from hustings._tracing import traced
 
 ROUNDS = 100
 SPANS = 100

@@ -22,7 +22,7 @@ from support import PATIENCE
 
 import hustings
 from hustings import fence
-from hustings._leadership import Lease
+from hustings._lease import Lease
 
 SHARED = bool(os.environ.get("FENCE_SHARED"))
 DRIVERS = ["sqlite3", "psycopg", "asyncpg", "session+asyncpg", "django+postgresql"]

@@ -10,7 +10,7 @@ from databases import Store, each_driver, each_postgres_driver, leader, result, 
 from support import PATIENCE, wait_for
 
 from hustings import HustingsError, Leadership, fence
-from hustings._leadership import Attempt
+from hustings._lease import Attempt
 
 pytestmark = pytest.mark.xdist_group("postgres")
 WAITERS = "SELECT pid FROM pg_locks WHERE NOT granted"

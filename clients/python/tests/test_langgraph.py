@@ -14,7 +14,7 @@ from databases import Store, entered, in_loop, leader, result
 from support import PATIENCE, copy_blocks
 
 from hustings import Leadership
-from hustings._leadership import Attempt
+from hustings._lease import Attempt
 from hustings.fence import FenceRefused, transaction
 
 pytestmark = pytest.mark.xdist_group("postgres")

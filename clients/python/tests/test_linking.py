@@ -172,8 +172,8 @@ def test_a_late_global_provider_is_linked_with_a_warning(run_once, monkeypatch, 
         lead.sleep(0)
         return emit("call")
 
-    monkeypatch.setattr("hustings._tracing._warned", set())
-    monkeypatch.setattr("hustings._tracing._processors", {})
+    monkeypatch.setattr("hustings._tracing.otel._warned", set())
+    monkeypatch.setattr("hustings._tracing.otel._processors", {})
     monkeypatch.setattr(trace, "get_tracer_provider", trace.ProxyTracerProvider)
     assert run_once(work).attributes["raft.fence"] == 1
     assert "no global tracer provider is set" in caplog.text
@@ -246,7 +246,7 @@ def test_a_call_that_ends_exports_its_spans_within_a_bound(
                 repaired.wait()
             return super().export(spans)
 
-    monkeypatch.setattr("hustings._tracing.FLUSH_WAIT", 0.2 if is_collector_down else 60)
+    monkeypatch.setattr("hustings._tracing.otel.FLUSH_WAIT", 0.2 if is_collector_down else 60)
     repaired, exporter, provider = threading.Event(), Exporter(), TracerProvider()
     provider.add_span_processor(BatchSpanProcessor(exporter, schedule_delay_millis=3_600_000))
     hustings.link_spans(provider)

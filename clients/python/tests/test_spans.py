@@ -124,7 +124,7 @@ def test_without_an_exported_attempt_a_job_gets_a_local_span(recorded):
 
 
 def test_without_opentelemetry_the_block_runs(member, recorded, monkeypatch):
-    monkeypatch.delitem(sys.modules, "hustings._tracing", raising=False)
+    monkeypatch.delitem(sys.modules, "hustings._tracing.otel", raising=False)
     monkeypatch.setitem(sys.modules, "opentelemetry", None)
     assert hustings.blocking.while_leader(job).node == "a"
     assert not recorded()

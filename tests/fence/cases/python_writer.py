@@ -8,7 +8,11 @@ import logging
 import sys
 
 from hustings import Leadership, fence
-from hustings._leadership import Attempt, Lease
+
+try:
+    from hustings._lease import Attempt, Lease
+except ImportError:  # up to release 0.1.4
+    from hustings._leadership import Attempt, Lease
 
 DRIVER, URL, TOKEN, BOOTSTRAP = sys.argv[1:]
 logging.basicConfig(level=logging.INFO)

@@ -15,7 +15,7 @@ from . import blocking, fence
 from ._errors import HustingsError, LeadershipLost, NoSocketError, RefusedError
 from ._job import Job
 from ._leadership import Leadership
-from ._spans import link_spans
+from ._tracing import link_spans
 from ._who_leads import Leader, is_leader, leader
 from ._work import leading, while_leader
 

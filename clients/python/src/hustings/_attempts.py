@@ -16,9 +16,10 @@ from ._execution import Execution
 from ._fence.limits import name_blocker
 from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
-from ._leadership import Attempt, Leadership, Lease
+from ._leadership import Leadership
+from ._lease import Attempt, Lease
 from ._protocol import Ending
-from ._spans import traced
+from ._tracing import traced
 
 # Runs a job's code. Its exception is returned, since a task that raises SystemExit ends the loop.
 Call = Callable[[Job, Attempt], Awaitable[Optional[BaseException]]]

@@ -16,7 +16,7 @@ from typing import Any, Protocol, cast
 from . import _protocol
 from ._errors import REMINDER_INTERVAL, NoSocketError, RefusedError, log
 from ._job import ATTEMPTS_DEFAULT, Job
-from ._leadership import Lease, now
+from ._lease import Lease, now
 from ._protocol import Ending
 from ._time_zone import ignored_zone_warnings
 from ._without_member import LocalLink, chosen_mode

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._errors import REMINDER_INTERVAL, log
-from ._leadership import Lease, now
+from ._lease import Lease, now
 from ._task_state import AnyioCall, anyio_calls, executor_calls, is_cleaning_up, with_awaited
 
 # The seconds between the first cancellation and its first repetition.

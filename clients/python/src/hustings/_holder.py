@@ -9,7 +9,7 @@ from typing import Any
 
 from ._connection import Link
 from ._errors import log
-from ._leadership import Lease
+from ._lease import Lease
 
 # How long a caller that leaves waits for cancelled work, in seconds, before it goes on without it.
 CANCELLED_WAIT_MAX = 2.0

@@ -7,11 +7,10 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from . import blocking
-    from ._leadership import Leadership
+from ._blocking_leadership import Leadership as BlockingLeadership
+from ._leadership import Leadership
 
 ATTEMPTS_DEFAULT = 3
 _UNIT_MS = {
@@ -48,7 +47,7 @@ class Job:
     def __init__(
         self,
         name: str,
-        work: Callable[[Leadership], Awaitable[object]] | Callable[[blocking.Leadership], object],
+        work: Callable[[Leadership], Awaitable[object]] | Callable[[BlockingLeadership], object],
         schedule: str | None = None,
         timeout: float | timedelta | str | None = None,
         attempts: int | None = None,

@@ -17,9 +17,10 @@ from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
 from ._execution import Execution
 from ._holder import Holder
-from ._leadership import Leadership, Lease
-from ._spans import traced
+from ._leadership import Leadership
+from ._lease import Lease
 from ._task_state import pending_contexts
+from ._tracing import traced
 
 T = TypeVar("T")
 

@@ -9,10 +9,10 @@ import time
 from collections.abc import Sequence
 
 from ._errors import RefusedError
-from ._fake_jobs import declare
-from ._fake_scheduler import FEATURES, Answer, FakeScheduler
+from ._fake.jobs import declare
+from ._fake.scheduler import FEATURES, Answer, FakeScheduler
 from ._job import Job
-from ._leadership import WAIT_MAX, Lease
+from ._lease import WAIT_MAX, Lease
 from ._protocol import Ending
 
 NODE = "development"

@@ -13,9 +13,10 @@ from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
 from ._connection import Endpoint, Link
 from ._errors import log
 from ._job import Job, jobs_of
-from ._leadership import Leadership, Lease
+from ._leadership import Leadership
+from ._lease import Lease
 from ._single_loop import SingleLoop
-from ._spans import flush_spans, preload
+from ._tracing import flush_spans, preload
 
 T = TypeVar("T")
 

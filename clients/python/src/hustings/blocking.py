@@ -24,14 +24,15 @@ import threading
 import traceback
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
-from queue import Empty, SimpleQueue
+from queue import SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from . import _connection, _django, _exit, _leadership, _who_leads, _work
+from . import _connection, _django, _exit, _lease, _who_leads, _work
+from ._blocking_leadership import Leadership
 from ._errors import HustingsError, log
 from ._job import NEEDS_BLOCKING, Job, jobs_of
 from ._single_loop import WorkFailed
-from ._spans import preload, traced
+from ._tracing import preload, traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
@@ -46,30 +47,6 @@ _WRONG_CALLERS = {
     ): "while Django loads its apps, so also in migrate and shell",
     ("gunicorn.arbiter", "setup"): "under --preload, so in gunicorn's master and in no worker",
 }
-
-
-class Leadership(_leadership.BaseLeadership):
-    """The argument of the work. Any thread may use it."""
-
-    def confirm(self) -> None:
-        """Returns when the lease is known to hold: at once, unless this process was blocked.
-
-        Raises:
-            LeadershipLost: The leadership has ended.
-        """
-        self._wait(self._lease.confirm())
-
-    def sleep(self, seconds: float) -> bool:
-        """Waits and then confirms the lease. Returns False, at once, if the work should stop."""
-        self._wait(self._lease.sleep(seconds))
-        return not self.stopping
-
-    def _wait(self, timeouts: Generator[float, None, None]) -> None:
-        changes: SimpleQueue[None] = SimpleQueue()
-        with self._lease.watch(lambda: changes.put(None)), contextlib.closing(timeouts):
-            for timeout in timeouts:
-                with contextlib.suppress(Empty):
-                    changes.get(timeout=timeout)
 
 
 def while_leader(
@@ -176,7 +153,7 @@ class _Runner(Generic[T]):
         endpoint = _connection.Endpoint(socket, jobs, is_async=False, is_background=is_background)
         self.work_threads: set[threading.Thread] = set()
         # The newest lease of plain work in the background.
-        self._lease: _leadership.Lease | None = None
+        self._lease: _lease.Lease | None = None
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
         # Each leadership for `serve` to work under, with a future for its outcome. None ends it.
         self._turns: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
@@ -261,13 +238,13 @@ class _Runner(Generic[T]):
             endpoint.jobs or single_loop, endpoint, link, self._call_in_thread
         )
 
-    async def _work_in_thread(self, lead: _leadership.Leadership) -> T:
+    async def _work_in_thread(self, lead: _lease.Leadership) -> T:
         assert callable(self._work)
         self._lease = lead._lease
         call = functools.partial(_call_work, self._work, Leadership(lead._lease))
         return _result_of(await self._in_new_thread("hustings.work", call))
 
-    async def _call_in_thread(self, job: Job, attempt: _leadership.Attempt) -> BaseException | None:
+    async def _call_in_thread(self, job: Job, attempt: _lease.Attempt) -> BaseException | None:
         call = functools.partial(_call_job, job, attempt)
         error = (await self._in_new_thread(f"hustings.job.{job.name}", call)).exception()
         # As for a command, status 0 is a success: a script's `main` often ends that way.
@@ -295,7 +272,7 @@ class _Runner(Generic[T]):
             self.work_threads.remove(thread)
         return ended.result()
 
-    async def _pass_on(self, lead: _leadership.Leadership) -> T:
+    async def _pass_on(self, lead: _lease.Leadership) -> T:
         """Hands the leadership to the thread that runs `serve`, and waits for its work."""
         turn: Future[Future[T]] = Future()
         ended = asyncio.wrap_future(turn)
@@ -341,7 +318,7 @@ def _call_work(work: Callable[[Leadership], T], lead: Leadership) -> T:
         return work(lead)
 
 
-def _call_job(job: Job, attempt: _leadership.Attempt) -> None:
+def _call_job(job: Job, attempt: _lease.Attempt) -> None:
     with traced(attempt):
         result = job._work(Leadership(attempt))
         if inspect.iscoroutine(result):

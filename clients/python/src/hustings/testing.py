@@ -21,13 +21,14 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple, Union
 
-from . import _connection, _fake_orders
+from . import _connection
 from ._errors import log
-from ._fake_jobs import Entry, FakeJob, declare
-from ._fake_run import rounded
-from ._fake_scheduler import FEATURES, Answer, FakeScheduler
+from ._fake import orders
+from ._fake.jobs import Entry, FakeJob, declare
+from ._fake.run import rounded
+from ._fake.scheduler import FEATURES, Answer, FakeScheduler
 from ._job import Job
-from ._leadership import WAIT_MAX, Lease, stop_margin
+from ._lease import WAIT_MAX, Lease, stop_margin
 from ._protocol import Ending
 
 __all__ = ["FakeMember"]
@@ -182,14 +183,14 @@ class FakeMember:
         Raises:
             RefusedError: A member would refuse the order. Nothing has changed.
         """
-        _fake_orders.check_arguments(action, due, force)
+        orders.check_arguments(action, due, force)
         seconds = None if due is None else due.timestamp()
 
         with self._locked():
             link, lease = self._held()
             if lease.is_lost:
                 raise AssertionError("the lease has ended: call grant first")
-            _fake_orders.apply(link.scheduler.find(job), action, seconds, force, self._time)
+            orders.apply(link.scheduler.find(job), action, seconds, force, self._time)
             self._call(link, link.step)
             self._run_until(self._time)
 

@@ -13,7 +13,8 @@ import re
 from collections.abc import Iterator
 
 from .._errors import HustingsError, explain, log
-from .._leadership import Attempt, BaseLeadership, Blocker, Lease
+from .._leadership import BaseLeadership
+from .._lease import Attempt, Blocker, Lease
 from . import postgres, sql
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of

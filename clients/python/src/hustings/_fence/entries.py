@@ -7,7 +7,7 @@ import time
 import weakref
 from collections.abc import AsyncIterator
 
-from .._leadership import Lease
+from .._lease import Lease
 from . import sql
 from .driver import Driver
 from .tables import EnteredDatabases

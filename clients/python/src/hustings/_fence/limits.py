@@ -12,7 +12,7 @@ import time
 from collections.abc import AsyncIterator
 
 from .._errors import HustingsError, explain
-from .._leadership import Blocker
+from .._lease import Blocker
 from .claim import Claim
 from .driver import Driver, State, sqlstate
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import importlib
 
-from ._leadership import Lease
+from .._lease import Lease
 
 
 def link_spans(provider: object = None) -> None:
@@ -31,7 +31,7 @@ def link_spans(provider: object = None) -> None:
         provider: A `TracerProvider` of the SDK. The default is the global provider.
     """
     try:
-        from ._tracing import link_provider
+        from .otel import link_provider
     except ImportError:
         return
     link_provider(provider)
@@ -40,13 +40,13 @@ def link_spans(provider: object = None) -> None:
 def preload() -> None:
     """Imports OpenTelemetry, which is too slow to come between a confirmed lease and its work."""
     with contextlib.suppress(ImportError):
-        importlib.import_module("._tracing", __package__)
+        importlib.import_module(".otel", __package__)
 
 
 def traced(lease: Lease) -> contextlib.AbstractContextManager[object]:
     """Returns the scope in which to call the work, in the task or thread that runs it."""
     try:
-        from ._tracing import work_scope
+        from .otel import work_scope
     except ImportError:
         return contextlib.nullcontext()
     return work_scope(lease)
@@ -55,7 +55,7 @@ def traced(lease: Lease) -> contextlib.AbstractContextManager[object]:
 async def flush_spans() -> None:
     """Exports the work's spans, within a bound. A server's worker exits without the SDK's hook."""
     try:
-        from ._tracing import flush
+        from .otel import flush
     except ImportError:
         return
     await flush()

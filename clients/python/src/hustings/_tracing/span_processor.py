@@ -17,8 +17,8 @@ from opentelemetry import context, trace
 from opentelemetry.context import Context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from ._errors import log
-from ._leadership import Lease
+from .._errors import log
+from .._lease import Lease
 
 # The seconds for which spans with usage are gathered before they are exported.
 FLUSH_DELAY = 0.1

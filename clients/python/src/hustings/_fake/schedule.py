@@ -12,7 +12,7 @@ import re
 import zoneinfo
 from datetime import datetime, timezone, tzinfo
 
-from ._job import parse_duration_ms
+from .._job import parse_duration_ms
 
 DAY = 86_400
 # Two Februaries with a fifth Monday can be 40 years apart.

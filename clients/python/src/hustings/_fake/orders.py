@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import datetime, timezone
 
-from ._errors import RefusedError
-from ._fake_jobs import FakeJob
-from ._fake_run import Run
-from ._fake_schedule import Cron, Period
-from ._leadership import rfc3339
+from .._errors import RefusedError
+from .._lease import rfc3339
+from .jobs import FakeJob
+from .run import Run
+from .schedule import Cron, Period
 
 ACTIONS = ("run", "retry", "pause", "resume", "cancel")
 

@@ -10,11 +10,11 @@ import math
 from dataclasses import dataclass
 from typing import Any
 
-from ._errors import RefusedError
-from ._fake_jobs import FakeJob
-from ._fake_run import FAILURES, PLANNED_STOPS_MAX, Reason, rounded
-from ._leadership import STOP_TIME, stop_margin
-from ._protocol import Ending
+from .._errors import RefusedError
+from .._lease import STOP_TIME, stop_margin
+from .._protocol import Ending
+from .jobs import FakeJob
+from .run import FAILURES, PLANNED_STOPS_MAX, Reason, rounded
 
 FEATURES = ("deferred_stop", "late")
 

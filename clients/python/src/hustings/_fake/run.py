@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass
 from typing import Literal
 
-from ._job import ATTEMPTS_DEFAULT, Job
+from .._job import ATTEMPTS_DEFAULT, Job
 
 CRASHES_MAX = 3
 PLANNED_STOPS_MAX = 10

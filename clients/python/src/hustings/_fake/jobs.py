@@ -8,11 +8,11 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from . import _fake_schedule
-from ._errors import RefusedError, log
-from ._fake_run import BACKOFF_MIN, FAILURES, Reason, Run, doubled, rounded
-from ._job import Job
-from ._time_zone import ignored_zone_warnings
+from .._errors import RefusedError, log
+from .._job import Job
+from .._time_zone import ignored_zone_warnings
+from . import schedule as schedules
+from .run import BACKOFF_MIN, FAILURES, Reason, Run, doubled, rounded
 
 JOBS_MAX = 128
 CONTINUOUS_BACKOFF_MAX = 5.0
@@ -56,7 +56,7 @@ class FakeJob:
     def __init__(self, job: Job, entry: Entry) -> None:
         self.name = job.name
         self.timeout = math.inf if job._timeout_ms is None else job._timeout_ms / 1000
-        self.schedule = None if job._schedule is None else _fake_schedule.parse(job._schedule)
+        self.schedule = None if job._schedule is None else schedules.parse(job._schedule)
         self.declared = job
         self.entry = entry
         # The run whose attempt is in progress.
@@ -222,7 +222,7 @@ def declare(
         try:
             declared.append(FakeJob(job, table.setdefault(job.name, Entry())))
         except ValueError as error:
-            if isinstance(error, _fake_schedule.Unsupported) and not will_run:
+            if isinstance(error, schedules.Unsupported) and not will_run:
                 log.warning("only a member can check the schedule of job %r: %s", job.name, error)
                 continue
             problem = f"has the invalid schedule {job._schedule!r}: {error}"

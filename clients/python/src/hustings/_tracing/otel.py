@@ -12,10 +12,10 @@ from typing import Any
 
 from opentelemetry import context, trace
 
-from ._errors import log, stack_trace
-from ._leadership import Attempt, Lease, rfc3339
-from ._passwords import without_passwords
-from ._span_processor import (
+from .._errors import log, stack_trace
+from .._lease import Attempt, Lease, rfc3339
+from .._passwords import without_passwords
+from .span_processor import (
     WORK_KEY,
     ElectionProcessor,
     Work,

@@ -1,0 +1,1 @@
+"""The scheduler of a member, for `FakeMember` and for running without a member."""
