@@ -47,3 +47,19 @@ def test_a_failure_is_masked_and_the_error_is_unchanged(padding, recorded, caplo
     assert "Traceback" in caplog.text and "exception.stacktrace" in spans
     assert not any(record.exc_info for record in caplog.records)
     assert URL in str(error)
+
+
+@pytest.mark.parametrize("cause, is_kept", [("the server is down", True), (URL, False)])
+def test_a_record_loses_its_exception_only_for_a_message(cause, is_kept, caplog) -> None:
+    def connect(url: str) -> None:
+        raise ConnectionError("no database") from OSError(cause)
+
+    def work(lead) -> None:
+        connect("postgresql://app:hunter2@db/planner")
+
+    with FakeMember() as member, hustings.blocking.start([hustings.Job("a", work, "1m")]):
+        member.grant()
+        member.advance(60)
+
+    assert any(record.exc_info for record in caplog.records) == is_kept
+    assert "Traceback" in caplog.text and "app:h" not in caplog.text

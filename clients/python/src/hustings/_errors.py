@@ -77,16 +77,39 @@ def stack_trace(error: BaseException) -> str:
 
 
 def _mask_traceback(record: logging.LogRecord) -> bool:
-    """Moves a traceback with a password into the message, masked.
+    """Masks the passwords in a record's traceback.
 
-    Handlers format the exception by themselves, so such a record must not carry it.
+    Handlers may format the exception by themselves, so a record loses one whose message has a
+    password. Any other stays, because error trackers read it.
     """
-    if record.exc_info and (error := record.exc_info[1]) is not None:
-        text = stack_trace(error).rstrip()
-        if (masked := without_passwords(text)) != text:
-            record.msg, record.args = "%s\n%s", (record.getMessage(), masked)
-            record.exc_info = None
+    if not record.exc_info or (error := record.exc_info[1]) is None:
+        return True
+
+    text = stack_trace(error).rstrip()
+    masked = without_passwords(text)
+    if masked == text:
+        return True
+
+    if _has_password(traceback.TracebackException.from_exception(error)):
+        record.msg, record.args = "%s\n%s", (record.getMessage(), masked)
+        record.exc_info = None
+    else:
+        record.exc_text = masked
     return True
+
+
+def _has_password(error: traceback.TracebackException) -> bool:
+    """Checks the messages and notes of an error, its causes and its group, but no source line."""
+    waiting = [error]
+    while waiting:
+        error = waiting.pop()
+        text = "".join(error.format_exception_only())
+        if without_passwords(text) != text:
+            return True
+
+        others = [error.__cause__, error.__context__, *(getattr(error, "exceptions", None) or [])]
+        waiting += [other for other in others if other is not None]
+    return False
 
 
 log.addFilter(_mask_traceback)
