@@ -15,7 +15,8 @@
 import * as block from "./fence/block.js";
 import { Claim, WAITS } from "./fence/claim.js";
 import { explainingTimeouts } from "./fence/limits.js";
-import { type Client, type Pool, type Session, withSession } from "./fence/session.js";
+import { withSession } from "./fence/nesting.js";
+import type { Client, Pool, Session } from "./fence/session.js";
 import type { Leadership } from "./leadership.js";
 import { warningOnce } from "./warnings.js";
 

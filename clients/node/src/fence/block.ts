@@ -6,7 +6,8 @@
 
 import { type Claim, FirstUse, WAITS } from "./claim.js";
 import { codeOf, TIMED_OUT } from "./limits.js";
-import { brokenError, type Client, countDelayedBlocks, type Session } from "./session.js";
+import { countDelayedBlocks } from "./nesting.js";
+import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
 
 type Body<T> = (client: Client) => T | PromiseLike<T>;

@@ -1,0 +1,70 @@
+// Borrows a connection of a pool for one fenced call, and warns of unfenced use of that pool.
+
+import { warningOnce } from "../warnings.js";
+import { type Client, listening, openBlocks, outsideBlocks, type Pool, Session } from "./session.js";
+
+export interface ObservablePool extends Pool {
+  readonly waitingCount: number;
+  on(event: "acquire" | "release", listener: () => void): unknown;
+}
+
+interface PoolClient extends Client {
+  release(destroy: boolean): void;
+}
+
+const watchedPools = new WeakSet<Pool>();
+const warn = warningOnce();
+
+export async function borrowing<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+  watchForUnfencedUse(pool);
+
+  const client = (await outsideBlocks(() => pool.connect())) as PoolClient;
+  const session = new Session(client, resource, pool, undefined);
+
+  let isReleased = false;
+  function release(destroy: boolean): void {
+    if (isReleased) return;
+    isReleased = true;
+    client.off("error", onLoss);
+    outsideBlocks(() => {
+      client.release(destroy);
+    });
+  }
+
+  // A block may be waiting for the pool that it has filled. Its idle limit ends that wait here.
+  function onLoss(): void {
+    session.wasPoolFull = pool.waitingCount > 0;
+    release(true);
+  }
+
+  client.on("error", onLoss);
+  try {
+    // This call got its connection only because the outer block failed, so it must not commit.
+    const failed = openBlocks().find((block) => block.pool === pool && block.wasPoolFull);
+    if (failed?.lostBy !== undefined) throw failed.lostBy;
+
+    return await listening(session, use);
+  } finally {
+    release(session.lostBy !== undefined);
+  }
+}
+
+/** pg emits "acquire" in the async context of the call that asks for a connection, unless the pool is full. */
+function watchForUnfencedUse(pool: ObservablePool): void {
+  if (watchedPools.has(pool)) return;
+  watchedPools.add(pool);
+
+  // A full pool emits it in the context that releases one, although other code has asked.
+  const releasers = new WeakSet<Session>();
+  pool.on("release", () => {
+    for (const block of openBlocks()) releasers.add(block);
+  });
+
+  pool.on("acquire", () => {
+    if (!openBlocks().some((block) => block.pool === pool && !releasers.has(block))) return;
+    warn(
+      "code in a fenced block took another connection of the pool, as pool.query does. Its queries are " +
+        "not fenced, and do not roll back with the block. Use the block's client, or drizzle(client)",
+    );
+  });
+}

@@ -1,0 +1,104 @@
+// Decides whether a fenced call inside a block joins that block, or uses a connection of its own.
+
+import { inspect } from "../builtins.js";
+import { borrowing, type ObservablePool } from "./borrowing.js";
+import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
+
+/** For each outermost block, the decision whether nested calls on the pool join it. */
+const joinings = new WeakMap<Session, Promise<boolean>>();
+/** The blocks that have held their resource while a nested call waited in vain. */
+let delayedBlocks = 0;
+
+/** Calls `use` with a connection of `db` that no other fenced call is using. */
+export async function withSession<T>(
+  db: Client | Pool,
+  resource: string,
+  use: (session: Session) => Promise<T>,
+): Promise<T> {
+  const given = db as Partial<Client> | null | undefined;
+  if (typeof given?.query !== "function" || typeof given.on !== "function") {
+    throw new TypeError(
+      "db is no connection: pass a Pool, a PoolClient or a Client of pg. In the block, " +
+        "use drizzle(client), or Knex's .connection(client)",
+    );
+  }
+
+  if ("totalCount" in db) return withPool(db as ObservablePool, resource, use);
+  return withClient(db, resource, use, { isExplicit: lenders.has(db) });
+}
+
+async function withPool<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+  // On another connection, the call would wait for this block's lock.
+  const holder = openBlocks().find((block) => block.pool === pool && block.resource === resource)?.outermost;
+  if (holder !== undefined && (await mustJoin(holder, resource)) && holder.isInBlock) {
+    return withClient(holder.client, resource, use, { isExplicit: false });
+  }
+
+  warnIfNested(resource);
+  return borrowing(pool, resource, use);
+}
+
+/** `isExplicit`: the caller has passed the client that a block was given, if it is inside one. */
+async function withClient<T>(
+  db: Client,
+  resource: string,
+  use: (session: Session) => Promise<T>,
+  { isExplicit }: { isExplicit: boolean },
+): Promise<T> {
+  const lender = lenders.get(db);
+  if (lender?.isInBlock === false) throw endedError();
+  const client = lender?.client ?? db;
+  const outer = openBlocks().find((session) => session.client === client) ?? lender;
+
+  if (outer === undefined) warnIfNested(resource);
+
+  async function takeTurn(): Promise<T> {
+    const result = await listening(new Session(client, resource, outer?.pool, outer), use);
+    if (outer !== undefined && !isExplicit) outer.implicitJoins += 1;
+    return result;
+  }
+
+  // Without turns, a concurrent job would join this one's transaction, and share its rollback.
+  const result = (turns.get(outer ?? client) ?? Promise.resolve()).then(takeTurn);
+  turns.set(outer ?? client, Promise.allSettled([result]));
+  return result;
+}
+
+/**
+ * Resolves to whether nested calls on the pool must join this block. It is false once the block has
+ * ended. Only time shows that the block awaits such a call, which would deadlock.
+ */
+function mustJoin(holder: Session, resource: string): Promise<boolean> {
+  async function decide(): Promise<boolean> {
+    if (!(await holder.activity?.outlastsWait())) return false;
+
+    delayedBlocks += 1;
+    warnOfJoin(resource);
+    return true;
+  }
+
+  const joining = joinings.get(holder) ?? decide();
+  joinings.set(holder, joining);
+  return joining;
+}
+
+export function countDelayedBlocks(): number {
+  return delayedBlocks;
+}
+
+function warnOfJoin(resource: string): void {
+  console.warn(
+    `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(resource)} ` +
+      "around it. The call now joins that block, and shares its rollback. To join at once, pass " +
+      "the block's client: transaction(client, …). To commit alone, start the call after the block",
+  );
+}
+
+/** Refusing it would be wrong if the connections lead to different databases. */
+function warnIfNested(resource: string): void {
+  if (!openBlocks().some((block) => block.resource === resource)) return;
+  console.warn(
+    `hustings: a block inside the fenced block of ${inspect(resource)} uses another connection, ` +
+      "and can wait for it in vain. Pass the outer block's client",
+  );
+}
