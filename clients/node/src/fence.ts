@@ -78,7 +78,8 @@ export async function enter(
  * Inside another block of the same resource, pass that block's client to join it. A call on the pool
  * waits for the block, and commits by itself. The block may be awaiting that call, so the call
  * joins it, with a warning, if the block sends nothing for half its idle limit. If the block keeps
- * sending queries, the call joins after 12 s, or after four idle limits if that is longer.
+ * sending queries, the call joins after 12 s, or after four idle limits if that is longer. From
+ * then on, nested calls for that pool and resource join at once.
  *
  * A nested call on the pool for another resource commits by itself. If it gets no connection, both
  * fail at the block's idle limit. Concurrent calls on one client take turns.

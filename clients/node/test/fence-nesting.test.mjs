@@ -37,6 +37,50 @@ async function database(t, options = {}) {
   };
 }
 
+test("a call that commits alone is warned of once, and only after a block that has failed", async (t) => {
+  const { pool, fenced, committed, logged } = await database(t);
+  const turn = () => new Promise(setImmediate);
+  let call;
+
+  await fenced(pool, () => void (call = fenced(pool, add(1))));
+  await call.then(turn);
+  assert.deepEqual(logged(), [[], []]);
+
+  for (const number of [2, 3]) {
+    await assert.rejects(fenced(pool, () => decline((call = fenced(pool, add(number))))), RangeError);
+    await call.then(turn);
+  }
+  assert.deepEqual(await committed(), [1, 2, 3]);
+  assert.equal(logged()[0].length, 1);
+  assert.match(logged()[0][0], /has committed alone.*transaction\(client/);
+});
+
+test("after one join, a nested call on that pool joins at once, and shares a rollback", async (t) => {
+  const { pool, fenced, committed, logged } = await database(t);
+  await fenced(pool, () => fenced(pool, add(1), {}), {});
+
+  // With these limits, a wait would outlast the test.
+  await fenced(pool, () => fenced(pool, add(2)));
+  const halves = (client) => Promise.all([client.query("SELECT 1 / 0"), fenced(pool, add(3))]);
+  await assert.rejects(fenced(pool, halves), /division by zero/);
+
+  assert.deepEqual(await committed(), [1, 2]);
+  assert.equal(logged()[0].length, 1);
+});
+
+test("a join on one pool leaves the calls on another as they were", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+  const other = new pg.Pool(SERVER);
+  t.after(() => other.end());
+  await fenced(pool, () => fenced(pool, add(1), {}), {});
+
+  let call;
+  await assert.rejects(fenced(other, () => decline((call = fenced(other, add(2))))), RangeError);
+  await call;
+
+  assert.deepEqual(await committed(), [1, 2]);
+});
+
 for (const shared of [false, true]) {
   for (const max of [1, 10]) {
     test(`a call that its block does not await commits alone (shared: ${shared}, pool of ${max})`, async (t) => {
@@ -54,7 +98,8 @@ for (const shared of [false, true]) {
       await assert.rejects(outer, RangeError);
       await Promise.all(calls);
       assert.deepEqual(await committed(), [1, 2]);
-      assert.deepEqual(logged(), [[], []]);
+      assert.deepEqual(logged()[1], []);
+      assert.ok(logged()[0].every((warning) => warning.includes("has committed alone")));
     });
   }
 
@@ -79,7 +124,7 @@ test("the waits of awaited calls fail no block in the queue behind them", async 
   const { pool, fenced, committed } = await database(t);
   const numbers = [...Array(10).keys()];
 
-  // Each block holds the resource for 1.5 s, and a wait for it times out after 12 s.
+  // If each block held the resource for 1.5 s, a wait for it would time out after 12 s.
   const nest = (number) => fenced(pool, () => fenced(pool, add(number), {}), {});
   await Promise.all(numbers.map(nest));
 

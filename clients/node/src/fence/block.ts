@@ -68,7 +68,7 @@ async function retrying(session: Session, claim: Claim, open: (isEarly: boolean)
       await open(isEarly);
       return;
     } catch (error) {
-      // The waits of nested calls add up in the queue for a resource, and are no fault of this block.
+      // The wait of a nested call can use up that for the resource, and is no fault of this block.
       const wasDelayed = codeOf(error) === TIMED_OUT && countDelayedBlocks() > delayedBefore;
       if (!wasDelayed && !(error instanceof FirstUse)) {
         if (!isEarly) triesLeft -= 1;

@@ -1,9 +1,16 @@
 // Decides whether a fenced call inside a block joins that block, or uses a connection of its own.
 
 import { inspect } from "../builtins.js";
+import { warningOnce } from "../warnings.js";
 import { borrowing, type ObservablePool } from "./borrowing.js";
 import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
+/** Forgetting a resource only costs another wait. */
+const RESOURCES_MAX = 10_000;
+
+const warn = warningOnce();
+/** The resources for which a call on each pool has had to join its block. Later calls join at once. */
+const joinedResources = new WeakMap<Pool, Set<string>>();
 /** For each outermost block, the decision whether nested calls on the pool join it. */
 const joinings = new WeakMap<Session, Promise<boolean>>();
 /** The blocks that have held their resource while a nested call waited in vain. */
@@ -29,13 +36,17 @@ export async function withSession<T>(
 
 async function withPool<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
   // On another connection, the call would wait for this block's lock.
-  const holder = openBlocks().find((block) => block.pool === pool && block.resource === resource)?.outermost;
-  if (holder !== undefined && (await mustJoin(holder, resource)) && holder.isInBlock) {
-    return withClient(holder.client, resource, use, { isExplicit: false });
+  const block = openBlocks().find((block) => block.pool === pool && block.resource === resource);
+  const holder = block?.outermost;
+  if (holder !== undefined) {
+    const joins = joinedResources.get(pool)?.has(resource) === true || (await mustJoin(holder, pool, resource));
+    if (joins && holder.isInBlock) return withClient(holder.client, resource, use, { isExplicit: false });
   }
 
   warnIfNested(resource);
-  return borrowing(pool, resource, use);
+  const result = await borrowing(pool, resource, use);
+  if (block !== undefined) void warnIfFailed(block);
+  return result;
 }
 
 /** `isExplicit`: the caller has passed the client that a block was given, if it is inside one. */
@@ -68,9 +79,13 @@ async function withClient<T>(
  * Resolves to whether nested calls on the pool must join this block. It is false once the block has
  * ended. Only time shows that the block awaits such a call, which would deadlock.
  */
-function mustJoin(holder: Session, resource: string): Promise<boolean> {
+function mustJoin(holder: Session, pool: Pool, resource: string): Promise<boolean> {
   async function decide(): Promise<boolean> {
     if (!(await holder.activity?.outlastsWait())) return false;
+
+    const resources = joinedResources.get(pool) ?? new Set();
+    if (resources.size >= RESOURCES_MAX) resources.clear();
+    joinedResources.set(pool, resources.add(resource));
 
     delayedBlocks += 1;
     warnOfJoin(resource);
@@ -89,9 +104,23 @@ export function countDelayedBlocks(): number {
 function warnOfJoin(resource: string): void {
   console.warn(
     `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(resource)} ` +
-      "around it. The call now joins that block, and shares its rollback. To join at once, pass " +
-      "the block's client: transaction(client, …). To commit alone, start the call after the block",
+      "around it. It now joins that block and shares its rollback, and so will later nested calls for " +
+      "this resource. To say so, pass the block's client: transaction(client, …). To commit alone, " +
+      "start the call after the block",
   );
+}
+
+/** The block may have awaited the call, as in `Promise.all`, and failed before the call could join. */
+async function warnIfFailed(block: Session): Promise<void> {
+  for (let around: Session | undefined = block; around; around = around.outer) {
+    if (await around.hasSucceeded) continue;
+
+    warn(
+      `a call on the pool has committed alone, after the fenced block of ${inspect(block.resource)} around ` +
+        "it had failed. If it must roll back with that block, pass the block's client: transaction(client, …)",
+    );
+    return;
+  }
 }
 
 /** Refusing it would be wrong if the connections lead to different databases. */

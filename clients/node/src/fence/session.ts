@@ -48,6 +48,8 @@ export class Session {
   nested: Session | undefined;
   /** The nested calls that have resolved, and share this block's rollback without having asked to. */
   implicitJoins = 0;
+  /** Resolves once this call has ended. */
+  hasSucceeded = Promise.resolve(false);
   /** Only the outermost block of a connection has one. */
   activity: Activity | undefined;
 
@@ -156,7 +158,9 @@ export async function listening<T>(session: Session, use: (session: Session) => 
   if (session.outer) session.outer.nested = session;
   session.client.on("error", onError);
   try {
-    const result = await use(session);
+    const call = use(session);
+    session.hasSucceeded = call.then(() => true, () => false);
+    const result = await call;
     if (session.outer) session.outer.implicitJoins += session.implicitJoins;
     return result;
   } catch (error) {
