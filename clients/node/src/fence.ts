@@ -57,7 +57,7 @@ export async function enter(
   for (let tries = 1; ; tries += 1) {
     let used: Session | undefined;
     try {
-      await withSession(db, resource, (session) => {
+      await withSession(db, claim.request({ isEnter: true }), (session) => {
         used = session;
         return explainingTimeouts(session, claim, () => block.enter(session, claim));
       });
@@ -106,7 +106,7 @@ export async function transaction<D extends Pool | Client, T>(
 
   const claim = claimOf(resource, lead, options);
   const withClient = body as (client: Client) => T | PromiseLike<T>;
-  return withSession(db, resource, (session) =>
+  return withSession(db, claim.request({ isEnter: false }), (session) =>
     explainingTimeouts(session, claim, () => block.transaction(session, claim, withClient)),
   );
 }

@@ -8,7 +8,7 @@ import { enter, transaction } from "hustings/fence";
 import pg from "pg";
 
 import { leadershipOf } from "../dist/leadership.js";
-import { Lease } from "../dist/lease.js";
+import { Attempt, Lease } from "../dist/lease.js";
 import { startPostgres } from "./postgres.mjs";
 
 const SERVER = startPostgres();
@@ -191,4 +191,23 @@ test("a call with the block's client joins it at once, and in silence", async (t
 
   assert.deepEqual(await committed(), [2]);
   assert.deepEqual(logged(), [[], []]);
+});
+
+test("a call stops waiting for a full pool when its work is cancelled, and leaks no connection", async (t) => {
+  const { pool } = await database(t, { max: 1 });
+  const lease = new Lease({ fence: 1, cluster: "planner", group: "main" });
+  const attempt = new Attempt(lease, { job: "a", attempt: 1 });
+  const taken = await pool.connect();
+
+  const calls = [
+    enter(pool, "orders", leadershipOf(lease)),
+    enter(pool, "orders", leadershipOf(attempt)),
+    transaction(pool, "orders", leadershipOf(attempt), add(1)),
+  ];
+  attempt.lose("it has timed out");
+  lease.lose("it has lapsed");
+  await Promise.all(calls.map((call) => assert.rejects(call, { code: "FENCE_REFUSED" })));
+
+  taken.release();
+  assert.equal((await pool.query("SELECT * FROM orders")).rowCount, 0);
 });

@@ -12,14 +12,22 @@ interface PoolClient extends Client {
   release(destroy: boolean): void;
 }
 
+/** The call that needs a connection. */
+export interface Request {
+  readonly resource: string;
+  /** Ends the wait for the pool, with the error of `abortError`. */
+  readonly signal: AbortSignal | undefined;
+  abortError(): Error;
+}
+
 const watchedPools = new WeakSet<Pool>();
 const warn = warningOnce();
 
-export async function borrowing<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+export async function borrowing<T>(pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
   watchForUnfencedUse(pool);
 
-  const client = (await outsideBlocks(() => pool.connect())) as PoolClient;
-  const session = new Session(client, resource, pool, undefined);
+  const client = await connect(pool, request);
+  const session = new Session(client, request.resource, pool, undefined);
 
   let isReleased = false;
   function release(destroy: boolean): void {
@@ -47,6 +55,29 @@ export async function borrowing<T>(pool: ObservablePool, resource: string, use: 
   } finally {
     release(session.lostBy !== undefined);
   }
+}
+
+/** pg cannot withdraw a request for a connection, so one that arrives too late is given back. */
+async function connect(pool: Pool, request: Request): Promise<PoolClient> {
+  const { signal } = request;
+  if (signal?.aborted) throw request.abortError();
+
+  return new Promise((resolve, reject) => {
+    function onAbort(): void {
+      reject(request.abortError());
+    }
+
+    function onConnect(client: PoolClient): void {
+      if (signal?.aborted) client.release(false);
+      else resolve(client);
+    }
+
+    signal?.addEventListener("abort", onAbort, { once: true });
+    outsideBlocks(() => {
+      const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
+      void connecting.finally(() => signal?.removeEventListener("abort", onAbort));
+    });
+  });
 }
 
 /** pg emits "acquire" in the async context of the call that asks for a connection, unless the pool is full. */

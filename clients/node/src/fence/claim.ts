@@ -8,6 +8,7 @@ import { inspect } from "../builtins.js";
 import { HustingsError } from "../errors.js";
 import type { Leadership } from "../leadership.js";
 import type { Attempt, Blocker, Lease } from "../lease.js";
+import type { Request } from "./borrowing.js";
 import { entriesOf } from "./entries.js";
 import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
 import * as postgres from "./postgres.js";
@@ -152,6 +153,14 @@ export class Claim {
     const lines = await session.fetch(this.#fill(postgres.BLOCKER)).catch(() => undefined);
     const parts = lines?.split("\n").map((line) => line.split("\t")) ?? [];
     return parts.map(([table = "", description = ""]) => ({ table, description }));
+  }
+
+  /** Asks for a connection. A former leader's `transaction` still gets one, and the database decides. */
+  request({ isEnter }: { isEnter: boolean }): Request {
+    const lease = isEnter ? this.#identity.lease : this.#attempt;
+    const subject = this.#attempt?.description ?? "the leadership";
+    const abortError = () => this.#refusal(`${subject} was cancelled or has ended`);
+    return { resource: this.resource, signal: lease?.signal, abortError };
   }
 
   /** The attempts of a leadership share its token, so the database cannot tell them apart. */

@@ -2,7 +2,7 @@
 
 import { inspect } from "../builtins.js";
 import { warningOnce } from "../warnings.js";
-import { borrowing, type ObservablePool } from "./borrowing.js";
+import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
 import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
 /** Forgetting a resource only costs another wait. */
@@ -19,7 +19,7 @@ let delayedBlocks = 0;
 /** Calls `use` with a connection of `db` that no other fenced call is using. */
 export async function withSession<T>(
   db: Client | Pool,
-  resource: string,
+  request: Request,
   use: (session: Session) => Promise<T>,
 ): Promise<T> {
   const given = db as Partial<Client> | null | undefined;
@@ -30,11 +30,13 @@ export async function withSession<T>(
     );
   }
 
-  if ("totalCount" in db) return withPool(db as ObservablePool, resource, use);
-  return withClient(db, resource, use, { isExplicit: lenders.has(db) });
+  if ("totalCount" in db) return withPool(db as ObservablePool, request, use);
+  return withClient(db, request.resource, use, { isExplicit: lenders.has(db) });
 }
 
-async function withPool<T>(pool: ObservablePool, resource: string, use: (session: Session) => Promise<T>): Promise<T> {
+async function withPool<T>(pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
+  const { resource } = request;
+
   // On another connection, the call would wait for this block's lock.
   const block = openBlocks().find((block) => block.pool === pool && block.resource === resource);
   const holder = block?.outermost;
@@ -44,7 +46,7 @@ async function withPool<T>(pool: ObservablePool, resource: string, use: (session
   }
 
   warnIfNested(resource);
-  const result = await borrowing(pool, resource, use);
+  const result = await borrowing(pool, request, use);
   if (block !== undefined) void warnIfFailed(block);
   return result;
 }
