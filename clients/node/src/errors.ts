@@ -51,30 +51,38 @@ export function describe(error: unknown): string {
   return leavingRoom(text.slice(0, rootAt), text.slice(rootAt));
 }
 
-/** Logs a failure, with the causes that lie too deep for the console. */
+/**
+ * Logs a failure's stack, code and causes. Its other properties stay out of the log: those of an HTTP
+ * client's error hold the request's headers.
+ */
 export function logFailure(subject: string, original: unknown): void {
-  const error = withoutValues(original);
-  const hidden = chainOf(error).slice(LOGGED_DEPTH).map(headline);
+  const error = maskedCopy(original);
   const shown = inspect(error);
-  const lines = hidden.filter((cause) => !shown.includes(cause)).map((cause) => `\ncaused by ${cause}`);
-
-  // A password can also be in a property, such as the `input` of an invalid URL.
-  const masked = withoutPasswords(shown);
-  console.error(`hustings: ${subject} failed:`, masked === shown ? error : masked, ...lines);
+  const others = original instanceof AggregateError ? (original.errors as unknown[]) : [];
+  const hidden = [...chainOf(original).slice(LOGGED_DEPTH), ...others].map(headline);
+  const lines = new Set(hidden.filter((cause) => !shown.includes(cause)).map((cause) => `\ncaused by ${cause}`));
+  console.error(`hustings: ${subject} failed:`, error, ...lines);
 }
 
 /** Returns the error, or if it holds a password or the values of a query, a copy of its chain without them. */
 export function withoutValues(error: unknown): unknown {
-  const chain = chainOf(error);
-  if (!chain.some(hasValues)) return error;
+  return chainOf(error).some(hasValues) ? maskedCopy(error) : error;
+}
 
-  return chain.reduceRight((cause, link) => {
-    if (!(link instanceof Error)) return link;
+/** Copies the name, message, frames and code of each error of the chain. */
+function maskedCopy(error: unknown): unknown {
+  return chainOf(error).reduceRight((cause, link) => {
+    if (!(link instanceof Error)) return headline(link);
 
     const copy = new Error(messageOf(link), cause === undefined ? {} : { cause });
-    const frames = (link.stack ?? "").replace(link.message, "").match(/^ {4}at .*/gm) ?? [];
+    const stack: unknown = link.stack;
+    const frames = String(stack).replace(link.message, "").match(/^ {4}at .*/gm) ?? [];
     copy.stack = withoutPasswords([headline(link), ...frames].join("\n"));
-    return Object.assign(copy, { name: link.name }, "code" in link ? { code: link.code } : {});
+    Object.defineProperty(copy, "name", { value: link.name, writable: true, configurable: true });
+
+    const code = "code" in link ? link.code : undefined;
+    if (typeof code === "string") return Object.assign(copy, { code: withoutPasswords(code) });
+    return typeof code === "number" ? Object.assign(copy, { code }) : copy;
   }, undefined);
 }
 
@@ -104,7 +112,10 @@ function sqlstateOf(error: Error): string {
 }
 
 function headline(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${messageOf(error)}` : withoutPasswords(inspect(error));
+  if (error instanceof Error) return `${error.name}: ${messageOf(error)}`;
+
+  // Some HTTP clients reject with a plain object, whose nested ones hold the headers.
+  return withoutPasswords(inspect(error, { depth: 0 }));
 }
 
 /** Returns the error and its causes, the root cause last. */

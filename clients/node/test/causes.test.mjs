@@ -7,6 +7,8 @@ import { format } from "node:util";
 import { Job, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
+import { describe, logFailure } from "../dist/errors.js";
+
 const root = new RangeError("no table");
 const wrap = (cause, message) => new Error(message, { cause });
 const cyclic = new Error("no table");
@@ -35,5 +37,23 @@ for (const [name, [error, expected]] of Object.entries(CASES)) {
 
     assert.match(member.failures[0].slice("a: ".length), expected);
     assert.match(format(...logged.mock.calls[0].arguments), /no table/);
+  });
+}
+
+const config = { headers: { Authorization: "Bearer made-up-key" } };
+const httpError = Object.assign(new Error("status 502"), { code: "ERR_BAD_RESPONSE", config });
+const plain = { message: "status 502", code: "ERR_BAD_RESPONSE", config };
+const WITH_HEADERS = { httpError, plain, wrapped: wrap(httpError, "sync"), wrappedPlain: wrap(plain, "sync") };
+
+for (const [name, error] of Object.entries(WITH_HEADERS)) {
+  test(`a failure is logged with its message and code, and without its request: ${name}`, (t) => {
+    const logged = t.mock.method(globalThis.console, "error", () => undefined);
+
+    logFailure("the job", error);
+
+    const text = format(...logged.mock.calls[0].arguments);
+    assert.match(text, /status 502.*ERR_BAD_RESPONSE/s);
+    assert.equal(text.includes("causes.test.mjs"), error !== plain);
+    assert.doesNotMatch(text + describe(error), /made-up-key/);
   });
 }
