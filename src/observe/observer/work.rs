@@ -434,7 +434,9 @@ impl ApplicationFault {
         match self {
             ApplicationFault::CrashLoop(exit) => exit.to_string(),
             ApplicationFault::ClientsCrash => "its workers crash soon after they start".to_owned(),
-            ApplicationFault::CommandFinished => "the command exited with 0".to_owned(),
+            ApplicationFault::CommandFinished => {
+                "the command exited with 0; --restart always would run it again".to_owned()
+            }
             ApplicationFault::NoClient => "no client asks for leadership".to_owned(),
             ApplicationFault::ServiceIdle => {
                 "its work gave up, or `Service::run` was not called".to_owned()
