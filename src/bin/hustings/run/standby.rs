@@ -77,7 +77,9 @@ impl RestartBackoff {
 pub(super) fn why_success_is_final(restart: Restart, is_complete: bool) -> Option<&'static str> {
     match restart {
         Restart::OnFailure => Some("restart is set to on-failure"),
-        Restart::UnlessComplete if is_complete => Some("its work function has returned by itself"),
+        Restart::UnlessComplete if is_complete => {
+            Some("its work function has returned, or has cancelled itself")
+        }
         Restart::UnlessComplete | Restart::Always => None,
     }
 }
