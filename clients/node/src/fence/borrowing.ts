@@ -21,6 +21,8 @@ export interface Request {
 }
 
 const watchedPools = new WeakSet<Pool>();
+/** The calls that each signal ends. They share one listener, because Node warns of more than ten. */
+const waiters = new WeakMap<AbortSignal, Set<() => void>>();
 const warn = warningOnce();
 
 export async function borrowing<T>(pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
@@ -72,12 +74,24 @@ async function connect(pool: Pool, request: Request): Promise<PoolClient> {
       else resolve(client);
     }
 
-    signal?.addEventListener("abort", onAbort, { once: true });
+    const waiting = signal && waitersOf(signal).add(onAbort);
     outsideBlocks(() => {
       const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
-      void connecting.finally(() => signal?.removeEventListener("abort", onAbort));
+      void connecting.finally(() => waiting?.delete(onAbort));
     });
   });
+}
+
+function waitersOf(signal: AbortSignal): Set<() => void> {
+  const known = waiters.get(signal);
+  if (known !== undefined) return known;
+
+  const waiting = new Set<() => void>();
+  waiters.set(signal, waiting);
+  signal.addEventListener("abort", () => {
+    for (const onAbort of waiting) onAbort();
+  });
+  return waiting;
 }
 
 /** pg emits "acquire" in the async context of the call that asks for a connection, unless the pool is full. */

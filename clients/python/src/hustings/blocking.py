@@ -27,7 +27,7 @@ from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from . import _connection, _django, _exit, _lease, _who_leads, _work
+from . import _connection, _django, _exit, _leadership, _lease, _who_leads, _work
 from ._blocking_leadership import Leadership
 from ._errors import HustingsError, log
 from ._job import NEEDS_BLOCKING, Job, jobs_of
@@ -238,7 +238,7 @@ class _Runner(Generic[T]):
             endpoint.jobs or single_loop, endpoint, link, self._call_in_thread
         )
 
-    async def _work_in_thread(self, lead: _lease.Leadership) -> T:
+    async def _work_in_thread(self, lead: _leadership.Leadership) -> T:
         assert callable(self._work)
         self._lease = lead._lease
         call = functools.partial(_call_work, self._work, Leadership(lead._lease))
@@ -272,7 +272,7 @@ class _Runner(Generic[T]):
             self.work_threads.remove(thread)
         return ended.result()
 
-    async def _pass_on(self, lead: _lease.Leadership) -> T:
+    async def _pass_on(self, lead: _leadership.Leadership) -> T:
         """Hands the leadership to the thread that runs `serve`, and waits for its work."""
         turn: Future[Future[T]] = Future()
         ended = asyncio.wrap_future(turn)
