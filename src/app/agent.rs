@@ -65,7 +65,7 @@ mod stored_attempt;
 mod takeover;
 mod task;
 
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use std::fmt;
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ pub struct Agent {
     rule: Option<RedactionRule>,
 }
 
-short_debug!(Agent, |it| name: it.name);
+debug_in_one_line!(Agent, |it| name: it.name);
 
 /// The kind of content that is exchanged with a model or a tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -2,7 +2,7 @@
 //! `Debug` into its span, and a derived one would print the whole member.
 
 /// Implements `Debug` with the given fields only. Generic parameters go in brackets before the type.
-macro_rules! short_debug {
+macro_rules! debug_in_one_line {
     ($([$($generics:tt)*])? $name:ident $(<$($argument:tt),*>)? $(, |$it:ident| $($field:ident: $value:expr),+)?) => {
         impl$(<$($generics)*>)? std::fmt::Debug for $name$(<$($argument),*>)? {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -17,4 +17,4 @@ macro_rules! short_debug {
     };
 }
 
-pub(crate) use short_debug;
+pub(crate) use debug_in_one_line;

@@ -96,7 +96,7 @@ pub use crate::observe::observer::{
 pub use crate::telemetry::LinkOutcome;
 
 use crate::host::clock::Clock;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, Weak};
 use crate::member::driver::{Command, Handle, Session};
 use crate::net::transport::HandleError;
@@ -133,7 +133,7 @@ pub struct Elector {
     shared: Arc<Shared>,
 }
 
-short_debug!(Elector, |it| group: it.group().as_str(), node: it.shared.handle.node.as_str());
+debug_in_one_line!(Elector, |it| group: it.group().as_str(), node: it.shared.handle.node.as_str());
 
 /// The state that all clones of an [`Elector`] share. Dropping it shuts the group down.
 #[derive(Debug)]

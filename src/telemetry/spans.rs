@@ -10,7 +10,7 @@ use std::time::Duration;
 use opentelemetry::trace::{Span, Tracer, TracerProvider};
 
 use crate::host::clock::Anchor;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
@@ -76,7 +76,7 @@ pub struct Spans {
     shared: Arc<Shared>,
 }
 
-short_debug!(Spans);
+debug_in_one_line!(Spans);
 
 /// A builder for [`Spans`], from [`Spans::builder`].
 #[must_use]

@@ -45,7 +45,7 @@ async fn each_handle_prints_one_short_line() {
     let fence = lead.fence().get();
     assert_eq!(
         format!("{lead:?}"),
-        format!(r#"Leadership {{ group: "main", node: "a", fence: {fence}, .. }}"#)
+        format!(r#"Leadership {{ group: "main", node: "n0", fence: {fence}, .. }}"#)
     );
     assert_short(&elector);
     assert_short(elector.watch());

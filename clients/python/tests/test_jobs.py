@@ -299,7 +299,7 @@ def test_only_a_concurrent_second_call_warns(fake, caplog):
 
 def test_a_finite_sleep_that_outlasts_the_work_timeout_warns_once(start_member, caplog):
     start_member("--work-timeout", "30s")
-    _leadership._warned_of_sleep.clear()
+    _lease._warned_of_sleep.clear()
 
     async def work(lead):
         sleeps = [asyncio.create_task(lead.sleep(it)) for it in (math.inf, 30, 31, 32, 0)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::instruments::{Instruments, instruments};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 
 /// The number of open tasks, exported as the metric `agent.tasks.open`. Keep a `Backlog` for as
 /// long as this member leads: dropping it subtracts its count from the metric.
@@ -20,7 +20,7 @@ pub struct Backlog {
     reported: Option<(i64, Arc<[Instruments]>)>,
 }
 
-short_debug!(Backlog);
+debug_in_one_line!(Backlog);
 
 impl Backlog {
     /// Sets the number of open tasks.

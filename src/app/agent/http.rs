@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tower_layer::Layer;
 use tower_service::Service;
 
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::member::elector::gate::admission::Admission;
 use crate::member::elector::{
     BoxError, CarrierError, FENCE_WAIT_MAX, Fence, FenceRefusal, OutdatedFence,
@@ -76,7 +76,7 @@ pub struct FenceLayer {
     store: Option<Arc<Store>>,
 }
 
-short_debug!(FenceLayer, |it| cluster: it.cluster, group: it.group);
+debug_in_one_line!(FenceLayer, |it| cluster: it.cluster, group: it.group);
 
 /// A service behind a [`FenceLayer`].
 #[derive(Clone)]
@@ -85,7 +85,7 @@ pub struct Fenced<S> {
     layer: FenceLayer,
 }
 
-short_debug!([S] Fenced<S>, |it| layer: it.layer);
+debug_in_one_line!([S] Fenced<S>, |it| layer: it.layer);
 
 /// Tells a handler behind a [`FenceLayer`] that a newer leader is waiting for it to return.
 ///

@@ -7,7 +7,7 @@ use tracing::Span;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
 use super::measurement::registered;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::member::elector::carrier::{self, baggage};
 use crate::member::elector::{Carrier, Fence, LinkOutcome};
 use crate::raft::types::{ClusterId, GroupId, TraceContext};
@@ -39,7 +39,7 @@ pub struct Sender {
     baggage: String,
 }
 
-short_debug!(Sender, |it| context: it.context);
+debug_in_one_line!(Sender, |it| context: it.context);
 
 impl Sender {
     /// Reads the trace context and baggage from HTTP headers, a queue message's attributes, or

@@ -7,7 +7,7 @@ use tracing::instrument::WithSubscriber;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::{Agent, AgentState, TARGET, set, setup};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 
 /// An unchanged state is recorded again after this time, so that a reader can tell a dead agent.
 const REFRESH: Duration = Duration::from_secs(10);
@@ -19,7 +19,7 @@ pub struct StatePublisher {
     state: watch::Sender<Option<String>>,
 }
 
-short_debug!(StatePublisher);
+debug_in_one_line!(StatePublisher);
 
 #[derive(Debug, Clone)]
 struct Source {

@@ -14,7 +14,7 @@ use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::{TARGET, Task, set};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::member::elector::work::{catch_panic, panic_message};
 use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 use crate::observe::observer::WorkFailure;
@@ -31,7 +31,7 @@ pub struct Step {
     headers: BTreeMap<String, String>,
 }
 
-short_debug!(Step, |it| key: it.key, fence: it.fence.get());
+debug_in_one_line!(Step, |it| key: it.key, fence: it.fence.get());
 
 /// An error that ends a step because the leadership is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

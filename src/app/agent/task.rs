@@ -14,7 +14,7 @@ use super::instruments::measure;
 use super::progress::Progress;
 use super::{Sender, TARGET, set, setup};
 use crate::host::clock;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::member::elector::{Carrier, carrier};
 use crate::telemetry;
 
@@ -64,7 +64,7 @@ pub struct Task {
     compensates: Option<String>,
 }
 
-short_debug!(Task, |it| id: it.id);
+debug_in_one_line!(Task, |it| id: it.id);
 
 /// The serialized form of a [`Task`]. Fields may be added, but never changed.
 #[derive(Serialize, Deserialize)]

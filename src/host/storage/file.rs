@@ -65,7 +65,7 @@ use std::path::PathBuf;
 use self::directory::{Directory, OsDirectory, is_temporary};
 use self::store::Store;
 use super::{Storage, StorageError};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::raft::record::HardState;
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
@@ -103,7 +103,7 @@ pub struct FileStorage {
     is_drained: bool,
 }
 
-short_debug!(FileStorage, |it| path: it.path);
+debug_in_one_line!(FileStorage, |it| path: it.path);
 
 impl FileStorage {
     /// Creates the directory if it is missing, and locks it for this node.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{FENCE_WAIT_MAX, Fence, fence};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use admission::{Admission, Pass};
 pub use refusal::{FenceRefusal, OutdatedFence};
 
@@ -43,7 +43,7 @@ pub struct FenceGate<T> {
     resource: RwLock<T>,
 }
 
-short_debug!([T] FenceGate<T>);
+debug_in_one_line!([T] FenceGate<T>);
 
 /// An exclusive guard of the resource, returned by `FenceGate::enter`.
 pub struct Entered<'g, T> {
@@ -51,7 +51,7 @@ pub struct Entered<'g, T> {
     _pass: Pass,
 }
 
-short_debug!([T] Entered<'_, T>);
+debug_in_one_line!([T] Entered<'_, T>);
 
 /// A shared guard of the resource, returned by `FenceGate::share`. No newer leader can enter while
 /// it is held.
@@ -60,7 +60,7 @@ pub struct Passing<'g, T> {
     _pass: Pass,
 }
 
-short_debug!([T] Passing<'_, T>);
+debug_in_one_line!([T] Passing<'_, T>);
 
 impl<T> FenceGate<T> {
     /// Creates a gate that has seen no token.

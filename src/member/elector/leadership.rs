@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fence, StatusError, TransferDone, TransferError, current_work};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::member::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
     WorkEvent,
@@ -93,7 +93,7 @@ pub struct Leadership {
     when: StartWhen,
 }
 
-short_debug!(Leadership, |it| group: it.session.who.group.as_str(), node: it.node().as_str(), fence: it.fence().get());
+debug_in_one_line!(Leadership, |it| group: it.session.who.group.as_str(), node: it.node().as_str(), fence: it.fence().get());
 
 impl Leadership {
     pub(crate) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {

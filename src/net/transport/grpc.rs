@@ -34,7 +34,7 @@ use self::backoff::Pacing;
 use self::net::{Listener, Net};
 use self::peers::{PeerContext, Peers};
 use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::raft::config::Config;
 use crate::raft::message::{CallError, Reply, Request};
@@ -116,7 +116,7 @@ pub struct GrpcTransport {
     running: Mutex<Option<Running>>,
 }
 
-short_debug!(GrpcTransport, |it| node: it.config.node.as_str(), listen: it.config.listen);
+debug_in_one_line!(GrpcTransport, |it| node: it.config.node.as_str(), listen: it.config.listen);
 
 #[derive(Debug)]
 struct Running {

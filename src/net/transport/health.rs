@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::Unready;
 use crate::host::clock::Clock;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::raft::codes::codes;
 use crate::raft::types::{Time, nanos};
 
@@ -276,7 +276,7 @@ pub struct HealthWatch {
     state: watch::Receiver<State>,
 }
 
-short_debug!(HealthWatch);
+debug_in_one_line!(HealthWatch);
 
 impl HealthWatch {
     pub(crate) fn new(cell: &Arc<HealthCell>) -> HealthWatch {

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
 use crate::host::clock::Clock;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, OnceLock};
 use crate::net::wire::Envelope;
 use crate::observe::observer::{DriverGauges, HandoverNote, Traffic};
@@ -56,7 +56,7 @@ pub struct Inbox {
     has_warned: Arc<AtomicBool>,
 }
 
-short_debug!(Inbox);
+debug_in_one_line!(Inbox);
 
 /// The data that travels with this member's requests, in their [`Envelope`]. It is kept here, so
 /// that it also reaches a built-in transport which an application has wrapped in its own.

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::host::clock::Clock;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{self, Envelope, WireError};
 use crate::observe::observer::Traffic;
@@ -41,7 +41,7 @@ pub struct MemoryNetwork {
     clock: Clock,
 }
 
-short_debug!(MemoryNetwork);
+debug_in_one_line!(MemoryNetwork);
 
 #[derive(Debug)]
 struct State {
@@ -230,7 +230,7 @@ pub struct MemoryTransport {
     start_id: Mutex<Option<u64>>,
 }
 
-short_debug!(MemoryTransport, |it| node: it.node.as_str());
+debug_in_one_line!(MemoryTransport, |it| node: it.node.as_str());
 
 impl MemoryTransport {
     fn start_id(&self) -> Option<u64> {

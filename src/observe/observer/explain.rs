@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::observe::observer::Observer;
 use crate::raft::event::{
@@ -32,7 +32,7 @@ pub struct Recent {
     groups: Arc<Mutex<BTreeMap<GroupId, fold::GroupHistory>>>,
 }
 
-short_debug!(Recent, |it| capacity: it.capacity);
+debug_in_one_line!(Recent, |it| capacity: it.capacity);
 
 impl Recent {
     /// Keeps `capacity` elections per group, at least one. [`Recent::default`] keeps [`CAPACITY`].

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::condition::{CertificateReport, Condition};
 use super::peers::{PeerGauges, Peers};
 use super::work::RunningWork;
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::status::TelemetryStatus;
 use crate::raft::event::Role;
@@ -47,7 +47,7 @@ pub struct Gauges {
     conditions: Mutex<Option<watch::Receiver<Vec<Condition>>>>,
 }
 
-short_debug!(Gauges, |it| group: it.who.group.as_str(), node: it.who.node.as_str());
+debug_in_one_line!(Gauges, |it| group: it.who.group.as_str(), node: it.who.node.as_str());
 
 /// The gauges of a driver, shared by all of its groups.
 #[derive(Default)]
@@ -68,7 +68,7 @@ pub struct DriverGauges {
     spans: Mutex<Option<WeakSpans>>,
 }
 
-short_debug!(DriverGauges);
+debug_in_one_line!(DriverGauges);
 
 /// The member's `Spans`, whose provider also gets the spans of jobs. This layer cannot name it.
 #[cfg(any(all(feature = "jobs", feature = "telemetry"), feature = "otel-sdk"))]

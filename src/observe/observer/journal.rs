@@ -82,7 +82,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use self::sink::{RotatingFile, Sink, WriterSink};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use crate::observe::observer::{MemberReport, Notice, Observer, ReportKind, RoutineEvents};
 use crate::raft::event::Event;
@@ -216,7 +216,7 @@ pub struct Journal {
     statuses: status::Statuses,
 }
 
-short_debug!(Journal);
+debug_in_one_line!(Journal);
 
 impl Journal {
     /// Opens or creates `path` for appending, with the size limit [`BYTES_MAX`]. A line that a

@@ -1,7 +1,7 @@
 //! Logs election events through `tracing`, with the ids of their spans.
 
 use super::repeats::{Output, RepeatFilter, Repeated, peer};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::observe::observer::{ConditionNews, ConditionStage, Notice, Observer};
 use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::raft::message::{Reason, RequestKind, Verdict};
@@ -78,7 +78,7 @@ pub struct Log {
     repeats: RepeatFilter<TraceContext>,
 }
 
-short_debug!(Log);
+debug_in_one_line!(Log);
 
 impl Log {
     /// Logs `event` with the trace and span ids in `context`. The events of an election that may

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::ClockOffset;
 use crate::raft::types::{NodeId, Time, nanos};
@@ -17,7 +17,7 @@ pub struct Peers {
     contact_max: AtomicU64,
 }
 
-short_debug!(Peers);
+debug_in_one_line!(Peers);
 
 /// The gauges of one peer: its last contact, heartbeat gaps and clock offset.
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use super::job_wait::JobWait;
 use super::pace::Pace;
 use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::raft::types::{Term, Time, truncated};
 
@@ -43,7 +43,7 @@ pub struct RunningWork {
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
 }
 
-short_debug!(RunningWork);
+debug_in_one_line!(RunningWork);
 
 /// A job's last success and failure on this member. The job table does not keep these for each
 /// member, and forgets a failure when the retry succeeds.

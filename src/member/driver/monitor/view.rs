@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use tokio::sync::{broadcast, watch};
 
-use crate::host::debug::short_debug;
+use crate::host::debug::debug_in_one_line;
 use crate::raft::codes::codes;
 use crate::raft::event::{Event, EventKind, LeadershipEnd, LossOfLeader, Role, StopCause, Trigger};
 use crate::raft::message::Willingness;
@@ -167,7 +167,7 @@ pub struct ViewWatch {
     receiver: watch::Receiver<View>,
 }
 
-short_debug!(ViewWatch);
+debug_in_one_line!(ViewWatch);
 
 impl ViewWatch {
     pub(crate) fn new(receiver: watch::Receiver<View>) -> ViewWatch {
@@ -202,7 +202,7 @@ pub struct Events {
     dropped: u64,
 }
 
-short_debug!(Events, |it| dropped: it.dropped);
+debug_in_one_line!(Events, |it| dropped: it.dropped);
 
 const EVENTS_CAPACITY: usize = 1024;
 
