@@ -224,7 +224,6 @@ print(f"entered {os.environ['HUSTINGS_FENCE']}.")"""
     with contextlib.closing(sqlite3.connect(folder / "orders.db")) as db:
         assert db.execute("SELECT newest FROM raft_fence").fetchall() == [(token,)]
         keys = dict(db.execute("SELECT resource, group_key FROM raft_fence_group"))
-    assert keys.pop("hustings.bootstrap/orders") >> 32 == token
     assert keys == {"orders": GROUP_KEY}
 
 
