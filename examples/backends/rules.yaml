@@ -74,7 +74,7 @@ groups:
       - record: raft:reported
         expr: |
           raft_condition_active and timestamp(raft_condition_active) + 1
-            > ignoring (raft_condition_kind, raft_condition_severity, raft_condition_blocks_rollout, raft_job_name) group_left ()
+            > ignoring (raft_condition_kind, raft_condition_severity, raft_condition_blocks_rollout, raft_condition_link, raft_job_name) group_left ()
             timestamp(raft_node_term)
 
       # Members of release 0.1.2 have only a gauge for each of these conditions.

@@ -25,6 +25,7 @@ mod by_node;
 mod caller;
 mod calls;
 mod command;
+mod connections;
 mod deadlines;
 mod disk_check;
 mod error;

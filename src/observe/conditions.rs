@@ -207,6 +207,10 @@ kinds! {
     /// A job has been paused for an hour or more.
     JobPaused "job_paused" Ticket Proceeds
         "a job is still paused",
+    /// A follower of this leader cannot reach another, although both run. It blocks a rollout only
+    /// if no successor would be connected to a majority.
+    FollowersDisconnected "followers_disconnected" Ticket Waits
+        "a link between running followers is broken",
 }
 
 impl ConditionKind {

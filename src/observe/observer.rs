@@ -33,6 +33,7 @@ mod work;
 
 #[doc(no_inline)]
 pub use crate::raft::message::STATUS_LEN_MAX;
+pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub use command::{UserCommand, UserCommandKind};
 #[doc(no_inline)]

@@ -88,6 +88,8 @@ reports! {
         cause: String = "cause" "raft.peer.cause" Plain;
         /// time since the peer was last heard; absent if this process never heard it
         silent_for: Option<Duration> = "silent_ms" "raft.peer.silence" OrNull;
+        /// the error in words, if it says more than the cause
+        error: Option<String> = "error" "raft.peer.error" Plain;
     }
 
     /// a lost peer answers again

@@ -133,6 +133,13 @@ pub struct MemberStatus {
     pub role: Option<String>,
     /// The time since it was last heard from, in milliseconds; `None` if never.
     pub heard_ms: Option<u64>,
+    /// The reporting member's connection to it: `open` or `lost`. `None` for that member itself, if
+    /// the transport has reported neither, and from release 0.1.4 and earlier.
+    #[serde(default)]
+    pub connection: Option<String>,
+    /// Why that connection is lost. Absent in JSON otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection_error: Option<String>,
     /// Its disk: `unknown`, `good`, `amnesiac` (new, so it may not vote yet), `failed`.
     pub disk: String,
     /// The number of records by which its disk is behind; `None` if unknown.

@@ -52,6 +52,7 @@ mod name;
 mod place;
 mod processes;
 pub mod render;
+mod replaced;
 mod report;
 mod snapshots;
 mod sorting;

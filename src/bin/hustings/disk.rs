@@ -15,6 +15,10 @@ use serde_json::{Value, json};
 use super::Verdict;
 use super::output::stderr;
 
+const JOB_STATE_IS_LOST: &str = "\
+The state of the jobs is lost, with their pauses. Each job, even a paused one,
+runs at its next due time, and no unfinished run is retried.";
+
 const ONE_MEMBER_ONLY: &str = "\
 Recover ONE member only. Each recovered member becomes a separate cluster, and
 their leaders work at the same time.";
@@ -212,7 +216,7 @@ fn recover(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure>
     for (group, why) in plan.skipped() {
         writeln!(out, "{shown}: group {group} is skipped: this member {why}")?;
     }
-    writeln!(out, "\n{ONE_MEMBER_ONLY}")?;
+    writeln!(out, "\n{JOB_STATE_IS_LOST}\n\n{ONE_MEMBER_ONLY}")?;
     if !yes {
         writeln!(
             out,

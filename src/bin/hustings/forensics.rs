@@ -148,16 +148,22 @@ fn parse_moment(text: &str, histories: &[History]) -> Result<Moment, String> {
 /// Prints each group's review of the selected incident: `why` if `brief`, or else `explain`.
 fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.asked.input.take_trace_id();
-    let histories = read_lean_histories(&arguments.asked.input, trace).map_err(io::Error::other)?;
+    let mut histories =
+        read_lean_histories(&arguments.asked.input, trace).map_err(io::Error::other)?;
     let wanted = match (trace, arguments.term, &arguments.at) {
         (Some(id), ..) => Wanted::Trace(id),
         (_, Some(term), _) => Wanted::Term(term),
         (.., Some(at)) => Wanted::At(parse_moment(at, &histories).map_err(io::Error::other)?),
         _ => Wanted::Newest,
     };
+    let replaced = take_replaced(&mut histories, wanted);
     let mut explained = explain_each(&histories, wanted).map_err(io::Error::other)?;
     // Print the newest incident last, next to the shell prompt.
-    explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
+    explained.sort_by_key(|review| {
+        let is_own = |it: &&History| (&it.cluster, &it.group) == (&review.cluster, &review.group);
+        let replaced_at = histories.iter().find(is_own).and_then(History::replaced_at);
+        (replaced_at.is_some(), review.explanation.as_ref().map(|explanation| explanation.from))
+    });
 
     // The commands that a report suggests repeat the user's own input arguments.
     let input = &arguments.asked.input;
@@ -187,6 +193,18 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         }
     }
 
+    for history in &replaced {
+        let note = format!(
+            "an earlier cluster {} ran until {} UTC, and was replaced; --at explains its incidents",
+            group_name(history),
+            history.span().1
+        );
+        match arguments.asked.json {
+            true => warn(&note),
+            false => writeln!(out, "Note: {note}.")?,
+        }
+    }
+
     // An explanation has this note among its own.
     for history in &histories {
         let mut explanations = explained.iter().flat_map(|review| &review.explanation);
@@ -195,6 +213,28 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         }
     }
     Ok(Verdict::Success)
+}
+
+/// Takes out the clusters that had been replaced by the wanted time, which by default is now.
+fn take_replaced(histories: &mut Vec<History>, wanted: Wanted) -> Vec<History> {
+    let is_outdated = |history: &mut History| match (history.replaced_at(), wanted) {
+        (Some(replaced), Wanted::At(at)) => replaced <= at,
+        (replaced, wanted) => replaced.is_some() && wanted == Wanted::Newest,
+    };
+    let replaced = histories.extract_if(.., is_outdated).collect();
+
+    // At a time before the replacement, the newer cluster has nothing to explain.
+    if let Wanted::At(_) = wanted {
+        let takeovers = Vec::from_iter(histories.iter().filter_map(History::replaced_at));
+        histories.retain(|it| it.eras().first().is_none_or(|era| !takeovers.contains(&era.since)));
+    }
+    replaced
+}
+
+/// Returns the group's name for a heading, which says if the cluster has been replaced.
+fn heading(history: &History) -> String {
+    let replaced = history.replaced_at().map(|at| format!(" (replaced at {at} UTC)"));
+    group_name(history) + &replaced.unwrap_or_default()
 }
 
 /// Reviews the wanted incident in each group. Fails only if no group has it.
@@ -243,7 +283,7 @@ fn terms(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
             continue;
         }
 
-        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, group_name(history))?;
+        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, heading(history))?;
         let head =
             ["term", "leader", "from", "to", "duration", "exclusive from", "work", "why it ended"];
         let mut rows = term_rows(history);

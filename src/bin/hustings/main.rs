@@ -111,6 +111,9 @@ fn main() -> ExitCode {
         // Escape the error: it quotes an argument, which may be an untrusted file name.
         Err(error) if error.use_stderr() => {
             let _ = write!(output::stderr(), "{}", error.render());
+            if let Some(tip) = run::separator_tip(&error) {
+                let _ = writeln!(output::stderr(), "\n{tip}");
+            }
             return ExitCode::from(2);
         }
         Err(help) => help.exit(),

@@ -29,6 +29,8 @@ mod guard;
 #[cfg(unix)]
 mod guard_handle;
 #[cfg(unix)]
+mod launcher;
+#[cfg(unix)]
 mod log;
 #[cfg(unix)]
 mod member;
@@ -49,6 +51,7 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
+use clap::error::{ContextKind, ErrorKind};
 use hustings::logging::{self, StderrLine};
 
 #[cfg(unix)]
@@ -69,6 +72,15 @@ pub(crate) struct CommandLine {
 
 pub(crate) fn run(command_line: &CommandLine) -> ExitCode {
     supervise(command_line).unwrap_or_else(|reason| fail(2, &reason))
+}
+
+/// Returns advice if `error` is about a command that follows the flags of `run` without `--`.
+pub(crate) fn separator_tip(error: &clap::Error) -> Option<String> {
+    let is_run = std::env::args_os().nth(1).is_some_and(|it| it == "run");
+    let word = error.get(ContextKind::InvalidArg)?.to_string();
+    (is_run && error.kind() == ErrorKind::UnknownArgument && !word.starts_with('-')).then(|| {
+        format!("If `{word}` is the command, write `--` before it: hustings run ... -- {word}")
+    })
 }
 
 /// Runs this process as the supervisor. An error means that the member did not start.
@@ -97,7 +109,7 @@ pub(crate) fn helper_process() -> Option<ExitCode> {
     match role.to_str()? {
         guard::ROLE => Some(run_guard(arguments)),
         // `exec` returns only if the command did not start.
-        command::ROLE => Some(fail(127, &command::exec(arguments))),
+        launcher::ROLE => Some(fail(127, &launcher::exec(arguments))),
         _ => None,
     }
 }

@@ -9,7 +9,7 @@ pub(crate) mod partial;
 mod voters;
 pub(crate) mod work;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::Args;
@@ -95,8 +95,13 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
 }
 
 pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()> {
+    let mut remedies = BTreeSet::new();
     for (name, group) in &survey.groups {
-        let health = Health::of(group);
+        let mut health = Health::of(group);
+        for problem in &mut health.problems {
+            problem.remedy.take_if(|remedy| !remedies.insert(remedy.clone()));
+        }
+
         writeln!(out, "{}: {}", printable(name), headline(group))?;
         writeln!(out, "  {health}")?;
         for sentence in health.progress().into_iter().chain(last_election(group)) {

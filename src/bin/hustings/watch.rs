@@ -81,6 +81,8 @@ struct Fact {
     rating: Option<(Severity, bool)>,
     /// The text that follows `state`, except in JSON.
     suffix: String,
+    /// A condition's remedy, which follows `suffix` the first time.
+    remedy: Option<String>,
     /// The age of the work's last progress, with a verdict. Its growth is no change.
     progress_ago_ms: Option<u64>,
 }
@@ -113,6 +115,7 @@ impl Fact {
             fields: Value::Null,
             rating: None,
             suffix: String::new(),
+            remedy: None,
             progress_ago_ms: None,
         }
     }
@@ -220,7 +223,8 @@ fn condition_fact(group: &str, status: &Status, condition: &ConditionStatus) -> 
     Fact {
         fields: json!({ "severity": severity.code(), "blocks_rollout": blocks, "advice": advice }),
         rating: Some(rating),
-        suffix: format!(" [{}] {advice}", describe_rating(rating)),
+        suffix: format!(" [{}]", describe_rating(rating)),
+        remedy: Some(advice.clone()),
         ..Fact::new(topic, message.clone())
     }
 }

@@ -198,6 +198,31 @@ impl Calls {
         });
     }
 
+    /// Sends a probe only to learn whether the connection works (`connections.rs`).
+    pub(super) fn check_connection(&mut self, group: usize, request: Request, timing: &Timing) {
+        let Some(token) = self.token(group, &request.to) else { return };
+        let deadline = deadline(&request.body, timing);
+        let transport = self.transport.clone();
+        let mail = self.mail.clone();
+        let clock = self.clock.clone();
+
+        self.clock.spawn(async move {
+            let _token = token;
+            let asked = request.to.clone();
+            let me = request.from.clone();
+            let call = transport.call(request, TraceContext::NONE, deadline);
+            let outcome = match clock.timeout(deadline + GRACE, call).await {
+                // Another bootstrap concerns one group, and has a condition of its own.
+                Some(Ok(reply)) => PeerCause::of_wrong_identity(&me, &asked, &reply.from)
+                    .filter(|cause| *cause != PeerCause::OtherBootstrap)
+                    .unwrap_or(PeerCause::Answers),
+                Some(Err(error)) => PeerCause::of(&error),
+                None => PeerCause::Silent,
+            };
+            mail.send(Mail::ConnectionChecked(asked, Box::new(outcome)));
+        });
+    }
+
     /// Returns the group's poll in flight or a new one, and counts it as unanswered.
     fn poll(&mut self, group: usize) -> Arc<Poll> {
         let poll = self.polls[group].upgrade().unwrap_or_default();

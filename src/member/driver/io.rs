@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::Calls;
+use super::connections::Connections;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
 use super::monitor::observers::Observers;
@@ -31,6 +32,7 @@ pub(super) struct Io {
     pub(super) observers: Observers,
     pub(super) gauges: Arc<DriverGauges>,
     pub(super) deadlines: Deadlines,
+    pub(super) connections: Connections,
     pub(super) bootstrap: Bootstrap,
     pub(super) addresses: Addresses,
     address_store: AddressStore,
@@ -82,6 +84,7 @@ impl Io {
             calls,
             observers,
             deadlines: Deadlines::of(groups),
+            connections: Connections::default(),
             bootstrap,
             addresses,
             address_store: store,

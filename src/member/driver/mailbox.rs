@@ -21,6 +21,7 @@ use super::disk_check::DiskCheck;
 use super::lease::guard::{Guard, Issuer};
 use crate::host::clock::Timer;
 use crate::net::transport::{Arrivals, InboundRequest};
+use crate::observe::observer::PeerCause;
 use crate::raft::message::{Identity, Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, Term, Time};
@@ -33,6 +34,8 @@ pub(crate) enum Mail {
     Command(usize, Command),
     /// The reply to a probe: a pre-vote that the driver sent by itself, and the core does not see.
     ProbeReply(usize, Box<Reply>),
+    /// The outcome of a check of the connection to that peer.
+    ConnectionChecked(NodeId, Box<PeerCause>),
     /// The round trip of a pre-vote to that member.
     Distance {
         group: usize,

@@ -12,10 +12,12 @@
 //! | `streak` | an acknowledgement from a member that can run the work | failback |
 //!
 //! This file only stores the rows. `peers/state.rs`, `contact.rs` and `reach.rs` maintain the part
-//! of their name, and `followers.rs` the last two. The functions at the end list the members.
+//! of their name, and `followers.rs` the last two. `links.rs` reads what followers report of each
+//! other. The functions at the end list the members.
 
 mod contact;
 mod followers;
+pub(super) mod links;
 mod reach;
 mod state;
 

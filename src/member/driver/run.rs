@@ -191,6 +191,9 @@ impl Driver {
                     self.with_group(at, |group| group.receive_disk_check(check));
                 }
             }
+            Mail::ConnectionChecked(peer, outcome) => {
+                self.io.connections.record_check(self.io.clock.now(), &peer, *outcome);
+            }
             Mail::Connection(input) => self.receive_connection(&input),
             Mail::MemberRequest(request) => self.receive_member_request(request),
             Mail::StrangerRequest(request) => self.receive_stranger_request(request),
@@ -199,6 +202,7 @@ impl Driver {
 
     /// Tells every group that a connection was made or lost.
     fn receive_connection(&mut self, input: &Input) {
+        self.io.connections.record_event(self.io.clock.now(), input);
         for at in 0..self.groups.len() {
             self.with_group(at, |group| {
                 if let Input::PeerConnected(peer) = input {
@@ -372,6 +376,7 @@ impl Driver {
             return;
         }
 
+        self.io.connections.forget(node);
         if self.io.addresses.forget(node) {
             self.io.publish_addresses();
         }

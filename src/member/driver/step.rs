@@ -255,6 +255,7 @@ impl GroupMut<'_> {
 
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
+                self.review_links(now);
                 *status = self.group.members.status_to_send(now);
                 if self.group.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();

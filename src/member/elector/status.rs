@@ -8,7 +8,9 @@ use super::{
 use crate::member::driver::Command;
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::explain::ElectionSummary;
-use crate::observe::observer::{Condition, DiskState, FailedRun, JobSummary, RunningWork};
+use crate::observe::observer::{
+    Condition, Connection, DiskState, FailedRun, JobSummary, RunningWork,
+};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobOrderStatus, JobStatus,
     MemberStatus, OwnJobStatus, Status, WorkStatus,
@@ -226,12 +228,20 @@ fn other_clusters(shared: &Shared, conditions: &[Condition]) -> Vec<String> {
 }
 
 fn member_status(shared: &Shared, member: &MemberState) -> MemberStatus {
+    let (connection, connection_error) = match &member.connection {
+        Some(Connection::Open) => (Some("open"), None),
+        Some(Connection::Lost(cause)) => (Some("lost"), Some(cause.to_string())),
+        None => (None, None),
+    };
+
     MemberStatus {
         node: member.node.clone(),
         address: admin_address(shared, &member.node, member.address.as_deref()),
         voter: member.voter,
         role: member.role.map(|role| role.code().to_owned()),
         heard_ms: member.contact_age.map(millis),
+        connection: connection.map(str::to_owned),
+        connection_error,
         disk: DiskState::code(member.disk).to_owned(),
         lag: member.lag,
         willingness: member.willingness.map(|willingness| willingness.code().to_owned()),

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::PeerCause;
 use crate::raft::event::Role;
 use crate::raft::message::{Identity, Willingness};
 use crate::raft::record::RecordId;
@@ -45,6 +46,8 @@ pub struct MemberState {
     pub node: NodeId,
     /// The member's address, if known.
     pub address: Option<Arc<str>>,
+    /// The state of this node's connection to it, if the transport has reported one.
+    pub(crate) connection: Option<Connection>,
     /// Whether it votes.
     pub voter: bool,
     /// The role that its last message showed; `None` if it was never heard.
@@ -53,8 +56,8 @@ pub struct MemberState {
     pub term: Option<Term>,
     /// The time since the last contact; zero for this node, `None` if there was none.
     pub contact_age: Option<Duration>,
-    /// Whether `contact_age` is below the shortest election timeout. `None` if no contact is
-    /// expected: a follower hears only from its leader.
+    /// Whether `contact_age` is below the shortest election timeout, and the connection has not
+    /// been lost since. `None` if no contact is expected: a follower hears only from its leader.
     pub in_contact: Option<bool>,
     /// The record on the member's disk, as last reported to a leader.
     pub durable: Option<RecordId>,
@@ -76,6 +79,12 @@ pub struct MemberState {
     /// The application's status text (`Elector::set_status`). Known for this node, and on a leader
     /// for every member.
     pub status: Option<Arc<str>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Connection {
+    Open,
+    Lost(PeerCause),
 }
 
 /// The last known state of a member's disk.

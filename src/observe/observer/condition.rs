@@ -35,6 +35,8 @@ pub struct Condition {
     pub blocked_jobs: Vec<String>,
     /// A code for a case that has its own remedy.
     pub(crate) cause: Option<&'static str>,
+    /// The broken links that it concerns, each from a follower to the one that it cannot reach.
+    pub(crate) links: Vec<(NodeId, NodeId)>,
 }
 
 /// The state of this node's contact with a peer.
@@ -203,6 +205,20 @@ impl PeerCause {
         }
         // Each group has a hash of its own.
         (who.group == me.group && !same_bootstrap(me, who)).then_some(PeerCause::OtherBootstrap)
+    }
+
+    /// Whether its text says more than its [code](PeerCause::code).
+    pub(crate) fn has_details(&self) -> bool {
+        use PeerCause::{AnsweredBy, Far, Malformed, OtherCluster, Tls, Unreachable};
+        matches!(
+            self,
+            Far { .. }
+                | Tls(_)
+                | Unreachable(_)
+                | Malformed(_)
+                | AnsweredBy(_)
+                | OtherCluster { .. }
+        )
     }
 
     /// Returns a stable name for this outcome of contacting a peer, such as `untried`.

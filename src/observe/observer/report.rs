@@ -297,6 +297,7 @@ impl MemberReport {
                     peer: peer.to_string(),
                     cause: cause.code().into(),
                     silent_for,
+                    error: cause.has_details().then(|| cause.to_string()),
                 })
             }
             ReportKind::PeerRegained { peer } => {

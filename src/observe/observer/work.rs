@@ -127,6 +127,7 @@ pub(crate) struct Purpose {
     /// Whether the user has limited its duration, or its time without progress.
     pub(crate) has_time_limit: bool,
     /// Whether it is an attempt of a scheduled run.
+    #[cfg_attr(not(feature = "service"), allow(dead_code, reason = "only `Service` reads it"))]
     pub(crate) is_run: bool,
 }
 

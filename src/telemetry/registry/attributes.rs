@@ -431,6 +431,7 @@ const TABLE: &[Attribute] = &[
     text("raft.condition.kind", "the code of the condition"),
     one_of("raft.condition.severity", &["ticket", "page"], "the member's rating of the condition"),
     flag("raft.condition.blocks_rollout", "whether a rollout must wait for the condition to end"),
+    text("raft.condition.link", "a follower and the one that it cannot reach, as `b to c`"),
     one_of(
         "raft.alarm",
         &[

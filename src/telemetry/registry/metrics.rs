@@ -232,9 +232,10 @@ pub const METRICS: &[Metric] = {
                 "raft.condition.kind",
                 "raft.condition.severity",
                 "raft.condition.blocks_rollout",
+                "raft.condition.link",
                 "raft.job.name",
             ],
-            "1 while this node has the condition, for each job concerned, and 0 afterwards; only \
+            "1 while this node has the condition, for each job or link concerned, and 0 afterwards; only \
              `no_leader` has a series before it first holds",
         ),
         metric(

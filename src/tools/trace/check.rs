@@ -105,6 +105,7 @@ impl Checker {
         if let Fact::Alive(_)
         | Fact::Condition { .. }
         | Fact::ConditionDetails(_)
+        | Fact::PeerError { .. }
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
         | Fact::JobAttempt(_)

@@ -563,6 +563,10 @@ pub enum Fact {
     /// Follows each [`Fact::Condition`], which cannot gain fields. Not part of the API.
     #[doc(hidden)]
     ConditionDetails(Box<ConditionDetails>),
+    /// Follows a [`Fact::PeerLost`], which cannot gain fields. Not part of the API.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    PeerError { peer: Name, error: Name },
     /// The member began to stop.
     #[non_exhaustive]
     Stopping {

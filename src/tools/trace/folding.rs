@@ -99,6 +99,12 @@ impl Kept {
         let end = self.times().max().unwrap_or_default().min(period.to);
         let edges = [(0, self.cutoff.max(period.from)), (end.saturating_sub(RECENT), u64::MAX)];
         let changes = self.events.iter().filter_map(|event| correct(&event.record));
+        // No marker may cross the start of an archived range, which another copy may overlap.
+        let starts = self.events.iter().filter_map(|event| match event.record.fact {
+            Fact::Thinned { lasted, .. } => Some(Moment(correct(&event.record)?).before(lasted).0),
+            _ => None,
+        });
+        let changes = changes.chain(starts);
         let widen = |(from, to): (u64, u64)| {
             Band::new(from.saturating_sub(CONTEXT), to.saturating_add(CONTEXT))
         };

@@ -6,6 +6,7 @@ mod conditions;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -14,6 +15,9 @@ use super::folding::Measure;
 use super::time::{Band, clock, date};
 use super::{Fact, Name, Source};
 use tally::Tally;
+
+/// The times of the lines at the ends of an archived range are this precise.
+const EDGE: Duration = Duration::from_micros(100);
 
 /// The recorded runs of one job. A run is one due time, and may take several attempts.
 #[derive(Debug, Default)]
@@ -75,10 +79,14 @@ pub enum Caveat {
 #[must_use]
 pub fn jobs(history: &History) -> BTreeMap<Name, JobHistory> {
     let partial = partial_summaries(history);
+    let summed = summed_ranges(history, &partial);
     let mut tallies: BTreeMap<&Name, Tally<'_>> = BTreeMap::new();
     for event in &history.events {
         let is_partial = || partial.contains(&&event.record.source);
         match &event.record.fact {
+            // An earlier copy of the journal still has the lines that an archive has summed up.
+            Fact::JobAttempt(_) | Fact::Thinned { is_folded: true, .. }
+                if is_summed(&summed, event) => {}
             Fact::JobAttempt(attempt) => {
                 tallies.entry(&attempt.job).or_default().add_attempt(event, attempt);
             }
@@ -223,4 +231,26 @@ fn partial_summaries(history: &History) -> Vec<&Source> {
         _ => false,
     });
     partial.map(|event| &event.record.source).collect()
+}
+
+/// The archived ranges whose sums count, by member: the end of each, and its start.
+type SummedRanges<'h> = BTreeMap<&'h Name, BTreeMap<Moment, Moment>>;
+
+fn summed_ranges<'h>(history: &'h History, partial: &[&Source]) -> SummedRanges<'h> {
+    let mut ranges = SummedRanges::new();
+    for event in &history.events {
+        if let Fact::Thinned { lasted, is_folded: false, jobs, .. } = &event.record.fact
+            && !jobs.is_empty()
+            && !partial.contains(&&event.record.source)
+        {
+            ranges.entry(event.node()).or_default().insert(event.at, event.at.before(*lasted));
+        }
+    }
+    ranges
+}
+
+/// Whether `event` lies between the two lines of its member at the ends of such a range.
+fn is_summed(ranges: &SummedRanges<'_>, event: &Event) -> bool {
+    let next = ranges.get(event.node()).and_then(|own| own.range(event.at..).next());
+    next.is_some_and(|(end, start)| start.after(EDGE) < event.at && event.at.after(EDGE) < *end)
 }

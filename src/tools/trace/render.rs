@@ -194,7 +194,9 @@ impl Timeline {
                 requests.len()
             ));
         }
-        groups.order_by_key(|group| std::cmp::Reverse(group.elections.len()));
+        groups.order_by_key(|group| {
+            (group.history.replaced_at.is_some(), std::cmp::Reverse(group.elections.len()))
+        });
         if groups.is_empty() { Err(error) } else { Ok(Chart { groups, remarks }) }
     }
 }

@@ -75,6 +75,9 @@ fn facts(mut report: Report, state: Option<&State>, names: &mut Names) -> Option
     legacy::complete(&mut report);
     let details = match &report {
         Report::Condition(condition) => Some(details(condition, names)),
+        Report::PeerLost(reports::PeerLost { peer, error: Some(error), .. }) => {
+            Some(Fact::PeerError { peer: names.get(peer), error: error.as_str().into() })
+        }
         _ => None,
     };
     Some(once(fact(report, state, names)?).chain(details))
@@ -85,7 +88,7 @@ fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact
     let is_stall = matches!(report, Report::WorkStalled(_));
     Some(match report {
         Report::Alive(sign) => Fact::Alive(Box::new(sign_of_life(sign, state?, names))),
-        Report::PeerLost(reports::PeerLost { peer, cause, silent_for }) => {
+        Report::PeerLost(reports::PeerLost { peer, cause, silent_for, .. }) => {
             Fact::PeerLost { peer: names.get(&peer), cause: names.get(&cause), silent_for }
         }
         Report::PeerRegained(regained) => Fact::PeerRegained { peer: names.get(&regained.peer) },

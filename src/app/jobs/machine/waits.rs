@@ -1,10 +1,17 @@
 //! Reports why a job is not running. It checks the causes in the same order as `propose` does.
 
 use super::{Admission, Lane, Machine, Now, Phase};
+use crate::app::jobs::due_times::FAR;
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::job_wait::WaitCode;
 
 impl Machine {
+    /// Whether the job has run for a due time that is further ahead than skew explains.
+    pub(in crate::app::jobs) fn has_run_far_ahead(&self, job: usize, now: Now) -> bool {
+        let entry = self.table.jobs.get(&self.slots[job].spec.name);
+        entry.and_then(|entry| entry.ran.last()).is_some_and(|it| it.last.since(now.wall) > FAR)
+    }
+
     /// Returns what the job waits for, and until when if that is known. `None` while it runs.
     pub(in crate::app::jobs) fn wait_of(
         &self,
@@ -27,7 +34,9 @@ impl Machine {
 
         let is_new_run = lane == Lane::Schedule && entry.unfinished().is_none();
         if let Some(next) = entry.next.filter(|_| is_new_run && !wait.is_zero()) {
-            let has_run_early = entry.ran.iter().any(|it| now.wall < it.last && it.last < next);
+            // Such a run is still ahead of the clock, or else of a run that came after it.
+            let reached = entry.due.map_or(now.wall, |due| due.min(now.wall));
+            let has_run_early = entry.ran.iter().any(|it| reached < it.last && it.last < next);
             let code = if has_run_early { WaitCode::Clock } else { WaitCode::DueTime };
             return Some((code, Some(next)));
         }

@@ -14,8 +14,10 @@ pub(super) struct Tracked {
     /// When the code of `wait` last changed.
     since: Time,
     is_reported: bool,
-    /// The last reported wait was *unusual*: for anything other than the job's due time.
-    was_unusual: bool,
+    /// The last reported wait, if it was *unusual*: for anything other than the job's due time.
+    unusual: Option<WaitCode>,
+    /// The next run, if the job has run for earlier due times while a clock was far ahead.
+    skips_until: Option<WallTime>,
 }
 
 impl Scheduler<'_> {
@@ -24,6 +26,10 @@ impl Scheduler<'_> {
         for (job, spec) in self.plan.jobs.iter().enumerate() {
             let wait = self.wait_of(job, now);
             let tracked = &mut self.waits[job];
+            if self.machine.has_run_far_ahead(job, now) {
+                tracked.skips_until =
+                    wait.filter(|it| it.code == WaitCode::Clock).and_then(|it| it.until);
+            }
             if wait.map(|wait| wait.code) != tracked.wait.map(|wait| wait.code) {
                 tracked.since = now.monotonic;
                 tracked.is_reported = false;
@@ -57,8 +63,11 @@ impl Scheduler<'_> {
     fn wait_of(&self, job: usize, now: Now) -> Option<JobWait> {
         let (admission, is_ordered) = self.admitted; // `is_ordered`: somebody asked for the hold.
         let (code, until) = self.machine.wait_of(job, now, admission, self.write.is_some())?;
-        let code =
-            if code == WaitCode::Lease && !self.store.is_usable { WaitCode::Table } else { code };
+        let code = match code {
+            WaitCode::Lease if !self.store.is_usable => WaitCode::Table,
+            WaitCode::DueTime if until == self.waits[job].skips_until => WaitCode::Clock,
+            code => code,
+        };
 
         // `held_since` is when the job first became due, if it is held back without an order.
         let schedule = self.plan.jobs[job].schedule.as_ref();
@@ -76,15 +85,16 @@ impl Scheduler<'_> {
 impl Tracked {
     /// Returns whether to report the job's state now, and notes that. An unusual wait is reported
     /// once it has lasted, which the commit before a healthy run does not. Its end is reported
-    /// too, when the job starts or waits for its due time again.
+    /// too, when the job starts or waits for its due time again. A brief other wait is no end.
     fn take_report(&mut self, now: Time) -> bool {
-        let is_unusual = self.wait.is_some_and(|wait| wait.code != WaitCode::DueTime);
-        let has_lasted = now.since(self.since) >= CLOCK_CHECK_INTERVAL;
+        let unusual = self.wait.map(|wait| wait.code).filter(|code| *code != WaitCode::DueTime);
+        let is_new = unusual != self.unusual;
 
-        self.is_reported = if is_unusual { has_lasted } else { self.was_unusual };
+        self.is_reported =
+            !is_new || unusual.is_none() || now.since(self.since) >= CLOCK_CHECK_INTERVAL;
         if self.is_reported {
-            self.was_unusual = is_unusual;
+            self.unusual = unusual;
         }
-        self.is_reported
+        self.is_reported && is_new
     }
 }

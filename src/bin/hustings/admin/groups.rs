@@ -9,7 +9,8 @@ use hustings::types::GroupId;
 
 use super::{AdminClient, CommandError};
 
-/// Prints a line per group, and returns a summary: an error if any group failed or none changed.
+/// Prints the reason for each group that did not change, and returns a summary: an error if any
+/// group failed or none changed.
 pub(super) async fn change_all(
     client: &AdminClient<'_>,
     order: &Order,
@@ -25,7 +26,10 @@ pub(super) async fn change_all(
     let (mut changed, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for group in &groups {
         let (list, outcome) = match change_group(client, order, group, out).await? {
-            Ok(_) => (&mut changed, "changed".to_owned()),
+            Ok(_) => {
+                changed.push(group.as_str());
+                continue;
+            }
             Err(CommandError::Refused { reason, .. }) if is_already_applied(&reason) => {
                 (&mut unchanged, format!("not changed: {reason}"))
             }

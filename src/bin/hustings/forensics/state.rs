@@ -69,7 +69,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
             continue;
         }
 
-        writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), group_name))?;
+        writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), super::heading))?;
         if let Some(diff) = diff {
             writeln!(out, "compared with {diff} UTC (first > second, = unchanged)")?;
         }

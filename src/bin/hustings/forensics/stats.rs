@@ -10,8 +10,9 @@ use std::path::Path;
 use hustings::trace::Name;
 use hustings::trace::agents::{Act, Loss, Request, TaskStats, requests};
 use hustings::trace::explain::{
-    self as trace, Histories, History, Objective, ObjectiveVerdict, Stats,
+    self as trace, Histories, History, Moment, Objective, ObjectiveVerdict, Stats,
 };
+use serde_json::Value;
 
 use self::jobs::JobStats;
 use super::{StatsArgs, finish_histories, group_name, note_left_out};
@@ -27,6 +28,9 @@ struct Measured {
     jobs: JobStats,
     /// Whether a sampler may have dropped tasks or their calls.
     is_sampled: bool,
+    /// Whether spans are among the evidence, which omit repeated elections.
+    has_spans: bool,
+    replaced_at: Option<Moment>,
 }
 
 pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -35,7 +39,8 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
     let (groups, histories) = measure(input).map_err(io::Error::other)?;
 
     let mut verdict = Verdict::Success;
-    for (at, Measured { stats, jobs, is_sampled }) in groups.iter().enumerate() {
+    for (at, measured) in groups.iter().enumerate() {
+        let Measured { stats, jobs, is_sampled, has_spans, replaced_at } = measured;
         // Statistics from agents' spans alone have no cluster name.
         let has_elections = !stats.cluster.is_empty();
         let group = has_elections.then_some((&*stats.cluster, &*stats.group));
@@ -58,6 +63,12 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
             let mut json = stats.to_json();
             json["tasks"]["sampled"] = (*is_sampled).into();
             json["tasks"]["lower_bound"] = (*is_sampled || stats.tasks.is_lower_bound()).into();
+            json["outcomes_lower_bound"] = (*has_spans).into();
+            if let Some(at) = replaced_at {
+                json["replaced_at"] = format!("{at}Z").replace(' ', "T").into();
+                json["ongoing_outage_s"] = Value::Null;
+                json["advice"] = Value::Array(Vec::new());
+            }
             jobs.add_to(&mut json);
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
             writeln!(out, "{}", input.with_missing(group, json))?;
@@ -68,7 +79,7 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
             writeln!(out)?;
         }
         if has_elections {
-            print(stats, jobs, out)?;
+            print(measured, out)?;
         } else {
             print_without_elections(stats, out)?;
         }
@@ -97,10 +108,9 @@ fn measure(input: &Input) -> Result<(Vec<Measured>, Vec<History>), String> {
             let mut stats = Stats::of_requests(&requests);
             stats.tasks.add_losses(&requests, &Vec::from_iter(&notes.losses));
             let is_sampled = !notes.sampled.is_empty() || acts.iter().any(Act::is_sampled);
-            return Ok((
-                vec![Measured { stats, jobs: JobStats::default(), is_sampled }],
-                Vec::new(),
-            ));
+            let jobs = JobStats::default();
+            let measured = Measured { stats, jobs, is_sampled, has_spans: true, replaced_at: None };
+            return Ok((vec![measured], Vec::new()));
         }
         histories => histories?,
     };
@@ -120,7 +130,13 @@ fn measure(input: &Input) -> Result<(Vec<Measured>, Vec<History>), String> {
             stats.tasks.add_losses(&requests, &losses);
             is_sampled |= notes.sampled.iter().any(|it| is_own(group_of(it)));
         }
-        groups.push(Measured { stats, jobs: JobStats::of(history), is_sampled });
+        groups.push(Measured {
+            stats,
+            jobs: JobStats::of(history),
+            is_sampled,
+            has_spans: history.has_spans(),
+            replaced_at: history.replaced_at(),
+        });
     }
     Ok((groups, histories))
 }
@@ -150,9 +166,13 @@ fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
 }
 
 /// Prints one group: a table of durations, then availability, elections, tasks, advice and jobs.
-fn print(stats: &Stats, jobs: &JobStats, out: &mut dyn Write) -> io::Result<()> {
+fn print(measured: &Measured, out: &mut dyn Write) -> io::Result<()> {
+    let Measured { stats, jobs, has_spans, replaced_at, .. } = measured;
     let period = trace::spoken(stats.until.since(stats.from));
     writeln!(out, "{}/{}, {period} from {} UTC", stats.cluster, stats.group, stats.from)?;
+    replaced_at
+        .iter()
+        .try_for_each(|at| writeln!(out, "  a newer cluster replaced it at {at} UTC"))?;
 
     let mut rows = vec![HEADS.map(str::to_owned).to_vec()];
     let mut row = |name: String, spread: &trace::Spread| rows.push(cells(name, spread));
@@ -182,7 +202,7 @@ fn print(stats: &Stats, jobs: &JobStats, out: &mut dyn Write) -> io::Result<()> 
         share(stats.work_unobserved().max(stats.unobserved()))
     )?;
     jobs.warning().iter().try_for_each(|warning| writeln!(out, "    {warning}"))?;
-    if let Some(lasted) = stats.ongoing_outage() {
+    if let Some(lasted) = stats.ongoing_outage().filter(|_| replaced_at.is_none()) {
         writeln!(out, "  ongoing outage: no known leader for the last {}", trace::spoken(lasted))?;
     }
 
@@ -194,7 +214,8 @@ fn print(stats: &Stats, jobs: &JobStats, out: &mut dyn Write) -> io::Result<()> 
     let votes = counts(&mut stats.votes.iter().map(|(name, count)| (words(name), count)));
     let took = |rounds: &u64| format!("took {rounds} round{}", if *rounds == 1 { "" } else { "s" });
     let rounds = counts(&mut stats.rounds.iter().map(|(rounds, count)| (took(rounds), count)));
-    let elections = format!("{outcomes}; {rounds}");
+    let bound = if *has_spans { "at least " } else { "" };
+    let elections = format!("{bound}{outcomes}; {rounds}");
     let elections =
         if outcomes.is_empty() { "none recorded" } else { elections.trim_end_matches("; ") };
     writeln!(out, "  elections: {elections}")?;
@@ -213,7 +234,9 @@ fn print(stats: &Stats, jobs: &JobStats, out: &mut dyn Write) -> io::Result<()> 
         )?;
     }
     print_tasks(&stats.tasks, out)?;
-    stats.advice().iter().try_for_each(|advice| writeln!(out, "  {advice}"))?;
+    if replaced_at.is_none() {
+        stats.advice().iter().try_for_each(|advice| writeln!(out, "  {advice}"))?;
+    }
     jobs.print(out)
 }
 

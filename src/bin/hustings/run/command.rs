@@ -1,5 +1,4 @@
-//! Checks and starts the user's command. The guard starts it through this executable as a launcher,
-//! which on Linux asks to die with the guard, then execs.
+//! Checks the user's command, and starts it through the launcher (`launcher.rs`).
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};
@@ -12,14 +11,12 @@ use std::{env, fs};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
-use rustix::process::{self, Pid};
+use rustix::process::Pid;
 
 use super::activation;
 use super::channel::{Launch, SECRET_VAR};
 use super::deadline::Timestamp;
-
-/// The first argument of the launcher.
-pub(super) const ROLE: &str = "__exec";
+use super::launcher::{Listener, ROLE, SOCKET_VAR};
 
 /// The variables that the command does not inherit. A nested `hustings run` would apply them to its
 /// own command, and a command that embeds release 0.1.1 would refuse them as unknown.
@@ -48,11 +45,12 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
 }
 
 /// Starts the command in a process group of its own. Runs in the guard. The launcher gives up if
-/// the lease deadline `expires_at` passes first.
+/// the lease deadline `expires_at` passes first, unless `listener` has a later one.
 pub(super) fn spawn(
     command: &[OsString],
     launch: Launch,
     expires_at: Timestamp,
+    listener: &Listener,
 ) -> io::Result<Pid> {
     let mut launcher = this_program(ROLE)?;
     launcher.args([std::process::id().to_string(), expires_at.0.to_string()]).args(command);
@@ -71,7 +69,7 @@ pub(super) fn spawn(
     }
     // systemd's `LISTEN_PID` and `WATCHDOG_PID` are passed down until they name the command.
     activation::pass_on(&mut launcher);
-    launcher.envs(launch.environment).process_group(0);
+    launcher.envs(launch.environment).env(SOCKET_VAR, &listener.name).process_group(0);
 
     // Resolving `$PWD` again follows a symbolic link to the current release.
     if launch.enters_pwd
@@ -107,32 +105,6 @@ pub(super) fn broken_streams() -> [bool; 2] {
     let _ = poll(&mut streams, Some(&Timespec::default()));
 
     streams.map(|stream| stream.revents().intersects(PollFlags::ERR | PollFlags::HUP))
-}
-
-/// Runs as the launcher: replaces this process with the command, or returns an error message.
-pub(super) fn exec(arguments: &[OsString]) -> String {
-    let [guard, expires_at, program, arguments @ ..] = arguments else {
-        return format!("`{ROLE}` is internal: use `hustings run`");
-    };
-
-    #[cfg(target_os = "linux")]
-    if let Err(error) = process::set_parent_process_death_signal(Some(process::Signal::KILL)) {
-        return format!("{program:?} was not started: cannot set the parent-death signal: {error}");
-    }
-
-    // The guard may have died before that signal was set, or this process may have been paused.
-    let parent = u64::try_from(Pid::as_raw(process::getppid())).ok();
-    if number(guard) != parent || number(expires_at).is_none_or(|at| Timestamp(at).has_passed()) {
-        return format!("{program:?} was not started: leadership ended first");
-    }
-
-    let mut command = Command::new(program);
-    activation::pass_on(&mut command);
-    format!("cannot run {program:?}: {}", command.args(arguments).exec())
-}
-
-fn number(argument: &OsStr) -> Option<u64> {
-    argument.to_str()?.parse().ok()
 }
 
 /// Checks `program` at startup, so that a mistake does not wait for the first failover.

@@ -21,6 +21,7 @@ use super::channel::{
     Channel, Ending, GuardCommand, GuardReport, Launch, SECRET_VAR, StopPolicy, address,
 };
 use super::deadline::{Deadline, TICK, Timestamp};
+use super::launcher::Listener;
 use super::reaper::Reaper;
 use super::signals::{Dispositions, SIGNAL_SKEW, Signals};
 use super::{alive_file, command, runtime_dir};
@@ -130,8 +131,11 @@ impl Guard {
             return not_started(Ending::Lapsed);
         }
 
-        let pid = match command::spawn(command, launch, deadline.terminate) {
-            Ok(pid) => pid,
+        let spawned = Listener::bind().and_then(|listener| {
+            Ok((command::spawn(command, launch, deadline.terminate, &listener)?, listener))
+        });
+        let (pid, mut launcher) = match spawned {
+            Ok(spawned) => spawned,
             Err(error) => {
                 return not_started(Ending::Error(format!("cannot start the command: {error}")));
             }
@@ -149,13 +153,15 @@ impl Guard {
             dispositions: Dispositions::default(),
             was_signalled: false,
         };
-        let mut ending = self.watch(&mut child).await;
+        let mut ending = self.watch(&mut child, &mut launcher).await;
 
         // Kill whatever the command has left behind. `sweep` returns whether all of it is gone.
         let survivors = !self.reaper.sweep(Some(pid)).await;
 
         if child.has_lapsed {
             ending = Ending::Lapsed;
+        } else if let Some(failure) = launcher.failure.take() {
+            ending = Ending::Error(failure);
         } else if policy.is_run
             && child.drain_until.is_none()
             && self.was_signalled(&mut child).await
@@ -182,7 +188,7 @@ impl Guard {
 
     /// Applies the supervisor's messages and the deadlines until the command has exited or must be
     /// killed. The caller kills the remaining processes.
-    async fn watch(&mut self, child: &mut Child) -> Ending {
+    async fn watch(&mut self, child: &mut Child, launcher: &mut Listener) -> Ending {
         loop {
             if let Some(ending) = self.reap(child) {
                 return ending;
@@ -206,12 +212,16 @@ impl Guard {
                 child.dispositions.update(child.pid);
             }
 
+            // A command that has been asked to stop must not start.
+            let starts_until = if child.drain_until.is_some() { Timestamp(0) } else { next };
+
             // Timers do not count a system suspend, so the clock is read at least every `TICK`.
             tokio::select! {
                 biased;
                 signal = self.signals.next() => child.note_signal(signal),
                 () = self.reaper.exited() => {}
                 () = self.channel.readable(), if !self.is_orphan => {}
+                () = launcher.answer(starts_until) => {}
                 () = tokio::time::sleep(next.remaining().min(TICK)) => {}
             }
         }

@@ -45,6 +45,14 @@ pub(super) fn read(path: &Path) -> Result<Settings, String> {
         ));
     }
 
+    if let Some(name) = table_of_settings(&text) {
+        return Err(format!(
+            "{}: --config reads the settings at the top level, and this file has them in the table [{name}]. \
+             Give it a file with only those keys, without that heading",
+            place(offset_of(table.get_ref(), &name).unwrap_or(0))
+        ));
+    }
+
     let settings: Settings = toml::from_str(&text)
         .map_err(|error| format!("{}: {}", place(start(&error)), error.message()))?;
     Ok(settings.in_file(path, |key| offset_of(table.get_ref(), key).map(line)))
@@ -73,6 +81,17 @@ fn offset_of_prefixed_mode(table: &DeTable<'_>) -> Option<usize> {
         DeValue::Integer(number) if number.radix() != 10 => Some(name.span().start),
         _ => None,
     }
+}
+
+/// Finds a table that holds settings, as in the configuration file of a Rust service.
+fn table_of_settings(text: &str) -> Option<String> {
+    let is_settings =
+        |table: toml::Table| !table.is_empty() && table.try_into::<Settings>().is_ok();
+    toml::from_str::<toml::Table>(text).ok()?.into_iter().find_map(|(name, value)| {
+        let inner = value.as_table()?.clone();
+        let is_known = is_settings(toml::Table::from_iter([(name.clone(), value)]));
+        (!is_known && is_settings(inner)).then_some(name)
+    })
 }
 
 /// Returns the byte offset of a key such as `timing.promise` in the file.

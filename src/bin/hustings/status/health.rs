@@ -9,13 +9,13 @@ use std::fmt;
 
 use hustings::NodeId;
 use hustings::message::CallError;
-use hustings::observer::Severity;
+use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{ConditionStatus, Status};
 use hustings::trace::explain::Status as GroupStatus;
 use hustings::trace::printable;
 use serde_json::{Value, json};
 
-use super::{partial, several_leaders};
+use super::{partial, several_leaders, voters};
 use crate::survey::{Group, format_age};
 
 const LINK_REMEDY: &str =
@@ -51,6 +51,7 @@ impl Health {
         let mut problems = Vec::from_iter(leadership(group));
         problems.extend(group.statuses.values().flat_map(|status| conditions(group, status)));
         problems.extend(outside_view(group));
+        problems.extend(missing_successor(group));
         problems.extend(mixed_versions(group));
         problems.sort_by_key(|problem| Reverse((problem.severity, problem.blocks_rollout)));
 
@@ -307,6 +308,20 @@ fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
         None => format!("{node} knows no leader in term {term}"),
     };
     Some(Problem::unsettled("other_leader", node, text))
+}
+
+/// The leader raises its condition only after a while, and a rollout must wait from the start.
+fn missing_successor(group: &Group) -> Option<Problem> {
+    let kind = ConditionKind::FollowersDisconnected;
+    let is_new = voters::lacks_successor(group) && !voters::leader_reports_no_successor(group);
+    is_new.then(|| Problem {
+        code: kind.code().to_owned(),
+        node: None,
+        severity: Some(kind.severity()),
+        blocks_rollout: true,
+        text: format!("{}, so that none of them could take over", kind.words()),
+        remedy: Some(kind.advice()),
+    })
 }
 
 /// Every rolling upgrade passes through mixed versions, so they are only mentioned.

@@ -1,46 +1,129 @@
-//! The lines of `hustings status` that count the voters.
+//! Counts the voters that an election could use, for `hustings status`.
 
 use hustings::NodeId;
+use hustings::observer::ConditionKind;
+use hustings::trace::printable;
 
 use super::partial::{self, Contact};
 use crate::survey::Group;
 
-/// Returns `Voters: 3, needed 2, spare 1`, and a sentence about it if none is spare.
+/// Returns `Voters: 3, needed 2, spare 1`, a sentence if none is spare, and the broken links.
 pub(super) fn describe(group: &Group) -> Vec<String> {
-    // A member whose driver does not answer lists no members.
-    let mut statuses = group.reporter().into_iter().chain(group.statuses.values());
-    let Some(status) = statuses.find(|it| !it.members.is_empty()) else { return Vec::new() };
-    let voters = Vec::from_iter(status.members.iter().filter(|it| it.voter).map(|it| &it.node));
+    let voters = voters(group);
+    if voters.is_empty() {
+        return Vec::new();
+    }
 
     let needed = voters.len() / 2 + 1;
-    let running = voters.iter().filter(|node| counts_for_quorum(group, node)).count();
-    let spare = running.saturating_sub(needed);
-    let counts = format!("Voters: {}, needed {needed}, spare {spare}", voters.len());
+    let running = Vec::from_iter(voters.iter().copied().filter(|it| counts_for_quorum(group, it)));
+    let lacks_successor = lacks_successor(group);
+    let spare = if lacks_successor { 0 } else { spare(group, &running, needed) };
+    let mut counts = format!("Voters: {}, needed {needed}", voters.len());
+    if group.leader().is_some() {
+        counts += &format!(", spare {spare}");
+    }
 
     let unknown = voters.iter().filter(|node| contact(group, node) == Contact::Unknown);
     let unknown = Vec::from_iter(unknown.map(|node| node.as_str())).join(", ");
     let sentence = if !unknown.is_empty() {
-        format!("The count leaves out {unknown}, whose state is not known from here.")
-    } else if running < needed {
-        "Too few voters answer and can vote to elect a leader.".to_owned()
-    } else if spare > 0 {
-        return vec![counts];
+        Some(format!("The count leaves out {unknown}, whose state is not known from here."))
+    } else if running.len() < needed {
+        Some("Too few voters answer and can vote to elect a leader.".to_owned())
+    } else if spare > 0 || group.leader().is_none() {
+        None
+    } else if lacks_successor {
+        let text =
+            "No voter is spare: if the leader stops, no successor is connected to a majority.";
+        Some(text.to_owned())
     } else if voters.len() < 3 {
-        "No voter is spare: the work stops if one stops. It takes three to outlast that.".to_owned()
+        let text =
+            "No voter is spare: the work stops if one stops. It takes three to outlast that.";
+        Some(text.to_owned())
     } else {
-        "No voter is spare: the work stops if one more stops.".to_owned()
+        Some("No voter is spare: the work stops if one more stops.".to_owned())
     };
-    vec![counts, sentence]
+    [counts].into_iter().chain(sentence).chain(broken_links(group)).collect()
+}
+
+/// Whether enough followers could vote for a successor, but their broken links prevent that.
+pub(super) fn lacks_successor(group: &Group) -> bool {
+    let Some((leader, _)) = group.leader() else { return false };
+    if leader_reports_no_successor(group) {
+        return true;
+    }
+
+    let mut followers = voters(group);
+    let needed = followers.len() / 2 + 1;
+    followers.retain(|node| *node != leader && can_vote(group, node));
+
+    // A witness or a drained member may be elected, but that restores no work.
+    let can_work = |node: &&NodeId| {
+        group.statuses.get(*node).is_none_or(|status| !status.witness && !status.drained)
+    };
+    let workers = Vec::from_iter(followers.iter().copied().filter(can_work));
+    let candidates = if workers.is_empty() { &followers } else { &workers };
+    followers.len() >= needed && candidates.iter().all(|it| reach(group, it, &followers) < needed)
+}
+
+/// The leader knows this even of followers that cannot be queried from here.
+pub(super) fn leader_reports_no_successor(group: &Group) -> bool {
+    let mut conditions = group.reporter().into_iter().flat_map(|status| &status.conditions);
+    let kind = ConditionKind::FollowersDisconnected.code();
+    conditions.any(|it| it.kind == kind && it.blocks_rollout == Some(true))
+}
+
+fn voters(group: &Group) -> Vec<&NodeId> {
+    // A member whose driver does not answer lists no members.
+    let mut statuses = group.reporter().into_iter().chain(group.statuses.values());
+    let members = statuses.find(|it| !it.members.is_empty()).map(|status| &status.members);
+    members.into_iter().flatten().filter(|it| it.voter).map(|it| &it.node).collect()
+}
+
+/// Returns how many of the `running` voters may stop, whichever they are. That holds for `n` if more
+/// than `n` of them are each connected to `n` more voters than are `needed`.
+fn spare(group: &Group, running: &[&NodeId], needed: usize) -> usize {
+    let reaches = Vec::from_iter(running.iter().map(|node| reach(group, node, running)));
+    let holds = |n: &usize| reaches.iter().filter(|reach| **reach >= needed + n).count() > *n;
+    (1..running.len()).take_while(holds).count()
+}
+
+/// Returns how many of `voters` could vote for `candidate`. The leader needs no call to stay.
+fn reach(group: &Group, candidate: &NodeId, voters: &[&NodeId]) -> usize {
+    let leader = group.leader().map(|(leader, _)| leader);
+    let is_reached = |voter| Some(voter) == leader || link_error(group, candidate, voter).is_none();
+    voters.iter().filter(|voter| is_reached(voter)).count()
+}
+
+/// Describes each lost connection between two voters that both run.
+fn broken_links(group: &Group) -> Vec<String> {
+    let mut running = voters(group);
+    running.retain(|node| contact(group, node) == Contact::Recent);
+
+    let links = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
+    let describe = |(from, to): (&&NodeId, &&NodeId)| {
+        Some(format!(
+            "Broken link from {from} to {to}: {}",
+            printable(link_error(group, from, to)?)
+        ))
+    };
+    links.filter_map(describe).collect()
+}
+
+fn link_error<'g>(group: &'g Group, from: &NodeId, to: &NodeId) -> Option<&'g str> {
+    group.statuses.get(from)?.member(to)?.connection_error.as_deref()
 }
 
 /// A voter that runs does not count if it cannot vote, or if it does not hear the leader.
 fn counts_for_quorum(group: &Group, node: &NodeId) -> bool {
-    let is_hindered = group.statuses.get(node).is_some_and(|status| {
-        let mut kinds = status.conditions.iter().map(|condition| &*condition.kind);
-        kinds.any(|kind| matches!(kind, "disk_not_admitted" | "storage_failed"))
-            || (status.leader.is_none() && group.leader().is_some())
-    });
-    contact(group, node) == Contact::Recent && !is_hindered
+    let misses_leader = group.statuses.get(node).is_some_and(|status| status.leader.is_none());
+    can_vote(group, node) && !(misses_leader && group.leader().is_some())
+}
+
+fn can_vote(group: &Group, node: &NodeId) -> bool {
+    let mut conditions = group.statuses.get(node).into_iter().flat_map(|it| &it.conditions);
+    let is_barred =
+        conditions.any(|it| matches!(&*it.kind, "disk_not_admitted" | "storage_failed"));
+    contact(group, node) == Contact::Recent && !is_barred
 }
 
 /// Whether the member answers this tool or, in a partial view, the member that was asked.

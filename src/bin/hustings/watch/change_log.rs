@@ -3,7 +3,7 @@
 //! Work that keeps failing changes leaders and roles with each retry. A periodic count of the
 //! failures replaces those changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use hustings::NodeId;
@@ -25,6 +25,8 @@ pub(crate) struct ChangeLog {
     printed: BTreeMap<String, (Fact, Duration)>,
     /// The runs of failures that are being folded, by group name.
     runs: BTreeMap<String, FailureRun>,
+    /// The remedies that have been printed.
+    remedies: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -65,7 +67,9 @@ impl ChangeLog {
         let mut changed = Vec::new();
         for (subject, fact) in facts {
             if self.should_print(&subject, &fact, now) {
-                changed.push(line(&subject, &format!("{}{}", fact.state, fact.suffix)));
+                let remedy = fact.remedy.as_ref().filter(|it| self.remedies.insert((*it).clone()));
+                let remedy = remedy.map(|remedy| format!(" {remedy}")).unwrap_or_default();
+                changed.push(line(&subject, &format!("{}{}{remedy}", fact.state, fact.suffix)));
                 self.printed.insert(subject, (fact, now));
             }
         }

@@ -9,6 +9,7 @@ mod certificates;
 mod conditions;
 mod discovery;
 mod jobs;
+mod links;
 mod readiness;
 mod reports;
 mod silence;
@@ -337,6 +338,8 @@ impl Diagnosis {
         findings.extend(self.certificates.findings());
         findings.extend(self.jobs.findings());
         findings.extend(self.silence.finding(now));
+        let (broken_links, link_counts_at) = links::finding(now, node, peers);
+        findings.extend(broken_links);
 
         // The leader goes on with the jobs, and only this member's copy of their table is old.
         if self.symptoms.has_broken_link() || self.symptoms.is_rejected() {
@@ -351,7 +354,7 @@ impl Diagnosis {
         let reports = self.conditions.update(now, node.identity(), findings);
 
         let distance_expires_at = peers.distance_expires_at(self.leader_stable_at(node));
-        let expires_at = self.anomalies.expires_at().min(distance_expires_at);
+        let expires_at = self.anomalies.expires_at().min(distance_expires_at).min(link_counts_at);
         self.next_at = self.conditions.next_at().min(expires_at).min(self.silence.next_at(now));
         reports
     }

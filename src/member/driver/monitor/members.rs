@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::driver::peers::{Peers, members};
+use crate::member::driver::peers::{Peers, links, members};
 use crate::member::driver::policy::standby::Standby;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
 use crate::raft::event::{Event, EventKind, Role};
@@ -35,6 +35,9 @@ struct OwnState {
     standby: Option<Standby>,
     /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
     status: Option<Arc<str>>,
+    /// Follows `status` on its way to the leader, and names the voters that cannot be reached.
+    link_mark: Option<String>,
+    links_reviewed: Option<Time>,
     /// When `status` was last sent to the leader.
     status_sent: Option<Time>,
 }
@@ -136,6 +139,23 @@ impl MemberMonitor {
         self.own.status_sent = None;
     }
 
+    /// Returns whether the links to the other followers are due for review, and notes that.
+    pub(crate) fn take_link_review(&mut self, now: Time) -> bool {
+        let is_due = self.own.links_reviewed.is_none_or(|at| now.since(at) >= PUBLISH_EVERY);
+        if is_due {
+            self.own.links_reviewed = Some(now);
+        }
+        is_due
+    }
+
+    pub(crate) fn set_link_mark(&mut self, mark: Option<String>) {
+        if self.own.link_mark != mark {
+            self.own.link_mark = mark;
+            self.own.status.get_or_insert_default();
+            self.own.status_sent = None;
+        }
+    }
+
     /// Returns the status text if it is due to be sent to the leader. It is resent each second,
     /// since replies get lost and leaders change. A member on standby sends it with every reply: a
     /// new leader that runs release 0.1.0 has no other way to recognise it.
@@ -147,7 +167,8 @@ impl MemberMonitor {
         }
 
         self.own.status_sent = Some(now);
-        Some(status.clone())
+        let mark = self.own.link_mark.as_ref();
+        Some(mark.map_or_else(|| status.clone(), |mark| links::with_mark(status, mark)))
     }
 
     /// Returns the state to publish, if the status text or, on a leader, any member has changed.
@@ -244,6 +265,7 @@ impl MemberMonitor {
         let reported = MemberState {
             node: name.clone(),
             address: None,
+            connection: None,
             voter,
             role,
             term: last.map(|last| last.term),
@@ -304,8 +326,9 @@ impl MemberMonitor {
 
         // Followers exchange no heartbeats, so one cannot tell whether another is in contact.
         let expects_contact = leads || node.role() == Role::Leader;
-        let recent = last
-            .is_some_and(|last| now.since(last.received_at) < node.timing().election_timeout_min);
+        let recent = last.is_some_and(|last| {
+            !last.is_lost && now.since(last.received_at) < node.timing().election_timeout_min
+        });
         (role, expects_contact.then_some(recent), last.map_or(DiskState::Unknown, |last| last.disk))
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Peers, is_member, other_members};
+use super::{Peers, is_member, links, other_members};
 use crate::member::driver::policy::backoff::RECENT;
 use crate::observe::observer::DiskState;
 use crate::raft::event::Role;
@@ -18,6 +18,10 @@ use crate::raft::types::{Incarnation, NodeId, Term, Time};
 #[derive(Debug)]
 pub(crate) struct LastState {
     pub(crate) received_at: Time,
+    /// Since when its messages have come without a gap or a restart.
+    pub(super) heard_since: Time,
+    /// The connection to it was lost after its last message.
+    pub(crate) is_lost: bool,
     incarnation: Incarnation,
     pub(crate) priority: u8,
     pub(crate) term: Term,
@@ -29,6 +33,8 @@ pub(crate) struct LastState {
     pub(crate) disk: DiskState,
     pub(crate) disk_latency: Option<Duration>,
     pub(crate) status: Option<Arc<str>>,
+    /// The voters that it cannot reach: the entries of its mark (`links.rs`).
+    pub(super) unreached: Option<Box<str>>,
     /// The `AppendEntries` that the member replied to last.
     replied_to: Option<RequestId>,
     failed_at: Option<Time>,
@@ -45,6 +51,24 @@ pub(crate) struct PeerHistory {
     pub(crate) failed_at: Option<Time>,
     /// When this node last saw that it had restarted, which clears its failures.
     pub(crate) restarted_at: Option<Time>,
+}
+
+impl LastState {
+    pub(super) fn is_heard(&self, now: Time, node: &Node) -> bool {
+        !self.is_lost && now.since(self.received_at) <= node.config().timing.election_timeout_max
+    }
+
+    /// Returns whether the voters that it cannot reach have changed. An empty text is no status.
+    fn set_status(&mut self, status: &Arc<str>) -> bool {
+        let marked = links::split_mark(status);
+        let own = marked.map_or_else(|| status.clone(), |(own, _)| own.into());
+        self.status = (!own.is_empty()).then_some(own);
+
+        let unreached = marked.map(|(_, entries)| entries);
+        let has_changed = self.unreached.as_deref() != unreached;
+        self.unreached = unreached.map(Into::into);
+        has_changed
+    }
 }
 
 impl Peers {
@@ -105,6 +129,12 @@ impl Peers {
                 self.record_request(now, node, request);
             }
             Input::Reply(reply) => self.record_reply(now, node, reply),
+            Input::PeerLost { peer, .. } => {
+                if let Some(state) = self.row_mut(peer).and_then(|peer| peer.state.as_mut()) {
+                    state.is_lost = true;
+                    self.contact_changed = true;
+                }
+            }
             _ => {}
         }
     }
@@ -147,12 +177,10 @@ impl Peers {
             _ => {}
         }
 
+        let mut has_other_links = false;
         if let ReplyBody::Append { durable, status, .. } = &reply.body {
             state.durable = durable.or(state.durable);
-            if let Some(status) = status {
-                // An empty text clears the status.
-                state.status = if status.is_empty() { None } else { Some(status.clone()) };
-            }
+            has_other_links = status.as_ref().is_some_and(|status| state.set_status(status));
         }
         if reply.kind == RequestKind::AppendEntries {
             state.replied_to = Some(reply.id);
@@ -162,6 +190,7 @@ impl Peers {
         if append.is_some() {
             state.disk_latency = Some(reply.processing_time);
         }
+        self.contact_changed |= has_other_links;
     }
 
     /// Returns the sender's updated state. Ignores non-members, since anybody can claim any name.
@@ -177,7 +206,10 @@ impl Peers {
         }
 
         // Before a member gets a state, those of former members are dropped.
-        if self.last_state(&from.node).is_none() {
+        let known = self.last_state(&from.node);
+        let is_steady =
+            known.is_some_and(|it| it.incarnation == from.incarnation && it.is_heard(now, node));
+        if known.is_none() {
             if !is_member(node, &from.node) {
                 return None;
             }
@@ -186,8 +218,12 @@ impl Peers {
             }
         }
 
+        // A follower's report of this member counts only while the leader hears it.
+        self.contact_changed |= !is_steady && node.role() == Role::Leader;
         let state = self.row_or_insert(&from.node).state.get_or_insert(LastState {
             received_at: now,
+            heard_since: now,
+            is_lost: false,
             incarnation: from.incarnation,
             priority: from.priority,
             term: Term::default(),
@@ -197,6 +233,7 @@ impl Peers {
             disk: DiskState::Unknown,
             disk_latency: None,
             status: None,
+            unreached: None,
             replied_to: None,
             failed_at: None,
             restarted_at: None,
@@ -210,7 +247,12 @@ impl Peers {
 
         if state.incarnation != from.incarnation {
             state.status = None;
+            state.unreached = None;
             state.restarted_at = Some(now);
+        }
+        if !is_steady {
+            state.heard_since = now;
+            state.is_lost = false;
         }
         state.received_at = now;
         state.priority = from.priority;

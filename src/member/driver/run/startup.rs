@@ -101,11 +101,32 @@ impl Driver {
             driver.log_drained(true);
         }
 
+        driver.warn_of_unused_floor();
+
         // Drop the stored addresses of nodes that no group lists any more.
         for node in driver.io.addresses.learned() {
             driver.forget(&node);
         }
         Ok(driver)
+    }
+
+    fn warn_of_unused_floor(&mut self) {
+        let mut nodes = self.groups.iter().flatten().map(|group| &group.node);
+        let is_below = |node: &&Node| {
+            node.hard_state().record.is_some() && node.term().0 < node.config().fence_floor
+        };
+        let Some(node) = nodes.find(is_below) else { return };
+
+        let Config { group, fence_floor, .. } = node.config().clone();
+        let term = node.term().0;
+        self.io.observers.log(move || {
+            tracing::warn!(
+                target: "hustings::election", %group, term, fence_floor,
+                "fence_floor has no effect, because it applies only when a cluster is bootstrapped: the fencing \
+                 tokens go on from the stored term. To raise them, use `hustings disk recover --fence-floor`, or \
+                 bootstrap again with empty data directories, as in docs/recovery.md"
+            );
+        });
     }
 
     /// Creates a group's core, and executes its first output. `is_new` means that the disk has

@@ -113,6 +113,7 @@ impl GroupMut<'_> {
         let mut state = self.member_states();
         for member in &mut state.members {
             member.address = self.group.peers.state_of(&member.node).address;
+            member.connection = self.io.connections.state(&member.node);
         }
         state
     }

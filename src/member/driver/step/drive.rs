@@ -1,10 +1,10 @@
 //! Serves a group's deadline, starts its work, reports its willingness to lead, and sends probes.
 
 use super::{GroupMut, HasLeft};
-use crate::member::driver::peers::{is_member, other_members};
+use crate::member::driver::peers::{is_member, links, other_members};
 use crate::raft::message::{Request, RequestBody, RequestId};
 use crate::raft::node::Input;
-use crate::raft::types::NodeId;
+use crate::raft::types::{NodeId, Time};
 
 /// The request id of every probe. The core never uses it.
 const PROBE: RequestId = RequestId(u64::MAX);
@@ -119,6 +119,27 @@ impl GroupMut<'_> {
         {
             self.probe(peer);
         }
+    }
+
+    /// On a follower: checks the connections to the other followers that are in doubt, and updates
+    /// what the leader is told of them. Runs with each reply to a heartbeat, and acts once a second.
+    pub(super) fn review_links(&mut self, now: Time) {
+        if !self.group.members.take_link_review(now) {
+            return;
+        }
+        let node = &self.group.node;
+        let Some(leader) = node.leader() else { return };
+
+        self.io.connections.trust(leader);
+        for peer in links::other_followers(node) {
+            if self.io.connections.take_check(now, peer, self.group.peers.has_answered(peer))
+                && let Some(request) = self.probe_request(peer)
+            {
+                self.io.calls.check_connection(self.group.index, request, &node.config().timing);
+            }
+        }
+
+        self.group.members.set_link_mark(links::mark(now, node, &self.io.connections));
     }
 
     pub(super) fn probe(&mut self, to: &NodeId) {

@@ -25,6 +25,8 @@ pub(super) struct Activity {
     /// The time at which the connection was opened.
     since: Instant,
     has_received: AtomicBool,
+    /// The arrival of the last bytes, in nanoseconds after `since`.
+    received_at: AtomicU64,
     /// The send time of the first request since the last received byte, in nanoseconds after
     /// `since`; 0 if there is none.
     unanswered_since: AtomicU64,
@@ -46,6 +48,7 @@ impl Activity {
         Activity {
             since: Instant::now(),
             has_received: AtomicBool::new(false),
+            received_at: AtomicU64::new(0),
             unanswered_since: AtomicU64::new(0),
             first_request: OnceLock::new(),
             round_trip: OnceLock::new(),
@@ -58,6 +61,10 @@ impl Activity {
 
     pub(super) fn has_received(&self) -> bool {
         self.has_received.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn received_at(&self) -> Instant {
+        self.since + Duration::from_nanos(self.received_at.load(Ordering::Relaxed))
     }
 
     pub(super) fn has_requested(&self) -> bool {
@@ -93,6 +100,7 @@ impl Activity {
 
     pub(super) fn record_received(&self) {
         self.unanswered_since.store(0, Ordering::Relaxed);
+        self.received_at.store(nanos(self.since.elapsed()), Ordering::Relaxed);
         if !self.has_received.swap(true, Ordering::Relaxed) {
             self.first_bytes.notify_one();
         }

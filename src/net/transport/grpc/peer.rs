@@ -21,6 +21,7 @@ use super::link::{Connection, Link, Protocol, Route, Target};
 use super::peers::PeerContext;
 use super::race;
 use super::resolver::{Resolver, resolve_once};
+use super::server::KEEPALIVE;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
 use crate::net::wire::Envelope;
@@ -59,6 +60,8 @@ const FLAPS_MAX: u32 = 3;
 const OVERDUE_DIVISOR: u32 = 4;
 /// The cap on that time, so that a long deadline does not hide a dead connection.
 const OVERDUE_MAX: Duration = Duration::from_secs(1);
+/// The time by which the server's keepalive may be late, and which a ping then gets.
+const KEEPALIVE_GRACE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -406,6 +409,7 @@ impl Peer {
 
         let unusable = self.until_unusable(link.connection.clone(), link.route.connect_time);
         let abandoned = self.until_abandoned(link.connection.clone(), link.route.connect_time);
+        let silent = until_silent(link.connection.clone(), link.route.connect_time);
         let outdated =
             self.until_outdated(link.route.address, link.connection.activity.clone(), origin);
         let ending = tokio::select! {
@@ -413,6 +417,7 @@ impl Peer {
             () = link.ended() => Ending::Closed,
             () = unusable => Ending::Unusable,
             () = abandoned => Ending::Unusable,
+            () = silent => Ending::Unusable,
             () = outdated, if origin != Origin::Reconnect => Ending::Outdated,
         };
 
@@ -570,6 +575,25 @@ impl Peer {
 
     fn set(&self, state: State) {
         *self.state.lock() = state;
+    }
+}
+
+/// Returns if the server's keepalive has not come, and a ping goes unanswered. Nothing else shows
+/// that the idle connection between two followers drops its packets.
+async fn until_silent(connection: Connection, connect_time: Duration) {
+    let Connection { protocol, activity } = connection;
+    loop {
+        let received_at = activity.received_at();
+        tokio::time::sleep_until(received_at + KEEPALIVE + KEEPALIVE_GRACE).await;
+        if activity.received_at() != received_at {
+            continue;
+        }
+
+        let wait = KEEPALIVE_GRACE.max(activity.latency_allowance(connect_time));
+        let _ = tokio::time::timeout(wait, protocol.ping()).await;
+        if activity.received_at() == received_at {
+            return;
+        }
     }
 }
 

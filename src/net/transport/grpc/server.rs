@@ -63,7 +63,7 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// The timeout for the bytes that identify the protocol, which follow the handshake at once.
 const PREFACE_MAX: Duration = Duration::from_secs(2);
 /// The interval and timeout of keepalive pings.
-const KEEPALIVE: Duration = Duration::from_secs(20);
+pub(super) const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The maximum concurrent requests on one connection, for all groups. Further ones queue.
 const STREAMS_MAX: u32 = 256;
 /// The HTTP/2 flow control windows, in bytes.

@@ -22,6 +22,7 @@ struct Series {
     severity: Severity,
     blocks_rollout: bool,
     job: Option<String>,
+    link: Option<String>,
 }
 
 pub(super) fn observe(register: &Registrar<'_>) {
@@ -40,18 +41,20 @@ pub(super) fn observe(register: &Registrar<'_>) {
 }
 
 impl Series {
-    /// Returns a series for each job that the condition concerns, or else one without a job.
+    /// Returns a series for each job or link that the condition concerns, or else a single one.
     fn of(condition: &Condition) -> Vec<Series> {
         let Condition { kind, severity, blocks_rollout, .. } = *condition;
-        let series = |job| Series { kind, severity, blocks_rollout, job };
-        if condition.jobs.is_empty() {
-            return vec![series(None)];
-        }
-        condition.jobs.iter().map(|job| series(Some(job.clone()))).collect()
+        let series = |job, link| Series { kind, severity, blocks_rollout, job, link };
+        let jobs = condition.jobs.iter().map(|job| series(Some(job.clone()), None));
+        let links = condition.links.iter().map(|(from, to)| format!("{from} to {to}"));
+
+        let all = Vec::from_iter(jobs.chain(links.map(|link| series(None, Some(link)))));
+        if all.is_empty() { vec![series(None, None)] } else { all }
     }
 
     fn of_kind(kind: ConditionKind) -> Series {
-        Series { kind, severity: kind.severity(), blocks_rollout: kind.blocks_rollout(), job: None }
+        let (severity, blocks_rollout) = (kind.severity(), kind.blocks_rollout());
+        Series { kind, severity, blocks_rollout, job: None, link: None }
     }
 
     fn attributes(&self) -> Vec<KeyValue> {
@@ -61,6 +64,7 @@ impl Series {
             keys::flag("raft.condition.blocks_rollout", self.blocks_rollout),
         ];
         attributes.extend(self.job.as_ref().map(|job| keys::text("raft.job.name", job)));
+        attributes.extend(self.link.as_ref().map(|link| keys::text("raft.condition.link", link)));
         attributes
     }
 }

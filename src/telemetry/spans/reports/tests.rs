@@ -273,6 +273,7 @@ fn condition() -> Condition {
     let cause = PeerCause::Clock(ClockOffset::between(ms(900), ms(100)));
     Condition {
         kind: ConditionKind::ClocksDiffer,
+        links: Vec::new(),
         since: Time::ZERO,
         peers: vec![PeerState { node: node("b"), address: None, cause }],
         detail: String::new(),

@@ -240,6 +240,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
+        Fact::PeerError { peer, error } => format!("its error for {peer}: {error}"),
         Fact::ConditionDetails(details) => {
             format!("rates {} as a {}", plain(&details.condition), details.severity.code())
         }

@@ -289,7 +289,7 @@ fn is_rare(fact: &Fact) -> bool {
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {
-        Fact::Alive(_) | Fact::ConditionDetails(_) => true,
+        Fact::Alive(_) | Fact::ConditionDetails(_) | Fact::PeerError { .. } => true,
         Fact::VoteCounted { .. } => record.source.span.is_some() && record.sequence.is_some(),
         _ => false,
     }
@@ -390,7 +390,7 @@ fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let mut lines = Vec::new();
     for line in &causes {
         let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
-        lines.push((label, text.to_owned()));
+        lines.extend((!text.is_empty()).then(|| (label, text.to_owned())));
         lines.extend(line.remedy.clone().map(|remedy| ("Do", remedy)));
     }
     lines.push(("Duration", duration));

@@ -38,6 +38,7 @@ impl Finding {
             jobs: Vec::new(),
             blocked_jobs: Vec::new(),
             cause: None,
+            links: Vec::new(),
         };
         Finding { condition, since: None, grace: Duration::ZERO, every: None }
     }

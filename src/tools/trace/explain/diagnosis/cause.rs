@@ -66,6 +66,11 @@ pub enum Cause {
 }
 
 impl Cause {
+    /// Whether a report's text names it. The others say nothing that its tables do not.
+    pub(crate) fn is_finding(self) -> bool {
+        !matches!(self, Cause::Planned | Cause::ColdStart | Cause::Unknown)
+    }
+
     /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {

@@ -146,6 +146,12 @@ impl<'h> IncidentContext<'h> {
 
     /// Returns the lasting misses between running members, except those of `faulty` members.
     fn lasting_misses(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
+        // A node that is refused as a non-member has had an answer, so its links work.
+        let refused = self.misses.iter().filter(|miss| miss.cause == Problem::NotAMember);
+        let refusals = BTreeSet::from_iter(refused.map(ContactFailure::link));
+        let outsiders = self.history.reports(ConditionKind::NotAMember, self.from, self.until);
+        let faulty = Vec::from_iter(faulty.iter().copied().chain(outsiders.map(|it| &it.node)));
+
         let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.
             let had_ended = self.before.is_some_and(|era| {
@@ -155,6 +161,7 @@ impl<'h> IncidentContext<'h> {
             let has_woken = self.members.stall_before(miss.by, miss.at, 2 * self.timeout).is_some();
             let is_explained = faulty.contains(&miss.peer)
                 || faulty.contains(&miss.by)
+                || refusals.contains(&miss.link())
                 || (miss.cause == Problem::Unheard && (had_ended || has_woken));
             !is_explained
                 && miss.cause != Problem::Untried

@@ -119,9 +119,10 @@ impl IncidentContext<'_> {
             .iter()
             .map(|(outcome, count)| format!("{count} {}", plain(outcome.code())))
             .collect();
+        let bound = if self.history.has_spans() { "at least " } else { "" };
         match ways.is_empty() {
-            true => format!("{more} more elections failed"),
-            false => format!("{total} elections failed in total: {}", ways.join(", ")),
+            true => format!("{bound}{more} more elections failed"),
+            false => format!("{bound}{total} elections failed in total: {}", ways.join(", ")),
         }
     }
 
@@ -286,9 +287,12 @@ impl Explanation {
     fn text(&self, in_full: bool) -> String {
         let gap =
             self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
-        let mut lines = vec![format!("Cause: {}.", self.cause.summary())];
+        let line = |label, it: &Diagnosis| {
+            it.cause.is_finding().then(|| format!("{label}: {}.", it.summary()))
+        };
+        let mut lines = Vec::from_iter(line("Cause", &self.cause));
         lines.push(format!("  Do: {}", self.cause.advice()));
-        lines.extend(self.trigger.iter().map(|trigger| format!("Also: {}.", trigger.summary())));
+        lines.extend(self.trigger.iter().filter_map(|trigger| line("Also", trigger)));
         lines.extend(self.note_lines());
         let election = self.election(in_full, None);
         format!("{}{}\n\n{election}", gap.unwrap_or_default(), lines.join("\n"))

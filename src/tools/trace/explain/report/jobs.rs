@@ -12,6 +12,8 @@ use crate::tools::trace::explain::timeline::{JobOutcome, LostRuns, iso};
 use crate::tools::trace::{JobAttempt, Name, OrderBy, plain, printable};
 
 const LINES_MAX: usize = 8;
+const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
+    and the platform's grace period above that, and signal only the member's own process.";
 
 impl JobProblems {
     pub(crate) fn to_json(&self, conditions: &Value) -> Value {
@@ -30,7 +32,11 @@ impl JobProblems {
 
     /// Returns the lines below a job's row: its last failure, and its lost runs by reason.
     pub(super) fn lines(&self, job: &Name) -> Vec<Line> {
-        let failure = self.failures.get(job).map(|failure| Line::new(format!("    {failure}")));
+        let failure = self.failures.get(job).map(|failure| {
+            let was_cut_off = failure.attempt.ending() == JobOutcome::PlannedStop;
+            Line::new(format!("    {failure}"))
+                .with_remedy(was_cut_off.then(|| LET_RUNS_FINISH.into()))
+        });
         let mut lines = Vec::from_iter(failure);
 
         let mut lost = Vec::from_iter(self.lost.iter().filter(|it| it.job == *job).cloned());

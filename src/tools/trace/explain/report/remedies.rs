@@ -12,7 +12,6 @@ use crate::tools::trace::explain::diagnosis::cause::Cause;
 use crate::tools::trace::explain::diagnosis::fault::{Doubt, Fault, Remedy};
 use crate::tools::trace::explain::diagnosis::lost_steps::LostStep;
 use crate::tools::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
-use crate::tools::trace::explain::timeline::codes::Problem;
 
 /// The upper limit of the setting `tolerate_pauses`.
 const TOLERANCE_MAX: Duration = Duration::from_secs(300);
@@ -193,27 +192,6 @@ impl Fault {
             _ => return None,
         };
         Some(advice.to_owned())
-    }
-}
-
-/// Returns the remedy for a broken link between two members.
-pub(super) fn link_advice(one: &Name, other: &Name, problem: &Problem, is_custom: bool) -> String {
-    match problem {
-        Problem::Silent | Problem::Unreachable | Problem::Refused if is_custom => {
-            CHECK_TRANSPORT.to_owned()
-        }
-        Problem::Silent | Problem::Unreachable | Problem::Refused => format!(
-            "check the link between {one} and {other}: the addresses that they have for each \
-             other, firewalls and routes."
-        ),
-        Problem::TooFar => {
-            "reduce the latency, or give all members the setting that `too_far` suggests."
-                .to_owned()
-        }
-        Problem::Tls => format!("check the certificates of {one} and {other}, and their CA."),
-        _ => format!(
-            "compare the cluster name, peer addresses and timing of {one} with those of {other}."
-        ),
     }
 }
 

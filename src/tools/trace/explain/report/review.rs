@@ -46,6 +46,8 @@ pub struct Review {
     pub(super) is_newest: bool,
     /// The requested time, if the evidence does not reach it.
     pub(super) outside: Option<Moment>,
+    /// When a newer cluster of the same name replaced this one.
+    pub(super) replaced_at: Option<Moment>,
     /// Whether the evidence lacks the beginning or the end of a thinned loop that this is about.
     pub(super) cuts_loop: bool,
     /// The advice to add evidence, if the records cannot show that all was well.
@@ -174,6 +176,7 @@ impl<'h> Reviewer<'h> {
             period: Period::of(history),
             is_newest: moment.is_none(),
             outside: None,
+            replaced_at: history.replaced_at,
             cuts_loop: cuts_loop(history, episode),
             missing_evidence: None,
         };
@@ -304,7 +307,9 @@ impl Review {
     pub fn observed_until(&mut self, until: Moment) {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);
-        state.silent_for = (is_overdue && state.status != Status::Stopped).then_some(silent);
+        state.silent_for =
+            (is_overdue && state.status != Status::Stopped && self.replaced_at.is_none())
+                .then_some(silent);
         // A cold start does not explain the present silence.
         let is_uneventful = self.verdict.all().all(|finding| finding.cause == Cause::ColdStart);
         if self.state.silent_for.is_some() && self.is_newest && is_uneventful {
@@ -358,7 +363,7 @@ impl Review {
 
     fn text(&self, in_full: bool) -> String {
         let mut lines = vec![as_text(&self.lines(in_full))];
-        if self.is_nothing_to_do() {
+        if self.is_nothing_to_do() && self.replaced_at.is_none() {
             lines.push("Do: nothing.".to_owned());
         }
         let Some(explanation) = &self.explanation else { return lines.join("\n") };
@@ -377,6 +382,7 @@ impl Review {
     /// - `state`: the `status`, its `severity` (`page`, `ticket` or null), the `work`, and
     ///   `applications_down`. Its `jobs` has the `conditions`, the `failures`, the due times that
     ///   were `missed` or `lost`, the operators' `orders`, and the `paused` jobs.
+    /// - `replaced_at`: when a newer cluster of the same name replaced this one, or else null.
     /// - `covers`: the period of the evidence, as `from` and `to`.
     /// - `facts`: the rows of the tables `voters`, `links`, `jobs` and `changes`.
     /// - `gap`: the time without work, which is between `min_s` and `max_s`. `max_s` is null if it
@@ -412,6 +418,7 @@ impl Review {
         });
         json["maintenance"] = maintenance.collect();
         json["state"] = self.state.to_json();
+        json["replaced_at"] = self.replaced_at.map(iso).into();
         json["facts"] = self.facts.to_json();
         json["advice"] = self.advice().into();
         json["steps"] = self.steps().into();

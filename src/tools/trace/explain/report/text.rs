@@ -15,7 +15,7 @@ use crate::tools::trace::explain::diagnosis::health::Status;
 use crate::tools::trace::explain::diagnosis::sign::Sign;
 use crate::tools::trace::explain::timeline::conditions::Reported;
 use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
-use crate::tools::trace::explain::timeline::moment::spoken;
+use crate::tools::trace::explain::timeline::moment::{Moment, spoken};
 use crate::tools::trace::sorting::OrderBy;
 
 const READ_LONGER: &str =
@@ -26,7 +26,7 @@ impl Review {
     pub(super) fn lines(&self, in_full: bool) -> Vec<Line> {
         let mut lines = self.verdict_lines();
         lines.push(Line::new(match &self.explanation {
-            Some(it) => format!("\n{} at {} UTC", self.title(it.cause.cause), it.from),
+            Some(it) => format!("\n{} {} UTC", self.title(it.cause.cause), self.time(it.from)),
             None => "\nNo election or member fault begins in the evidence.".to_owned(),
         }));
         if let Some(gap) = self.gap_line() {
@@ -40,7 +40,7 @@ impl Review {
             lines.extend(self.last_remedy().map(|remedy| Line::new("").with_remedy(remedy)));
         }
         remove_repeated_remedies(&mut lines);
-        lines
+        self.without_outdated_remedies(lines)
     }
 
     fn verdict_lines(&self) -> Vec<Line> {
@@ -49,6 +49,13 @@ impl Review {
         if let Some(at) = self.outside {
             let verdict = "UNKNOWN: that time is outside the evidence.";
             return vec![Line::new(format!("{cluster}/{group} at {at} UTC\n{verdict}")), period];
+        }
+        if let Some(at) = self.replaced_at {
+            let verdict = format!("REPLACED: a newer cluster of this name has run since {at} UTC.");
+            return vec![
+                Line::new(format!("{cluster}/{group} until {} UTC\n{verdict}", state.at)),
+                period,
+            ];
         }
 
         let mut lines = vec![
@@ -91,8 +98,9 @@ impl Review {
             let needs_none = fault.is_routine()
                 || fault.cause == Cause::JobLost
                 || fault.signs == [Sign::RecordsEnd];
-            Line::new(format!("{label}: {}.", diagnosis.summary()))
-                .with_remedy((!needs_none).then_some(advice))
+            let text =
+                fault.cause.is_finding().then(|| format!("{label}: {}.", diagnosis.summary()));
+            Line::new(text.unwrap_or_default()).with_remedy((!needs_none).then_some(advice))
         };
 
         // The table of changes has the starts and the planned stops. A lack of records is no fault.
@@ -116,6 +124,13 @@ impl Review {
                 (could_tolerate || !work.has_lost_lease()).then(|| work.advice().to_owned());
             lines.push(Line::new(work.to_string()).with_remedy(remedy));
         }
+        self.without_outdated_remedies(lines)
+    }
+
+    /// Nothing is to be done about a cluster that another has replaced.
+    fn without_outdated_remedies(&self, mut lines: Vec<Line>) -> Vec<Line> {
+        lines.iter_mut().for_each(|line| drop(line.remedy.take_if(|_| self.replaced_at.is_some())));
+        lines.retain(|line| !line.text.is_empty() || line.remedy.is_some());
         lines
     }
 
@@ -131,6 +146,15 @@ impl Review {
         };
         let of_work = state.work.advice().filter(|_| state.leader.is_some());
         of_work.or(check.map(str::to_owned)).or_else(|| self.missing_evidence.clone())
+    }
+
+    /// The gap of work that has died begins at its last progress, which may be long before.
+    fn time(&self, from: Moment) -> String {
+        let first = self.gap.as_ref().and_then(|gap| gap.failures.first());
+        match first.filter(|(_, run)| run.until.since(from).as_secs() > 0) {
+            Some((_, run)) if run.has_died => format!("between {from} and {}", run.until.clock()),
+            _ => format!("at {from}"),
+        }
     }
 
     fn title(&self, cause: Cause) -> &'static str {

@@ -118,6 +118,7 @@ codes! {
         Amnesiac = "amnesiac",
         AnsweredByAnother = "answered_by_another", // The wrong member replied to a call.
         ClusterExists = "cluster_exists",
+        Closed = "connection_closed",
         Refused = "connection_refused",
         DifferentTiming = "different_timing",
         DiskAdmissionImpossible = "disk_admission_impossible",
@@ -125,6 +126,7 @@ codes! {
         MalformedReply = "malformed_reply",
         Misaddressed = "misaddressed", // A request for another member arrived.
         NoAddress = "no_address",
+        NoRoute = "no_route",
         NoSuchGroup = "no_such_group",
         NotAMember = "not_a_member",
         OtherBootstrap = "other_bootstrap",
@@ -137,6 +139,7 @@ codes! {
         Unanswered = "unanswered", // No failure: the request's span ended before a reply.
         Unheard = "unheard", // The leader's heartbeats stopped.
         Unreachable = "unreachable",
+        Unresolved = "unresolved",
         UnsupportedVersion = "unsupported_version",
         Untried = "untried",
         WaitsForMembers = "waits_for_members",

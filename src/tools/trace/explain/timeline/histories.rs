@@ -13,7 +13,7 @@ use crate::tools::trace::clocks::Stamp;
 use crate::tools::trace::folding::Kept;
 use crate::tools::trace::time::Band;
 use crate::tools::trace::{
-    Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who,
+    Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who, replaced,
 };
 use window::{Margin, Window};
 
@@ -172,7 +172,8 @@ impl Histories {
         !is_new
     }
 
-    /// Returns one history for each group that has events.
+    /// Returns one history for each group that has events. A cluster that a newer one of the same
+    /// name has replaced comes last.
     #[must_use]
     pub fn finish(mut self) -> Vec<History> {
         // A span may have records on both sides of the window's edge. Those are no repetitions.
@@ -191,6 +192,7 @@ impl Histories {
             records.kept.dropped += self.margin.lost(self.window, &records.clocks);
             histories.extend(records.finish(cluster, group, self.window));
         }
+        replaced::mark(&mut histories);
         histories
     }
 }

@@ -39,6 +39,8 @@ pub struct History {
     pub left_out: u64,
     /// Whether some of those were dropped because there were too many.
     pub(crate) is_truncated: bool,
+    /// When a newer cluster of the same name took over, as after a recovery.
+    pub(crate) replaced_at: Option<Moment>,
     /// The measures in the routine records that are folded into ranges.
     pub(in crate::tools::trace) samples: Samples,
     clocks: Clocks,
@@ -91,6 +93,7 @@ impl History {
             events,
             left_out: 0,
             is_truncated: false,
+            replaced_at: None,
             samples: Samples::new(),
             clocks,
             traces,
@@ -122,6 +125,20 @@ impl History {
             ));
         }
         (count > 0).then(|| format!("{count} records were left out, because they have no time"))
+    }
+
+    /// Returns when a newer cluster of the same name replaced this one. Not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replaced_at(&self) -> Option<Moment> {
+        self.replaced_at
+    }
+
+    /// Whether spans are among the evidence, which omit repeated elections. Not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_spans(&self) -> bool {
+        self.events.iter().any(|event| event.record.source.span.is_some())
     }
 
     fn leaderships(&self) -> Leaderships<'_> {

@@ -83,6 +83,7 @@ impl Members {
         let mut heard = |peer: &Name, at: Moment, within: Duration| {
             if let Some(process) = self.process_mut(peer, at) {
                 process.is_incomplete |= process.is_overdue(at.before(within));
+                process.heard_at = process.heard_at.max(at.before(within));
             }
         };
         match &event.record.fact {

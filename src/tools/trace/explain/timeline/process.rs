@@ -41,6 +41,8 @@ pub(crate) struct Process {
     pub(crate) observed: Vec<(Moment, Moment)>,
     /// When a peer first found nothing listening at its address, after its last record.
     pub(crate) refused_at: Option<Moment>,
+    /// When a peer last heard it, as far as that is recorded.
+    pub(crate) heard_at: Moment,
     /// Its records end well before a leader last heard it.
     pub(crate) is_incomplete: bool,
     /// The peers that it has heard from.
@@ -70,6 +72,7 @@ impl Process {
             interval: None,
             observed: Vec::new(),
             refused_at: None,
+            heard_at: event.at,
             is_incomplete: false,
             reached: BTreeSet::new(),
             settings: BTreeMap::new(),

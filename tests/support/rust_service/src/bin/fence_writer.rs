@@ -51,7 +51,7 @@ async fn main() -> Result<(), BoxError> {
             _ => builder.data_dir(name).tolerate_pauses(Duration::from_secs(2)),
         };
         let builder = builder.transport(network.transport(&NodeId::new(name)?));
-        Ok::<_, BoxError>(builder.priority(u8::from(name == "a").into()).fence_floor(token - 1).start().await?)
+        Ok::<_, BoxError>(builder.priority(u8::from(name == "a")).fence_floor(token - 1).start().await?)
     };
 
     // A single member keeps its lease through a freeze, and sends no hash of its bootstrap.

@@ -90,9 +90,9 @@ fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Proc
             changes.push(Change { step: Step::Start, ..start });
         }
 
-        let is_replaced = processes.get(at + 1).is_some_and(|next| next.first >= process.last);
-        if process.has_exited() || is_replaced {
-            let end = Change::new(process.ended_at(), &process.node, process.describe_end());
+        let next = processes.get(at + 1).map(|next| next.first).filter(|at| *at >= process.last);
+        if process.has_exited() || next.is_some() {
+            let end = Change::new(process.ended_at(), &process.node, process.describe_end(next));
             changes.push(Change { step: Step::Stop, ..end });
         }
     }
@@ -187,7 +187,8 @@ impl Process {
         self.refused_at.filter(|_| !self.is_stopped).unwrap_or(self.last)
     }
 
-    pub(super) fn describe_end(&self) -> String {
+    /// `next` is the start of the process that replaced it.
+    pub(super) fn describe_end(&self, next: Option<Moment>) -> String {
         let reason = self.stop.as_ref().map(|(reason, detail)| match detail {
             Some(detail) => format!(" ({}: {})", plain(reason.code()), printable(detail)),
             None => format!(" ({})", plain(reason.code())),
@@ -196,8 +197,13 @@ impl Process {
             _ if self.is_stopped => format!("shut down{}", reason.unwrap_or_default()),
             Some(reason) => format!("exited before it finished shutting down{reason}"),
             None if self.is_incomplete => "ran on, but its records end here".to_owned(),
-            None if self.refused_at.is_some() => "exited without a recorded shutdown".to_owned(),
-            None => "wrote its last record, which is no shutdown".to_owned(),
+            None => {
+                let from = self.last.max(self.heard_at);
+                let until = self.refused_at.or(next).filter(|until| until.since(from) > TOGETHER);
+                let range =
+                    until.map(|it| format!(", between {} and {}", from.clock(), it.clock()));
+                format!("exited without a recorded shutdown{}", range.unwrap_or_default())
+            }
         }
     }
 }

@@ -70,7 +70,9 @@ fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h
             }
             Fact::JobWaiting { job, waits_for, until } if event.record.term == term => {
                 let wait = Wait { at: event.at, code: waits_for, until: until.as_deref() };
-                jobs.entry(job).or_default().wait = (*waits_for != "nothing").then_some(wait);
+                // The wait for a due time is the usual one, and its end is not recorded.
+                let is_usual = matches!(&**waits_for, "nothing" | "due_time");
+                jobs.entry(job).or_default().wait = (!is_usual).then_some(wait);
             }
             Fact::JobDeclared { job, schedule: Some(_), .. } => _ = jobs.entry(job).or_default(),
             _ => {}

@@ -7,7 +7,6 @@ use serde_json::json;
 
 use super::{Row, Table, when};
 use crate::observe::conditions::ConditionKind::{StorageFailed, StorageSlow};
-use crate::tools::trace::explain::report::remedies::link_advice;
 use crate::tools::trace::explain::timeline::codes::Problem;
 use crate::tools::trace::explain::timeline::event::Event;
 use crate::tools::trace::explain::timeline::history::History;
@@ -25,6 +24,8 @@ pub(super) struct Break<'h> {
     pub(super) by: &'h Name,
     pub(super) peer: &'h Name,
     pub(super) problem: Problem,
+    /// The member's own words for the problem, if it recorded any.
+    error: Option<&'h Name>,
     pub(super) from: Moment,
     pub(super) until: Option<Moment>,
     /// The first and the last record of the peer during the break.
@@ -49,18 +50,24 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
                 silent_for.unwrap_or_default()
             }
             Fact::PeerLost { .. } | Fact::Alive(_) => Duration::ZERO,
+            Fact::PeerError { peer, error } => {
+                open.get(&(by, peer)).into_iter().for_each(|at| all[*at].error = Some(error));
+                continue;
+            }
             _ => continue,
         };
         fact.misses(|peer, problem| {
             let at = *open.entry((by, peer)).or_insert(all.len());
             match all.get_mut(at) {
-                Some(known) => known.problem = problem,
+                Some(known) if known.problem == problem => {}
+                Some(known) => (known.problem, known.error) = (problem, None),
                 None => {
                     let from = event.at.before(silent_for);
                     all.push(Break {
                         by,
                         peer,
                         problem,
+                        error: None,
                         from,
                         until: None,
                         peer_ran: None,
@@ -96,34 +103,33 @@ pub(super) fn table(history: &History, breaks: &[Break<'_>], from: Moment, until
             Some(until) => format!("{} to {}", when(history, *from), when(history, *until)),
             None => format!("since {}", when(history, *from)),
         };
-        let cells = vec![format!("{by} to {peer}"), time, describe(problem)];
+        let cells = vec![format!("{by} to {peer}"), time, link.describe()];
         let json = json!({
             "node": &***by,
             "peer": &***peer,
             "from": iso(*from),
             "to": until.map(iso),
             "error": problem.code(),
+            "message": link.describe(),
         });
-
-        let ends = [by.min(peer), by.max(peer)];
-        let is_custom = history.members.has_custom_transport;
-        let remedy = until.is_none().then(|| link_advice(ends[0], ends[1], problem, is_custom));
-        Row { remedy, ..Row::new(cells, json) }
+        Row::new(cells, json)
     };
     Table::new("links", "Broken links", links.iter().map(row).collect())
 }
 
-fn describe(problem: &Problem) -> String {
-    match problem {
-        Problem::Silent => "no answer".to_owned(),
-        Problem::Tls => "TLS fails".to_owned(),
-        other => plain(other.code()),
-    }
-}
-
 impl<'h> Break<'h> {
     pub(super) fn report(&self) -> String {
-        format!("{} reports: {}", self.by, describe(&self.problem))
+        format!("{} reports: {}", self.by, self.describe())
+    }
+
+    fn describe(&self) -> String {
+        match (self.error, &self.problem) {
+            (Some(error), _) => error.to_string(),
+            (None, Problem::Silent) => "no answer".to_owned(),
+            (None, Problem::Tls) => "TLS fails".to_owned(),
+            (None, Problem::Unresolved) => "the name does not resolve".to_owned(),
+            (None, other) => plain(other.code()),
+        }
     }
 
     /// Applies the next event of any member. Returns false if that ends the break.

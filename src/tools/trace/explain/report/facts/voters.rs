@@ -7,10 +7,9 @@ use serde_json::json;
 use super::links::Break;
 use super::{Row, Table, when};
 use crate::observe::conditions::ConditionKind::{
-    DiskNotAdmitted, NotAMember, StorageFailed, UnknownNode,
+    DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
 };
 use crate::tools::trace::explain::diagnosis::health::Health;
-use crate::tools::trace::explain::report::remedies::link_advice;
 use crate::tools::trace::explain::timeline::codes::Problem;
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::moment::{Moment, iso};
@@ -35,6 +34,8 @@ struct Member<'h> {
     since: Option<Moment>,
     note: String,
     remedy: Option<String>,
+    /// Something answers at its address, so its silence does not show that it is down.
+    may_run: bool,
 }
 
 /// Also lists the nodes that are no voters, if they have recorded anything since `from`.
@@ -68,14 +69,17 @@ pub(super) fn table(
         }
     }
     let needed = voters.len() / 2 + 1;
-    let spare = usize::saturating_sub(able, needed);
-    let mut title = format!("Voters: {}, needed {needed}, spare {spare}", voters.len());
+    let mut title = format!("Voters: {}, needed {needed}", voters.len());
+    // The records do not have each follower's connections, from which `status` counts.
+    if state.leader.is_some() && !state.conditions.contains_key(FollowersDisconnected.code()) {
+        title += &format!(", spare {}", usize::saturating_sub(able, needed));
+    }
     if (voters.len(), able) == (2, 2) {
         title += ". Stopping either stops the work; a third voter would be spare";
     }
 
     let is_down = |it: &&Member<'_>| match it.presence {
-        Presence::Silent => state.missing.contains(it.node) && it.remedy.is_none(),
+        Presence::Silent => state.missing.contains(it.node) && !it.may_run,
         presence => presence == Presence::Stopped,
     };
     let down = Vec::from_iter(members.iter().filter(is_down).map(|it| it.node.clone()));
@@ -100,7 +104,7 @@ pub(super) fn table(
 
 impl<'h> Member<'h> {
     fn new(node: &'h Name, presence: Presence, since: Option<Moment>, note: String) -> Member<'h> {
-        Member { node, presence, since, note, remedy: None }
+        Member { node, presence, since, note, remedy: None, may_run: false }
     }
 
     fn of(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
@@ -134,7 +138,7 @@ impl<'h> Member<'h> {
             };
         };
         if process.has_exited() {
-            return member(Presence::Stopped, Some(process.ended_at()), process.describe_end());
+            return member(Presence::Stopped, Some(process.ended_at()), process.describe_end(None));
         }
         if process.is_overdue(history.span().1) || missed.is_some_and(|it| it.from >= process.last)
         {
@@ -150,26 +154,20 @@ impl<'h> Member<'h> {
 
     /// Describes a member that has no records, and that another does not reach.
     fn without_records(history: &History, missed: &Break<'h>) -> Member<'h> {
-        let Break { by, peer, problem, .. } = missed;
-        let is_custom = history.members.has_custom_transport;
-        let advice = link_advice(by.min(peer), by.max(peer), problem, is_custom);
+        use Problem::{Closed, NoRoute, Refused, Silent, Unreachable, Unresolved};
+        let Break { peer, problem, .. } = missed;
 
         // A journal omits the repeats of a request for up to a minute.
         if let Some(at) = missed.peer_asked.filter(|at| history.span().1.since(*at) < SILENCE_MAX) {
             let note =
                 format!("it asked for votes at {}, but {}", when(history, at), missed.report());
-            return Member {
-                remedy: Some(advice),
-                ..Member::new(peer, Presence::Running, None, note)
-            };
+            return Member::new(peer, Presence::Running, None, note);
         }
 
-        // Any other problem lies in the settings, and does not show that the member is down.
-        let may_be_down =
-            matches!(problem, Problem::Silent | Problem::Refused | Problem::Unreachable);
+        let may_run =
+            !matches!(problem, Closed | NoRoute | Refused | Silent | Unreachable | Unresolved);
         let note = format!("or earlier; {}", missed.report());
-        let member = Member::new(peer, Presence::Silent, Some(missed.from), note);
-        Member { remedy: (!may_be_down).then_some(advice), ..member }
+        Member { may_run, ..Member::new(peer, Presence::Silent, Some(missed.from), note) }
     }
 
     fn without_vote(history: &History, node: &'h Name, breaks: &[Break<'h>]) -> Member<'h> {
@@ -185,7 +183,7 @@ impl<'h> Member<'h> {
     }
 
     fn row(&self, history: &History) -> Row {
-        let Member { node, presence, since, note, remedy } = self;
+        let Member { node, presence, since, note, remedy, .. } = self;
         let time = since.map(|at| format!("since {}", when(history, at))).unwrap_or_default();
         let cells = vec![node.to_string(), presence.code().replace('_', " "), time, note.clone()];
         let json = json!({
