@@ -103,3 +103,70 @@ fn columns(stats: &Value, keys: &[&str]) -> Value {
     let jobs = stats["jobs"].as_array().expect("a list").iter();
     jobs.map(|job| Value::from_iter(keys.iter().map(|key| job[key].clone()))).collect()
 }
+
+/// A journal with a success and a sign of life every 5 s. The range `archived` is summed up.
+fn steady_journal(until: u64, archived: Option<(u64, u64)>) -> String {
+    const START: u64 = 1_790_000_000;
+    let line = |second: u64, ms: u64, mut fields: Value| {
+        let at = second * 1_000_000_000 + ms * 1_000_000;
+        fields["v"] = 2.into();
+        fields["run"] = json!({
+            "library": "0.1.4", "cluster": "p", "cluster_hash": 7, "group": "main", "node": "a",
+            "incarnation": 1, "wall_unix_ns": START * 1_000_000_000 + at, "at": at,
+        });
+        format!("{fields}\n")
+    };
+
+    let mut text = String::new();
+    for second in (5..=until).step_by(5) {
+        let due = std::time::UNIX_EPOCH + std::time::Duration::from_secs(START + second);
+        let due = humantime::format_rfc3339(due).to_string();
+        text += &match archived {
+            Some((from, to)) if from < second && second < to => continue,
+            Some((from, to)) if second == to => {
+                let attempts = json!([{"job": "report", "succeeded": (to - from) / 5, "failed": 0, "gave_up": 0, "missed": 0}]);
+                line(
+                    second,
+                    500,
+                    json!({
+                        "thinned": "steady", "lasted_ns": (to - from) * 1_000_000_000, "lines": 1,
+                        "failures": 0, "restarts": 0, "terms": [1, 1], "lacks_events": false, "attempts": attempts,
+                    }),
+                )
+            }
+            _ => line(
+                second,
+                20,
+                json!({
+                    "jobs_term": 1, "job": "report", "due": due, "attempt": 1, "outcome": "succeeded", "ran_ms": 7,
+                }),
+            ),
+        };
+        text += &line(
+            second,
+            500,
+            json!({"alive": "leader", "peers": "", "timeout_ms": 2635, "stall_ms": 1, "term": 1}),
+        );
+    }
+    text
+}
+
+#[test]
+fn an_earlier_copy_of_a_journal_counts_no_archived_run_again() {
+    let files = [steady_journal(300, None), steady_journal(500, Some((100, 400)))].map(|text| {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, text).expect("it is written");
+        file
+    });
+    let paths = files.each_ref().map(|file| file.path().to_str().expect("UTF-8"));
+
+    for paths in [&paths[1..], &paths] {
+        assert_eq!(columns(&stats(paths, &[]), &["succeeded", "attempts"]), json!([[100, 100]]));
+    }
+}
+
+#[test]
+fn elections_that_are_counted_from_spans_are_a_lower_bound() {
+    let is_bound = |source| output(&[source], &[]).contains("elections: at least ");
+    assert_eq!(SOURCES.map(is_bound), [false, true]);
+}

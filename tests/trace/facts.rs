@@ -130,3 +130,23 @@ fn crashes_that_interrupt_a_run_are_part_of_its_gap() {
     assert_eq!(review.to_json()["from"], "2026-12-31T17:31:44.312Z", "{review}");
     assert!(!review.is_nothing_to_do(), "{review}");
 }
+
+#[test]
+fn a_start_a_planned_change_and_an_unknown_cause_have_no_line_but_stay_in_the_json() {
+    for (sample, cause) in [
+        ("healthy.journal", "cold_start"),
+        ("rolling_restart.journal", "planned"),
+        ("all_join.journal", "unknown"),
+    ] {
+        let (_, review) = whole(sample);
+        assert_eq!(review.to_json()["cause"]["cause"], cause);
+        assert!(!review.to_string().contains("Cause: "), "{review}");
+    }
+}
+
+#[test]
+fn a_crash_that_no_member_saw_has_a_range_of_time() {
+    let is_range = |what: &String| what.contains("without a recorded shutdown, between ");
+    assert!(column(&table("power_loss.journal", "changes"), "what").iter().any(is_range));
+    assert!(!column(&table("kill_follower.journal", "changes"), "what").iter().any(is_range));
+}

@@ -151,7 +151,7 @@ async fn why_names_a_shutdown_from_the_survivors_journals(kind: Kind) {
         {
             eprintln!("{text}");
         }
-        text.contains(&format!("PLANNED, by n{leader}")) && text.contains("it shut down")
+        text.contains("Planned change") && text.contains(&format!("n{leader} shut down"))
     })
     .await;
 }

@@ -1,6 +1,7 @@
 //! How often members dial over a broken link, and how soon they use it again. In virtual time.
 
 mod distance;
+mod followers;
 mod names;
 mod network;
 

@@ -153,3 +153,74 @@ async fn a_member_without_records_that_asks_for_votes_runs() {
     assert!(voters.iter().all(|voter| voter["state"] == "running"), "{review}");
     assert!(json["steps"][0].to_string().contains("the link between"), "{review}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_after_a_resume_does_not_wait_for_its_due_time() {
+    let report = Job::scheduled("report", "20s", |_, _| std::future::pending());
+    let group = Recorded::start(1, [report]).await;
+    undone::order(&group, JobOrder::pause("report")).await;
+    sleep(8 * SECOND).await;
+    undone::order(&group, JobOrder::resume("report")).await;
+    sleep(20 * SECOND).await;
+
+    let journal = group.journal();
+    assert!(journal.contains("due_time"), "the end of the pause is recorded");
+    assert!(!why(&journal).brief().contains("waits for"), "{}", why(&journal));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_a_deploy_cuts_off_gets_advice() {
+    let report = Job::scheduled("report", "30 2 * * *", |lead: Leadership, run: Run| async move {
+        if run.attempt == 1 {
+            lead.lost().await;
+            return Err("it was asked to stop".into());
+        }
+        Ok(())
+    });
+    let group = Recorded::start(3, [report]).await;
+    undone::order(&group, JobOrder::run("report")).await;
+
+    let leader = group.cluster.leader().await;
+    group.cluster.stop(&leader).await.expect("it stops");
+    group.cluster.restart(&leader).await.expect("it restarts");
+    sleep(10 * SECOND).await;
+
+    let review = why(&group.journal());
+    assert!(review.advice().contains("to let a run finish at a deploy"), "{review}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_link_between_followers_is_named_and_no_voter_is_called_spare() {
+    let group = Recorded::start(3, [Job::scheduled("report", "@daily", succeed)]).await;
+    let leader = group.cluster.leader().await;
+    let followers = Vec::from_iter(group.cluster.members().into_iter().filter(|it| *it != leader));
+
+    group.cluster.network().isolate(&followers[0], &followers);
+    for follower in &followers {
+        group.cluster.kill(follower).await;
+        group.cluster.restart(follower).await.expect("it restarts");
+        sleep(3 * SECOND).await;
+    }
+    sleep(45 * SECOND).await;
+
+    group.assert_degraded(&[&format!("{} to {}: ", followers[0], followers[1]), "needed 2\n"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_due_time_that_a_fast_clock_has_run_is_a_ticket_when_it_is_skipped() {
+    const HOUR: Duration = Duration::from_secs(3600);
+    let group = Recorded::start(1, [Job::scheduled("report", "@hourly", succeed)]).await;
+    let member = group.cluster.elector(group.cluster.leader().await);
+
+    // The clock jumps to the first due time, is corrected, and reaches that time again.
+    for date in [HOUR, HOUR / 2, HOUR + 120 * SECOND] {
+        group.cluster.set_date(SystemTime::UNIX_EPOCH + MIDNIGHT + date);
+        sleep(20 * SECOND).await;
+    }
+    let conditions = Vec::from_iter(member.conditions().iter().map(ToString::to_string));
+    assert!(conditions.iter().any(|it| it.contains("waits for: clock")), "{conditions:?}");
+
+    group.cluster.set_date(SystemTime::UNIX_EPOCH + MIDNIGHT + 2 * HOUR);
+    sleep(20 * SECOND).await;
+    assert_eq!(member.conditions(), []);
+}

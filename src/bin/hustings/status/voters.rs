@@ -134,3 +134,6 @@ fn contact(group: &Group, node: &NodeId) -> Contact {
         None => Contact::Lost,
     }
 }
+
+#[cfg(test)]
+mod tests;

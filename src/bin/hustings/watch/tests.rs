@@ -135,3 +135,19 @@ fn a_pause_is_printed_once() {
     assert_eq!(first["demo/main job report"].state, "paused by ann at noon");
     assert_eq!(first, facts(&paused(2)));
 }
+
+#[test]
+fn status_and_watch_print_a_remedy_once_for_all_members() {
+    let survey = attempt(6, "no database");
+    let mut status = Vec::new();
+    crate::status::print(&survey, false, &mut status).expect("it is printed");
+    let watched = ChangeLog::default().lines(&survey, Duration::ZERO).join("\n");
+
+    for text in [String::from_utf8(status).expect("UTF-8"), watched] {
+        assert_eq!(
+            (text.matches("page, blocks").count(), text.matches(REMEDY).count()),
+            (3, 1),
+            "{text}"
+        );
+    }
+}

@@ -29,6 +29,7 @@ no_leader/link            ticket blocks DEGRADED   ticket 1 RW-  RaftConditionTi
 too_far                   page   blocks LEADERLESS page   1 RW-  RaftConditionTicket    RaftNoLeader
 commit_stalled            page   blocks DEGRADED   page   1 RWL  RaftConditionPage      =
 replication_stalled       page   blocks DEGRADED   page   1 RWL  RaftConditionPage      =
+followers_disconnected    ticket blocks DEGRADED   ticket 1 RWL  RaftConditionTicket    -
 wrong_address             ticket blocks DEGRADED   ticket 1 RWL  RaftConditionTicket    -
 other_cluster             ticket blocks DEGRADED   ticket 1 RWL  RaftConditionTicket    -
 other_bootstrap           page   blocks DEGRADED   page   1 RWL  RaftConditionPage      =

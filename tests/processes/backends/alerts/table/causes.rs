@@ -38,6 +38,7 @@ pub(super) fn raise(row: &str, stage: &mut Stage) -> &'static str {
         "storage_slow" | "no_leader" => (disks, "a"),
         "storage_failed" => (disks, "b"),
         "no_quorum" | "too_far" | "commit_stalled" | "replication_stalled" => (network, "a"),
+        "followers_disconnected" => (network, "a"),
         "absurd_term" | "no_leader/link" => (network, "b"),
         "wrong_address" | "other_cluster" | "other_bootstrap" | "unknown_node" => {
             (foreign_nodes, "a")
@@ -128,6 +129,15 @@ fn network(row: &str, stage: &mut Stage) {
     match row {
         "no_quorum" => ["b", "c"].into_iter().for_each(|name| stage.stop(name)),
         "no_leader/link" => stage.network.isolate(&node("b"), &[node("a")]),
+        "followers_disconnected" => {
+            // The network hides a cut from an open connection, so the followers start anew.
+            stage.network.isolate(&node("b"), &[node("c")]);
+            for name in ["b", "c"] {
+                stage.stop(name);
+                stage.start_working(name, stage.builder(name, &THREE));
+                wait_for("a ready follower", || stage.members[name].readiness().ready);
+            }
+        }
         "too_far" => {
             // A round trip takes four heartbeats, which exceeds `Timing::round_trip_limit`.
             stage.network.shape_all(|link| link.delay = HEARTBEAT * 2..HEARTBEAT * 21 / 10);

@@ -1,0 +1,53 @@
+//! What the member and the readers say after a restart with a floor, and after `disk recover`.
+
+use std::process::Command;
+
+use rustix::process::Signal;
+
+use super::cluster::{HUSTINGS, RunCluster};
+use crate::support::waiting::wait_for;
+
+fn ask(cluster: &RunCluster, words: &[&str]) -> String {
+    let output = Command::new(HUSTINGS).args(words).current_dir(cluster.path("")).output().unwrap();
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn a_floor_above_the_stored_term_warns_and_one_that_was_applied_does_not() {
+    let mut cluster = RunCluster::of(&["a"]);
+    for (start, floor) in ["100", "100", "5000"].into_iter().enumerate() {
+        cluster.start("a", &["--fence-floor", floor], "work");
+        cluster.note("start", start);
+        cluster.signal("a", Signal::TERM);
+        assert_eq!(cluster.exit_code("a"), Some(0));
+
+        assert_eq!(cluster.log("a").contains("fence_floor has no effect"), floor == "5000");
+    }
+}
+
+#[test]
+fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing() {
+    let mut cluster = RunCluster::three(&[], "work");
+    cluster.settle();
+    for node in ["b", "c", "a"] {
+        cluster.signal(node, Signal::KILL);
+        cluster.exit_code(node);
+    }
+
+    assert!(ask(&cluster, &["disk", "recover", "a"]).contains("with their pauses"));
+    ask(&cluster, &["disk", "recover", "a", "--yes"]);
+    cluster.start("a", &[], "work");
+    let why = wait_for("a healthy cluster", || {
+        Some(ask(&cluster, &["why", "a", "b", "c"])).filter(|why| why.contains("HEALTHY"))
+    });
+
+    assert!(why.lines().nth(1).is_some_and(|verdict| verdict.starts_with("HEALTHY")), "{why}");
+    assert!(why.contains("and was replaced") && !why.contains("back"), "{why}");
+    for reader in ["terms", "stats", "state"] {
+        let text = ask(&cluster, &[reader, "a", "b", "c"]);
+        assert!(text.starts_with("jobs/main (founding ") && text.contains("replaced"), "{text}");
+    }
+
+    let former = ask(&cluster, &["why", "--term", "1", "a", "b", "c"]);
+    assert!(former.contains("REPLACED") && !former.contains("Do: "), "{former}");
+}
