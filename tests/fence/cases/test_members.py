@@ -80,13 +80,18 @@ def member(db, folder, program, *flags, has_witness=False):
 def test_a_second_cluster_is_refused_for_the_first_one_s_token(db, tmp_path, program, run_mode):
     with member(db, tmp_path / "blue", program, run_mode, has_witness=True):
         wait_until("blue writes", lambda: db.query("SELECT number FROM counter") != [0])
-    assert db.query("SELECT newest FROM raft_fence") == [1]
+    stamp = "WHERE resource = 'hustings.bootstrap/orders'"
+    [blue] = db.query(f"SELECT group_key & 4294967295 FROM raft_fence_group {stamp}")
 
-    # Green has the same name but a new data directory, so its first token is also 1. Only the
+    def is_green_refused():
+        # Green may begin with a higher token than blue had. Blue is then given that one too.
+        db.query(f"UPDATE raft_fence_group SET group_key = group_key >> 32 << 32 | {blue} {stamp}")
+        return "cluster of the same name" in (tmp_path / "green/log").read_text()
+
+    # Green has the same name but a new data directory, so its tokens also begin at 1. Only the
     # cluster's identity lets the fence tell it from blue.
     with member(db, tmp_path / "green", program, run_mode, has_witness=True):
-        log = tmp_path / "green/log"
-        wait_until("green is refused", lambda: "cluster of the same name" in log.read_text())
+        wait_until("green is refused", is_green_refused)
 
 
 @each_program

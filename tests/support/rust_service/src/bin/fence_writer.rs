@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::transport::memory::MemoryNetwork;
+use hustings::message::{CallError, Reply, Request, RequestBody};
+use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::TraceContext;
 use hustings::{BoxError, Elector, FenceError, FencedResource, Leadership, NodeId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, raw_sql};
@@ -37,6 +40,26 @@ struct Attempt {
     task: JoinHandle<()>,
 }
 
+/// Keeps other members from campaigning, so that `a` leads the first term, which is its token.
+struct OnlyACampaigns(MemoryTransport);
+
+impl Transport for OnlyACampaigns {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+
+    async fn call(&self, request: Request, context: TraceContext, deadline: Duration) -> Result<Reply, CallError> {
+        if request.from.node.as_str() != "a" && matches!(request.body, RequestBody::PreVote { last: Some(_) }) {
+            return Err(CallError::Timeout);
+        }
+        self.0.call(request, context, deadline).await
+    }
+
+    async fn stop(&self) {
+        self.0.stop().await;
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let arguments: Arc<[String]> = std::env::args().skip(1).collect();
@@ -50,8 +73,8 @@ async fn main() -> Result<(), BoxError> {
             [_] => builder.volatile(),
             _ => builder.data_dir(name).tolerate_pauses(Duration::from_secs(2)),
         };
-        let builder = builder.transport(network.transport(&NodeId::new(name)?));
-        Ok::<_, BoxError>(builder.priority(u8::from(name == "a")).fence_floor(token - 1).start().await?)
+        let builder = builder.transport(OnlyACampaigns(network.transport(&NodeId::new(name)?)));
+        Ok::<_, BoxError>(builder.fence_floor(token - 1).start().await?)
     };
 
     // A single member keeps its lease through a freeze, and sends no hash of its bootstrap.
