@@ -47,7 +47,7 @@
 //! | for | modules |
 //! |---|---|
 //! | **a service** | [`jobs`](jobs/index.html), [`settings`], [`elector`], [`telemetry`](telemetry/index.html), [`agent`](agent/index.html), [`status`], [`testing`](testing/index.html) |
-//! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`config`], [`types`], [`clock`] |
+//! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`promise`], [`config`], [`types`], [`clock`] |
 //! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`driver`], [`quorum`], [`properties`] |
 //!
 //! hustings only elects leaders. It has no replicated log, state machine or service discovery.
@@ -167,9 +167,7 @@ pub use host::{clock, storage};
 pub use member::{driver, elector};
 pub use net::{transport, wire};
 pub use observe::{observer, status};
-#[doc(hidden)]
-pub use raft::promise;
-pub use raft::{config, event, message, node, quorum, record, types};
+pub use raft::{config, event, message, node, promise, quorum, record, types};
 #[cfg(feature = "sim")]
 pub use tools::sim;
 #[cfg(feature = "trace")]

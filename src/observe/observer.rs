@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
-use crate::raft::types::{GroupId, Time, TraceContext};
+use crate::raft::types::{GroupId, Term, Time, TraceContext};
 
 mod collective;
 mod command;
@@ -83,7 +83,11 @@ pub trait Observer: Send + 'static {
             Notice::Heartbeat(sample) => self.beat(sample),
             Notice::Command(command) => self.order(command),
             Notice::Collective(state) => self.collective(state),
-            Notice::Condition(_) | Notice::Report(_) | Notice::Routine(_) | Notice::Timing(_) => {}
+            Notice::Condition(_)
+            | Notice::Report(_)
+            | Notice::Routine(_)
+            | Notice::Timing(_)
+            | Notice::ElectionTrace(_) => {}
         }
     }
 
@@ -134,6 +138,24 @@ pub enum Notice {
     Routine(RoutineEvents),
     #[doc(hidden)]
     Timing(CampaignTiming),
+    #[doc(hidden)]
+    ElectionTrace(ElectionTrace),
+}
+
+/// Announces the exported trace of a leader's election, ahead of `Established` or `LeaderChanged`.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct ElectionTrace {
+    pub(crate) group: GroupId,
+    pub(crate) term: Term,
+    pub(crate) trace_id: u128,
+}
+
+impl ElectionTrace {
+    /// Returns the trace id as backends write it, if this is the election of `term`.
+    pub(crate) fn id_in(&self, term: Term) -> Option<String> {
+        (self.term == term).then(|| format!("{:032x}", self.trace_id))
+    }
 }
 
 /// Announces the timing of a campaign, ahead of its `ElectionStarted`, which cannot gain fields.
@@ -145,6 +167,7 @@ pub struct CampaignTiming {
     pub(crate) group: GroupId,
     /// The sequence number of that event.
     pub(crate) sequence: u64,
+    pub(crate) heartbeat: Duration,
     pub(crate) timeout_min: Duration,
     pub(crate) timeout_max: Duration,
     /// The setting `tolerate_pauses`, unless the timing in force is another member's.

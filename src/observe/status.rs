@@ -56,6 +56,9 @@ pub struct Status {
     pub leader: Option<NodeId>,
     /// The time since this member learned of that leader, in milliseconds.
     pub leader_ms: Option<u64>,
+    /// The trace id of that leader's election. Absent in JSON unless that trace is exported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub election_trace_id: Option<String>,
     /// Whether this member leads, and the leases of all former leaders have ended. `None` if its
     /// driver does not answer, and from release 0.1.0 (commit b7a8ccd) and earlier.
     pub exclusive: Option<bool>,

@@ -107,6 +107,9 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         for sentence in health.progress().into_iter().chain(last_election(group)) {
             writeln!(out, "  {sentence}")?;
         }
+        if let Some(id) = group.reporter().and_then(|status| status.election_trace_id.as_deref()) {
+            writeln!(out, "  trace of the election: {}", printable(id))?;
+        }
         let pace = group.reporter().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
         if let Some((heartbeat, promise)) = pace {
             writeln!(out, "  heartbeats every {heartbeat} ms, lease {promise} ms")?;

@@ -54,6 +54,7 @@ impl Elector {
             term: view.term.0,
             exclusive: state.as_ref().map(|state| state.is_exclusive),
             leader: view.leader,
+            election_trace_id: leader_term.and_then(|term| recent.trace_id(group, term)),
             leader_ms: view.leader_since.map(|since| millis(now.since(since))),
             advertised: view.advertised.as_deref().map(str::to_owned),
             heartbeat_ms: state.as_ref().map(|state| millis(state.heartbeat)),

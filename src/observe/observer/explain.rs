@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::{ElectionTrace, Notice};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::observe::observer::Observer;
@@ -30,6 +31,7 @@ pub const CAPACITY: usize = 16;
 pub struct Recent {
     capacity: usize,
     groups: Arc<Mutex<BTreeMap<GroupId, fold::GroupHistory>>>,
+    traces: Arc<Mutex<BTreeMap<GroupId, ElectionTrace>>>,
 }
 
 debug_in_one_line!(Recent, |it| capacity: it.capacity);
@@ -38,7 +40,7 @@ impl Recent {
     /// Keeps `capacity` elections per group, at least one. [`Recent::default`] keeps [`CAPACITY`].
     #[must_use]
     pub fn new(capacity: usize) -> Recent {
-        Recent { capacity: capacity.max(1), groups: Arc::default() }
+        Recent { capacity: capacity.max(1), groups: Arc::default(), traces: Arc::default() }
     }
 
     /// Returns copies of the group's last elections as this node saw them, the oldest first.
@@ -47,6 +49,11 @@ impl Recent {
     #[must_use]
     pub fn elections(&self, group: &GroupId) -> Vec<ElectionSummary> {
         self.lock().get(group).map(fold::GroupHistory::elections).unwrap_or_default()
+    }
+
+    /// Returns the trace id of the election that made the leader of `term`, if it is exported.
+    pub(crate) fn trace_id(&self, group: &GroupId, term: Term) -> Option<String> {
+        self.traces.lock().get(group)?.id_in(term)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, fold::GroupHistory>> {
@@ -69,6 +76,12 @@ impl Observer for Recent {
             return group.apply(event, capacity);
         }
         groups.entry(event.who.group.clone()).or_default().apply(event, capacity);
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::ElectionTrace(trace) = notice {
+            self.traces.lock().insert(trace.group.clone(), trace.clone());
+        }
     }
 }
 

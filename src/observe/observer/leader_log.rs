@@ -1,6 +1,6 @@
 //! The lines that `Service` and `hustings run` log by default: the start, and each new leader.
 
-use super::{HandoverReason, Notice, Observer, ReportKind};
+use super::{ElectionTrace, HandoverReason, Notice, Observer, ReportKind};
 use crate::raft::event::{Event, EventKind, LostLeader};
 use crate::raft::types::Term;
 
@@ -18,6 +18,7 @@ pub(crate) struct LeaderLog {
     logged_term: Option<Term>,
     /// The reason that this leader gave for handing over, if it gave one.
     handover: Option<HandoverReason>,
+    trace: Option<ElectionTrace>,
 }
 
 /// `tracing` fixes the target per call site.
@@ -32,7 +33,7 @@ macro_rules! log_line {
 
 impl LeaderLog {
     pub(crate) fn new(entry_point: EntryPoint, listen: Option<String>) -> LeaderLog {
-        LeaderLog { entry_point, listen, logged_term: None, handover: None }
+        LeaderLog { entry_point, listen, logged_term: None, handover: None, trace: None }
     }
 
     /// Returns the code of the handover, or else of the way in which the last leader was lost.
@@ -69,12 +70,23 @@ impl Observer for LeaderLog {
         if self.logged_term != Some(event.term) {
             let reason = self.take_reason(lost.as_ref());
             self.logged_term = Some(event.term);
-            log_line!(self, reason, node, leader, term = event.term.0, "the leader changed");
+            let trace_id = self.trace.as_ref().and_then(|trace| trace.id_in(event.term));
+            log_line!(
+                self,
+                reason,
+                node,
+                leader,
+                term = event.term.0,
+                trace_id,
+                "the leader changed"
+            );
         }
     }
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Report(report) = notice
+        if let Notice::ElectionTrace(trace) = notice {
+            self.trace = Some(trace.clone());
+        } else if let Notice::Report(report) = notice
             && let ReportKind::Handover { reason } | ReportKind::HandoverReceived { reason, .. } =
                 report.kind
         {

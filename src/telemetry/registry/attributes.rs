@@ -166,6 +166,7 @@ const TABLE: &[Attribute] = &[
         "{election}",
         "the number of elections omitted from the trace before this one",
     ),
+    seconds("raft.heartbeat.interval", "the interval between heartbeats that is in force"),
     seconds("raft.timeout.min", "the lower bound of the election timeout"),
     seconds("raft.timeout.max", "the upper bound of the election timeout"),
     seconds("raft.timeout.drawn", "the election timeout in use: random, or set by the node's rank"),

@@ -85,6 +85,7 @@ const TABLE: &[Span] = {
                     "raft.election.rounds",
                     "raft.election.retry_in",
                     "raft.elections.suppressed",
+                    "raft.heartbeat.interval",
                     "raft.timeout.min",
                     "raft.timeout.max",
                     "raft.timeout.drawn",

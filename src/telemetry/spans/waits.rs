@@ -69,6 +69,7 @@ impl Waits {
         let durations = [
             ("raft.timeout.min", range.map(|timing| timing.timeout_min)),
             ("raft.timeout.max", range.map(|timing| timing.timeout_max)),
+            ("raft.heartbeat.interval", timing.map(|timing| timing.heartbeat)),
             ("raft.wait.duration", lasted),
             ("raft.detection.duration", self.crash.map(|crash| crash.detection)),
             ("raft.tolerate_pauses", timing.and_then(|timing| timing.tolerance)),

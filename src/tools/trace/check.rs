@@ -106,6 +106,7 @@ impl Checker {
         | Fact::Condition { .. }
         | Fact::ConditionDetails(_)
         | Fact::PeerError { .. }
+        | Fact::ElectionTrace { .. }
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
         | Fact::JobAttempt(_)

@@ -567,6 +567,10 @@ pub enum Fact {
     #[doc(hidden)]
     #[non_exhaustive]
     PeerError { peer: Name, error: Name },
+    /// Follows a journal's [`Fact::LeaderKnown`] if the election is exported. Not part of the API.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    ElectionTrace { trace_id: Box<u128> },
     /// The member began to stop.
     #[non_exhaustive]
     Stopping {

@@ -17,6 +17,7 @@ use super::processes::{KEPT_MAX, Processes};
 use super::value::{Fields, Value};
 use super::{Each, Flaw, LogId, Record, State, Who, report};
 use crate::observe::reports::{AT_TERM, IN_TERM, JOBS_TERM, TERM};
+use crate::raft::types::TraceContext;
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];
@@ -249,9 +250,17 @@ impl LineParser<'_> {
             voted_for: event.voted_for.map(|name| self.names.get(name)),
         });
         let (sequence, term) = (Some(event.sequence), Some(event.term));
+        let election = matches!(fact, Fact::LeaderKnown { .. }).then(|| fields.text("election"));
         let record =
             Record { sequence, term, state, ..self.record(event.wall, Some(event.at), fact) };
         self.processes.emit(record, self.on_record);
+
+        let election = election.flatten().and_then(TraceContext::from_traceparent);
+        if let Some(election) = election.filter(TraceContext::is_sampled) {
+            let fact = Fact::ElectionTrace { trace_id: election.trace_id.into() };
+            let record = Record { term, ..self.record(event.wall, Some(event.at), fact) };
+            self.processes.emit(record, self.on_record);
+        }
         Some(())
     }
 

@@ -94,6 +94,7 @@ impl Observed<'_> {
         CampaignTiming {
             group: started.who.group.clone(),
             sequence: started.sequence,
+            heartbeat: timing.heartbeat,
             timeout_min: timing.election_timeout_min,
             timeout_max: timing.election_timeout_max,
             tolerance: self.tolerance.filter(|_| is_own),

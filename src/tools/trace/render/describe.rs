@@ -240,6 +240,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
+        Fact::ElectionTrace { trace_id } => {
+            format!("the trace of that election is {trace_id:032x}")
+        }
         Fact::PeerError { peer, error } => format!("its error for {peer}: {error}"),
         Fact::ConditionDetails(details) => {
             format!("rates {} as a {}", plain(&details.condition), details.severity.code())

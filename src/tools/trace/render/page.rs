@@ -289,7 +289,10 @@ fn is_rare(fact: &Fact) -> bool {
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {
-        Fact::Alive(_) | Fact::ConditionDetails(_) | Fact::PeerError { .. } => true,
+        Fact::Alive(_)
+        | Fact::ConditionDetails(_)
+        | Fact::PeerError { .. }
+        | Fact::ElectionTrace { .. } => true,
         Fact::VoteCounted { .. } => record.source.span.is_some() && record.sequence.is_some(),
         _ => false,
     }

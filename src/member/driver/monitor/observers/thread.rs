@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use super::{ContextQuery, Contexts, Item};
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex};
-use crate::observe::observer::{DriverGauges, Observer, Propagator};
+use crate::observe::observer::{DriverGauges, ElectionTrace, Notice, Observer, Propagator};
+use crate::raft::event::{Event, EventKind};
 use crate::raft::types::{GroupId, Time, TraceContext};
 
 /// The propagator's last reported state for a group.
@@ -85,7 +86,10 @@ impl ObserverThread {
 
     fn handle(&mut self, item: Item) {
         match item {
-            Item::Event(event) => self.notify_all(|observer| observer.observe(&event)),
+            Item::Event(event) => {
+                self.announce_trace(&event);
+                self.notify_all(|observer| observer.observe(&event));
+            }
             Item::Notice(notice) => self.notify_all(|observer| observer.notice(&notice)),
             // Gives a lease the context of the election that led to it.
             Item::SetElection(group, lease) => lease.set_election(self.publish_election(group)),
@@ -100,6 +104,28 @@ impl ObserverThread {
             }
             // A panic in a log subscriber must not end this thread.
             Item::Log(line) => drop(catch_unwind(AssertUnwindSafe(line))),
+        }
+    }
+
+    /// Tells the observers the trace of the election, if `event` makes its winner known.
+    fn announce_trace(&mut self, event: &Event) {
+        let group = &event.who.group;
+        let election = match event.kind {
+            EventKind::LeaderChanged { election, .. } => election,
+            EventKind::Established { .. } => {
+                ask_propagator(&mut self.propagator, |it| it.election(group))
+            }
+            _ => return,
+        };
+
+        if election.is_valid() && election.is_sampled() {
+            let trace = ElectionTrace {
+                group: group.clone(),
+                term: event.term,
+                trace_id: election.trace_id,
+            };
+            let notice = Notice::ElectionTrace(trace);
+            self.notify_all(|observer| observer.notice(&notice));
         }
     }
 

@@ -63,7 +63,7 @@ pub struct Explanation {
     pub workless: Option<Duration>,
     /// Caveats about the input, such as missing records or corrected clocks.
     pub notes: Vec<String>,
-    /// The trace of its last election, where spans were read.
+    /// The trace of its last election, if that was exported.
     pub trace: Option<u128>,
 }
 
@@ -72,7 +72,15 @@ impl IncidentContext<'_> {
         let mut elections = self.events.iter().rev().filter(|event| {
             matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
         });
-        elections.find_map(|event| event.record.source.span).map(|(trace, _)| trace)
+        let of_span = elections.find_map(|event| event.record.source.span).map(|(trace, _)| trace);
+
+        let term = self.after.map(|era| era.term);
+        of_span.or_else(|| {
+            self.events.iter().find_map(|event| match &event.record.fact {
+                Fact::ElectionTrace { trace_id } if event.record.term == term => Some(**trace_id),
+                _ => None,
+            })
+        })
     }
 
     /// Returns the timeline: the beginning, the failed campaigns, the winning one and the end.
