@@ -1,8 +1,8 @@
 # The backends in containers: docker compose -f examples/backends/compose.yaml up
 #
 #   Jaeger   traces in at 127.0.0.1:4317, page at http://127.0.0.1:16686
-#   Tempo    traces in at 127.0.0.1:5317, Grafana with the dashboard at http://127.0.0.1:3000 (admin / admin)
-#   metrics  in at http://127.0.0.1:9090/api/v1/otlp/v1/metrics
+#   Tempo    traces in at 127.0.0.1:5317, API at http://127.0.0.1:3200, Grafana with the dashboard at http://127.0.0.1:3000 (admin / admin)
+#   metrics  in at http://127.0.0.1:9090/api/v1/otlp/v1/metrics, by http/protobuf. Push them: this Prometheus cannot scrape the host's loopback.
 #
 # The containers use the configuration files of this directory, with other addresses.
 services:
@@ -26,7 +26,7 @@ services:
       TEMPO_OTLP_HTTP: 0.0.0.0:4318
       TEMPO_DATA: /tmp/tempo
     volumes: ["./:/etc/hustings:ro"]
-    ports: ["127.0.0.1:5317:4317"]
+    ports: ["127.0.0.1:5317:4317", "127.0.0.1:3200:3200"]
 
   prometheus:
     image: prom/prometheus:v3.15.0

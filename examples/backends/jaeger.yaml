@@ -21,8 +21,7 @@ extensions:
   jaeger_query:
     storage:
       traces: main
-    # Members' clocks differ. Without this a voter whose clock is a little ahead is drawn outside its election.
-    max_clock_skew_adjust: 60s
+    # Leave max_clock_skew_adjust off: it moves the late answer of a frozen member into the election that replaced it.
     http:
       endpoint: ${env:JAEGER_PAGE:-127.0.0.1:16686}
     grpc:

@@ -15,6 +15,7 @@ x-settings: &settings
 x-member: &member
   build: {context: ../.., dockerfile: examples/kubernetes/Dockerfile}
   read_only: true
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   restart: unless-stopped
   # The drain limit (10 s) plus 20 s: see "Time to shut down" in docs/operations.md.

@@ -112,11 +112,14 @@ spec:
         volumeMounts:
         - {name: data, mountPath: /var/lib/planner}
         - {name: tls, mountPath: /etc/planner/tls, readOnly: true}
+        - {name: tmp, mountPath: /tmp}
         resources:
           # Add what your program needs. A CPU limit would pause the member whenever the program uses it up.
           requests: {cpu: 100m, memory: 64Mi}
           limits: {memory: 256Mi}
       volumes:
+      # Most programs need a temporary directory, and the root file system is read-only.
+      - {name: tmp, emptyDir: {}}
       # ca.crt, tls.crt and tls.key of this pod, from cert-manager's csi-driver. Renewal needs no restart.
       - name: tls
         csi:

@@ -84,8 +84,9 @@ impl Reserver for Reservations {
     }
 }
 
+/// A busy machine causes this in a correct set-up too, so it is no warning.
 fn log_missed_context() {
-    tracing::warn!(
+    tracing::debug!(
         name: "raft.telemetry.context_missed",
         target: TARGET,
         "a vote request left without its trace context, because the observer thread was late. Build \

@@ -104,12 +104,17 @@ fn a_standard_variable_that_is_not_read_is_a_warning() {
         ("OTEL_CONFIG_FILE", "otel.yaml"),
         ("OTEL_METRIC_EXPORT_TIMEOUT", "500"),
         ("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION", "explicit_bucket_histogram"),
-        ("OTEL_EXPORTER_OTLP_LOGS_HEADERS", "key=s3cret"),
+        ("OTEL_EXPORTER_ZIPKIN_ENDPOINT", "http://user:s3cret@zipkin"),
     ];
     let receiver = By::Grpc.receiver();
     let endpoint = format!("http://{}", receiver.address());
-    let unremarkable =
-        [(ENDPOINT, &*endpoint), ("OTEL_LOG_LEVEL", ""), ("OTEL_PYTHON_LOG_CORRELATION", "true")];
+    let unremarkable = [
+        (ENDPOINT, &*endpoint),
+        ("OTEL_LOG_LEVEL", ""),
+        ("OTEL_PYTHON_LOG_CORRELATION", "true"),
+        ("OTEL_LOGS_EXPORTER", "otlp"),
+        ("OTEL_EXPORTER_OTLP_LOGS_HEADERS", "key=s3cret"),
+    ];
     let log = run(&[&unread[..], &unremarkable].concat());
 
     let warnings = warnings(&log);

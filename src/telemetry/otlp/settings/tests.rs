@@ -218,7 +218,6 @@ fn unsupported_values_are_noted_with_their_fallbacks() {
          parentbased_always_on is used; \
          OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=none is not supported (use cumulative, delta or lowmemory): \
          cumulative is used; \
-         OTEL_LOGS_EXPORTER=otlp is not supported: logs are left to tracing subscribers; \
          OTEL_PROPAGATORS: b3 is not supported (use tracecontext, baggage or none)"
     );
 }
