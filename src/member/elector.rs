@@ -22,7 +22,7 @@
 //!     .while_leader_until(asked_to_stop, |lead| async move {
 //!         while lead.is_valid() {
 //!             // Act, and send `lead.fence()` with every write.
-//! #           tokio::task::yield_now().await;
+//!             lead.sleep(std::time::Duration::from_secs(1)).await?;
 //!         }
 //!         Ok(())
 //!     })

@@ -324,7 +324,7 @@ impl Observer for Spans {
             Notice::Condition(change) if self.shared.writes_log => {
                 self.shared.log.lock().write_condition(change);
             }
-            Notice::Condition(_) => {}
+            Notice::Condition(_) | Notice::ElectionTrace(_) => {}
             Notice::Gauges(gauges) => {
                 self.shared.gets_notices.store(true, Ordering::Relaxed);
                 gauges.driver_gauges().set_telemetry(self.shared.setup_check.clone());

@@ -76,8 +76,10 @@ async fn status_and_watch_show_one_verdict_and_the_worst_condition_first() {
 #[tokio::test]
 async fn hung_or_silent_work_is_not_called_running() {
     for kind in ["work_silent", "work_stuck", "job_overdue", "job_table"] {
+        // As a ticket, `work_stuck` is a blocked runtime, whose work may well be running.
+        let severity = if kind == "work_stuck" { "page" } else { "ticket" };
         let [a, ..] =
-            group(|[a, ..]| a["conditions"] = json!([condition(kind, "ticket", false)])).await;
+            group(|[a, ..]| a["conditions"] = json!([condition(kind, severity, false)])).await;
 
         let (_, out, _) = ask(&["status", &a]).await;
         let change = Watch::start(&a).next("subject", "demo/main a").await;

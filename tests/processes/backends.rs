@@ -205,11 +205,11 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
     );
 }
 
-/// One member's wall clock is 2 s ahead, and Jaeger still places each vote within its request. The
-/// test exports once by gRPC, and once by HTTP with gzip.
+/// One member's wall clock is 2 s ahead, and Jaeger shows its spans there. If it moved them, it
+/// would also move a frozen member's late vote into the election. The test exports once by gRPC, and once by HTTP with gzip.
 #[test]
 #[ignore = "needs jaeger"]
-fn jaeger_orders_spans_correctly_despite_clock_skew() {
+fn jaeger_keeps_the_times_that_the_members_recorded() {
     let (_jaeger, address, endpoints) = jaeger();
     let http = [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
@@ -222,20 +222,14 @@ fn jaeger_orders_spans_correctly_despite_clock_skew() {
             jaeger_traces(&address, service)
         });
 
-        for trace in [&first, &second] {
-            for span in trace.iter().filter(|span| span.name == "raft.vote.grant") {
-                let request = trace
-                    .iter()
-                    .find(|other| Some(&other.id) == span.parent.as_ref())
-                    .expect("a parent");
-                // A request's span ends when the round is decided, so a late vote may outlast it.
-                let is_awaited = request.text("raft.vote.reason") != Some("unanswered");
-                assert!(
-                    request.start <= span.start && (span.end <= request.end || !is_awaited),
-                    "{span:?} is outside {request:?}"
-                );
-            }
-        }
+        // That member voted or campaigned in at least one of the elections.
+        let is_outside_its_parent = |trace: &Vec<Span>| {
+            trace.iter().any(|span| {
+                let parent = trace.iter().find(|other| Some(&other.id) == span.parent.as_ref());
+                parent.is_some_and(|parent| span.start > parent.end || span.end < parent.start)
+            })
+        };
+        assert!([&first, &second].into_iter().any(is_outside_its_parent), "{first:?} {second:?}");
     }
 }
 

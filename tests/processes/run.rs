@@ -26,6 +26,7 @@ mod scratch;
 mod socket;
 mod start;
 mod stops;
+mod trace_ids;
 mod upgrade;
 
 use std::ffi::OsStr;

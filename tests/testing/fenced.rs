@@ -90,12 +90,23 @@ async fn dropped_tables_are_not_created_again_by_the_same_attempt() {
 async fn two_clusters_do_not_write_with_one_token() {
     let folder = tempfile::tempdir().unwrap();
     let start = async |name: &str| {
-        let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
-        let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
-        builder.transport(transport).data_dir(folder.path().join(name)).start().await.unwrap()
+        let network = MemoryNetwork::new(1);
+        let builder = |node: &str| {
+            let builder = Elector::builder().cluster("planner").node(node);
+            let builder = builder.tolerate_pauses(Duration::from_secs(2));
+            let transport = network.transport(&NodeId::new(node).unwrap());
+            builder.transport(transport).data_dir(folder.path().join(name).join(node))
+        };
+        let leader = builder("a").members(["a"]).start().await.unwrap();
+        let lead = leader.campaign().await.unwrap();
+
+        // A single member is never taken for another cluster.
+        let other = builder("b").members(["a", "b"]).join_existing().start().await.unwrap();
+        leader.add_member(NodeId::new("b").unwrap(), "b").await.unwrap();
+        (leader, lead, other)
     };
-    let (blue, green) = (start("blue").await, start("green").await);
-    let (first, second) = (blue.campaign().await.unwrap(), green.campaign().await.unwrap());
+    let ((_blue, first, _other), (green, second, _voter)) =
+        (start("blue").await, start("green").await);
     assert_eq!(first.fence(), second.fence());
 
     let db = database();

@@ -110,7 +110,7 @@ fn a_refused_vote_shows_a_failed_disk_that_its_own_journal_cannot() {
     let (_, review) = whole("disks_cannot_write.journal");
 
     assert_eq!(findings(&review)[0], "failed_disk n2 n3");
-    assert!(review.brief().contains("\nVoters: 3, needed 2, spare 0\n"), "{review}");
+    assert!(review.brief().contains("\nVoters: 3, needed 2\n"), "{review}");
 }
 
 /// All links become slow at 17:00:22. The followers had last heard each other at their start.

@@ -150,13 +150,16 @@ fn a_time_outside_the_evidence_is_unknown() {
     let (first, last) = history.span();
     let distance = Duration::from_secs(30);
 
-    for (at, edge) in [(first.before(distance), first), (last.after(distance), last)] {
+    for at in [first.before(distance), last.after(distance)] {
         let review = review(&history, Wanted::At(at)).expect("a review");
         assert_eq!(findings(&review), ["unknown"]);
         assert_eq!(review.state.status, Status::Unknown);
 
         let brief = review.brief();
-        assert!(brief.contains(&format!("at {edge} UTC")) && !brief.contains("HEALTHY"), "{brief}");
+        assert!(
+            brief.contains(&format!("from {first} UTC")) && !brief.contains("HEALTHY"),
+            "{brief}"
+        );
         assert!(!review.is_nothing_to_do(), "{brief}");
     }
 }

@@ -47,8 +47,8 @@ fn a_wiped_member_that_repeats_a_pre_vote_has_no_clock_skew() {
 
 #[test]
 fn a_wiped_member_that_has_returned_is_not_said_to_have_no_records() {
-    let brief = whole("wiped_leader_returns.journal").1.brief();
-    assert!(brief.contains("its records begin") && !brief.contains("no records"), "{brief}");
+    let json = whole("wiped_leader_returns.journal").1.to_json().to_string();
+    assert!(json.contains("its records begin") && !json.contains("no records"), "{json}");
 }
 
 #[test]

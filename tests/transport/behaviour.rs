@@ -151,7 +151,8 @@ async fn why_names_a_shutdown_from_the_survivors_journals(kind: Kind) {
         {
             eprintln!("{text}");
         }
-        text.contains("Planned change") && text.contains(&format!("n{leader} shut down"))
+        let shutdown = format!("n{leader} gave up leadership (it shut down)");
+        text.contains("Planned change") && text.contains(&shutdown)
     })
     .await;
 }

@@ -18,14 +18,14 @@ const RECONNECT_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     rows: BTreeMap<NodeId, Row>,
-    /// The transport has reported a connection. One that reports none is never checked.
-    is_reported: bool,
+    /// The transport reports its connections. If not, nothing is known of them, or checked.
+    pub(super) is_reported: bool,
 }
 
 #[derive(Debug, Default)]
 struct Row {
     is_open: bool,
-    /// The intended peer has answered a check.
+    /// The intended peer has answered a call.
     is_verified: bool,
     /// Since when the peer cannot be reached, and the latest reason.
     fault: Option<(Time, PeerCause)>,
@@ -68,8 +68,13 @@ impl Connections {
         true
     }
 
-    pub(super) fn record_check(&mut self, now: Time, peer: &NodeId, outcome: PeerCause) {
+    /// Records the outcome of a check, or of another call.
+    pub(super) fn record_call(&mut self, now: Time, peer: &NodeId, outcome: PeerCause) {
+        if self.is_reported && outcome != PeerCause::Answers && !self.rows.contains_key(peer) {
+            self.rows.insert(peer.clone(), Row::default());
+        }
         let Some(row) = self.rows.get_mut(peer) else { return };
+
         match outcome {
             PeerCause::Answers | PeerCause::NoSuchGroup => {
                 row.is_verified = true;

@@ -192,7 +192,7 @@ impl Driver {
                 }
             }
             Mail::ConnectionChecked(peer, outcome) => {
-                self.io.connections.record_check(self.io.clock.now(), &peer, *outcome);
+                self.io.connections.record_call(self.io.clock.now(), &peer, *outcome);
             }
             Mail::Connection(input) => self.receive_connection(&input),
             Mail::MemberRequest(request) => self.receive_member_request(request),

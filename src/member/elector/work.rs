@@ -121,7 +121,7 @@ impl Elector {
     ///     .while_leader_until(asked_to_stop.recv(), |lead| async move {
     ///         while lead.is_valid() {
     ///             // Act, and send `lead.fence()` with every write.
-    /// #           tokio::task::yield_now().await;
+    ///             lead.sleep(std::time::Duration::from_secs(1)).await?;
     ///         }
     ///         Ok(())
     ///     })

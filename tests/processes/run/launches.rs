@@ -9,15 +9,15 @@ use crate::support::waiting::wait_for;
 
 #[test]
 fn a_command_that_cannot_start_has_the_error_of_the_operating_system() {
-    let mut cluster = RunCluster::of(&["a"]);
+    let mut cluster = RunCluster::of(&[]);
     let script = cluster.path("script");
     fs::write(&script, "#!/bin/sh\nenv >environment; chmod -x script\n").unwrap();
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
 
     let mut member = cluster.member(Command::new(HUSTINGS), "a");
-    cluster.spawn("a", member.args(["--schedule", "1s", "--", "./script"]));
+    cluster.spawn("a", member.args(["--data", "data", "--schedule", "1s", "--", "./script"]));
 
-    wait_for("the error", || cluster.status("a").contains("Permission denied"));
+    wait_for("the error", || cluster.read("data/hustings.journal").contains("Permission denied"));
     assert!(!cluster.read("environment").contains("LAUNCHER"));
 }
 

@@ -14,9 +14,9 @@ fn ask(cluster: &RunCluster, words: &[&str]) -> String {
 
 #[test]
 fn a_floor_above_the_stored_term_warns_and_one_that_was_applied_does_not() {
-    let mut cluster = RunCluster::of(&["a"]);
+    let mut cluster = RunCluster::of(&[]);
     for (start, floor) in ["100", "100", "5000"].into_iter().enumerate() {
-        cluster.start("a", &["--fence-floor", floor], "work");
+        cluster.start("a", &["--data", "data", "--fence-floor", floor], "work");
         cluster.note("start", start);
         cluster.signal("a", Signal::TERM);
         assert_eq!(cluster.exit_code("a"), Some(0));

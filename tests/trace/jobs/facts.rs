@@ -130,7 +130,7 @@ async fn one_broken_link_is_a_ticket_and_an_isolated_member_a_page() {
             let json = review.to_json();
             assert_eq!(json["state"]["severity"], severity, "{review}");
             assert_eq!(json["facts"]["links"].as_array().unwrap().len(), links, "{review}");
-            assert!(json["steps"][0].to_string().contains("the link between"), "{review}");
+            assert!(review.brief().contains("no answer"), "{review}");
             assert!(!review.advice().contains("bring"), "{review}");
             assert!(review.brief().contains("needed 2, spare 0"), "{review}");
         }
@@ -151,7 +151,7 @@ async fn a_member_without_records_that_asks_for_votes_runs() {
     let json = review.to_json();
     let voters = json["facts"]["voters"].as_array().expect("rows");
     assert!(voters.iter().all(|voter| voter["state"] == "running"), "{review}");
-    assert!(json["steps"][0].to_string().contains("the link between"), "{review}");
+    assert!(review.brief().contains("reports: no answer"), "{review}");
 }
 
 #[tokio::test(start_paused = true)]

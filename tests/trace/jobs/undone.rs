@@ -53,7 +53,7 @@ async fn a_run_that_a_deploy_cuts_off_is_an_incident_only_if_it_is_lost() {
         for review in group.reviews() {
             assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");
             assert_eq!(review.brief().contains("No incident"), attempts == 2, "{review}");
-            assert_eq!(review.advice().contains("drain_limit"), attempts == 1, "{review}");
+            assert!(review.advice().contains("drain_limit"), "{review}");
         }
     }
 }

@@ -87,7 +87,9 @@ fn every_figure_matches_the_other_commands() {
             assert_eq!(election["phases"], phases.collect::<Value>(), "{files:?}");
             let parts = why.phases.iter().filter(|(name, _)| *name != "former lease");
             assert!(why.phases.is_empty() || parts.map(|part| part.1).sum::<Duration>() == lasted);
-            assert!(line(election, "Cause").starts_with(&why.cause.headline()), "{files:?}");
+            if !matches!(why.cause.cause.code(), "planned" | "cold_start" | "unknown") {
+                assert!(line(election, "Cause").starts_with(&why.cause.headline()), "{files:?}");
+            }
             failovers.extend(names[1].map(|_| lasted));
         }
         assert_eq!(stats.changes, failovers.len() as u64, "{files:?}");

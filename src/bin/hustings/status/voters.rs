@@ -4,6 +4,7 @@ use hustings::NodeId;
 use hustings::observer::ConditionKind;
 use hustings::trace::printable;
 
+use super::has_condition;
 use super::partial::{self, Contact};
 use crate::survey::Group;
 
@@ -89,6 +90,11 @@ fn spare(group: &Group, running: &[&NodeId], needed: usize) -> usize {
 
 /// Returns how many of `voters` could vote for `candidate`. The leader needs no call to stay.
 fn reach(group: &Group, candidate: &NodeId, voters: &[&NodeId]) -> usize {
+    // It may know nothing of its connections, but its campaigns show that they are too few.
+    if group.statuses.get(candidate).is_some_and(|status| has_condition(status, "no_quorum")) {
+        return 1;
+    }
+
     let leader = group.leader().map(|(leader, _)| leader);
     let is_reached = |voter| Some(voter) == leader || link_error(group, candidate, voter).is_none();
     voters.iter().filter(|voter| is_reached(voter)).count()

@@ -113,7 +113,7 @@ fn a_new_rating_is_printed_at_once_and_ageing_progress_is_no_change() {
         status.conditions[0].blocks_rollout = Some(false);
     });
     let lines = folding().lines(&lowered, Duration::ZERO).join("\n");
-    assert!(lines.contains("DEGRADED (ticket)") && lines.contains(&format!("[ticket] {REMEDY}")));
+    assert!(lines.contains("DEGRADED (ticket)") && lines.contains("timed out [ticket]"));
 
     let aged = changed(retry(), |it| it.work.as_mut().expect("work").progress_ago_ms = Some(9));
     assert_eq!(folding().lines(&aged, Duration::ZERO), [""; 0]);

@@ -102,6 +102,7 @@ impl Driver {
         }
 
         driver.warn_of_unused_floor();
+        driver.io.connections.is_reported = !driver.io.gauges.has_custom_transport();
 
         // Drop the stored addresses of nodes that no group lists any more.
         for node in driver.io.addresses.learned() {

@@ -23,7 +23,10 @@ impl GroupMut<'_> {
         diagnosis.record_input(now, node, input);
 
         match input {
-            Input::Reply(reply) => self.record_reply(now, reply, clock),
+            Input::Reply(reply) => {
+                self.io.connections.record_call(now, &reply.from.node, PeerCause::Answers);
+                self.record_reply(now, reply, clock);
+            }
             // Other requests do not count as contact: anybody can send one under any name.
             Input::Request { request, .. }
                 if matches!(request.body, RequestBody::AppendEntries { .. })
@@ -33,7 +36,9 @@ impl GroupMut<'_> {
                 peers.record_leader_request(now, &request.from.node);
             }
             Input::CallFailed { to, error, .. } => {
-                peers.record_outcome(now, to, PeerCause::of(error));
+                let cause = PeerCause::of(error);
+                self.io.connections.record_call(now, to, cause.clone());
+                peers.record_outcome(now, to, cause);
             }
             Input::PeerLost { peer, refused: true } => {
                 peers.record_outcome(now, peer, PeerCause::Refused);

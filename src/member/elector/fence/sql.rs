@@ -106,7 +106,7 @@ impl Fence {
     /// connect as one role need no further privilege.
     ///
     /// On PostgreSQL 17 and later, it also limits this transaction to twice `wait_max` (25P04).
-    /// [The guide](crate::guide::guarantees#fence-a-postgresql-write) has the whole recipe.
+    /// [The guide](crate::guide::fences#fence-a-postgresql-write) has the whole recipe.
     #[must_use]
     pub fn postgres_lock_sql(wait_max: Duration) -> String {
         let grace_ms = timeout_ms(wait_max) / 2;

@@ -155,6 +155,11 @@ fn member_samples() -> Vec<ReportKind> {
             cause: PeerCause::Silent,
             silent_for: Some(ms(201)),
         },
+        ReportKind::PeerLost {
+            peer: node("b"),
+            cause: PeerCause::Tls("expired".into()),
+            silent_for: None,
+        },
         ReportKind::PeerRegained { peer: node("b") },
         ReportKind::Condition { condition: condition(), holds: true },
         ReportKind::Condition {

@@ -241,7 +241,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
         Fact::ElectionTrace { trace_id } => {
-            format!("the trace of that election is {trace_id:032x}")
+            format!("the trace of that election is {:032x}", **trace_id)
         }
         Fact::PeerError { peer, error } => format!("its error for {peer}: {error}"),
         Fact::ConditionDetails(details) => {

@@ -64,8 +64,8 @@ async fn check_prediction(size: usize, cuts: u32) -> Option<bool> {
     assert_eq!(lines.contains("no successor is connected"), !has_succeeded, "{cuts:b}: {lines}");
     assert!(has_succeeded || lines.contains("spare 0"), "{cuts:b}: {lines}");
 
-    // A broken link of the leader blocks a rollout for a reason of its own.
-    if group.statuses.values().all(|status| status.leader.is_some()) {
+    // A member that lacks the leader, or is not ready, blocks a rollout for that reason.
+    if group.statuses.values().all(|status| status.leader.is_some() && status.ready) {
         let health = Health::of(&group);
         assert_eq!(health.blocks_rollout(), !has_succeeded, "{cuts:b}: {health:?}");
         assert_eq!(health.severity().is_some(), cuts != 0, "{cuts:b}: {health:?}");

@@ -9,6 +9,7 @@ use crate::tools::trace::explain::diagnosis::ranking::NEAR;
 use crate::tools::trace::explain::report::signs::describe_handover;
 use crate::tools::trace::explain::report::words::list;
 use crate::tools::trace::explain::timeline::codes::Reason;
+use crate::tools::trace::explain::timeline::eras::Era;
 use crate::tools::trace::explain::timeline::event::Event;
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::members::Maintenance;
@@ -49,6 +50,7 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     let maintenance = history.members.maintenance(Moment::default(), until);
     all.extend(maintenance.iter().map(|(at, node, it)| Change::new(*at, node, it.describe())));
     all.extend(history.events.iter().filter_map(|event| Change::of_event(history, event)));
+    all.extend(history.eras().iter().filter_map(Change::of_received_handover));
     all.retain(|change| change.at <= until);
     all.order_by_key(|change| change.at);
 
@@ -148,6 +150,14 @@ impl Change {
             _ => return None,
         };
         Some(Change::new(event.at, event.node(), what))
+    }
+
+    /// A leader without records has told its successor why it left. A failure is a cause instead.
+    fn of_received_handover(era: &Era) -> Option<Change> {
+        let (reason, _) = era.received_handover.as_ref().filter(|_| era.end.is_none())?;
+        let what = format!("gave up leadership ({})", describe_handover(reason));
+        (!matches!(reason, Reason::Failure | Reason::CommitStalled))
+            .then(|| Change::new(era.led_until(), &era.leader, what))
     }
 
     /// Joins a start to the stop of the same member, if nothing else changed between them.
