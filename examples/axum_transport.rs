@@ -2,7 +2,7 @@
 //! axum server, and authenticate each other with a shared secret.
 //!
 //! ```text
-//! SECRET=change-me cargo run --features otlp --example axum_transport 0    # and 1, and 2
+//! SECRET=change-me cargo run --features service --example axum_transport 0    # and 1, and 2
 //! hustings status 127.0.0.1:7350
 //! ```
 //!
@@ -16,7 +16,7 @@ use axum::extract::Path;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::{Router, get, post};
 use hustings::transport::ByteTransport;
-use hustings::{BoxError, Elector, NodeId};
+use hustings::{BoxError, Elector, NodeId, Service};
 use subtle::ConstantTimeEq;
 
 /// Returns the transport of the member `me`, and the route that the application must serve.
@@ -61,7 +61,7 @@ async fn main() -> Result<(), BoxError> {
     let listener = tokio::net::TcpListener::bind(format!("127.0.0.1:734{replica}")).await?;
     tokio::spawn(axum::serve(listener, application).into_future());
 
-    let elector = Elector::builder()
+    let member = Elector::builder()
         .cluster("shop")
         .node(&name)
         .peers((0..3).map(|n| (format!("shop-{n}"), format!("127.0.0.1:734{n}"))))
@@ -70,15 +70,12 @@ async fn main() -> Result<(), BoxError> {
         .listen(format!("127.0.0.1:735{replica}"))
         .admin_addresses(|node| Some(node.as_str().replace("shop-", "127.0.0.1:735")))
         .data_dir(format!("data/{name}"))
-        .journal(format!("data/{name}/hustings.journal"))
-        .tolerate_pauses(Duration::from_secs(2))
-        .start()
-        .await?;
+        .tolerate_pauses(Duration::from_secs(2));
 
     let work = async |lead: hustings::Leadership| {
         tracing::info!(fence = %lead.fence(), "working");
         lead.lost().await;
         Ok(())
     };
-    Ok(elector.while_leader_until(tokio::signal::ctrl_c(), work).await?)
+    Service::start(member).await?.run(work).await
 }

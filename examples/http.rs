@@ -1,7 +1,7 @@
 //! An HTTP service in which the leader handles requests, and followers redirect to it.
 //!
 //! ```text
-//! cargo run --example http 0    # and 1, and 2, in terminals of their own
+//! cargo run --example http -F service 0    # and 1, and 2, in terminals of their own
 //! curl -L 127.0.0.1:7330/count
 //! ```
 //!
@@ -16,14 +16,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
-use hustings::{BoxError, Elector, Leadership};
-use tokio::{net::TcpListener, signal, sync::oneshot};
+use hustings::{BoxError, Elector, Leadership, Service};
+use tokio::{net::TcpListener, sync::oneshot};
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
-    let elector = Elector::builder()
+    let member = Elector::builder()
         .cluster("counter")
         .node(format!("counter-{replica}"))
         .listen(format!("127.0.0.1:732{replica}"))
@@ -31,16 +31,15 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         // Followers learn this URL from the leader, and redirect to it.
         .advertise(format!("http://127.0.0.1:733{replica}"))
         .data_dir(format!("data/counter-{replica}"))
-        .tolerate_pauses(Duration::from_secs(2))
-        .start()
-        .await?;
+        .tolerate_pauses(Duration::from_secs(2));
+    let service = Service::start(member).await?;
 
     let listener = TcpListener::bind(format!("127.0.0.1:733{replica}")).await?;
     let counter = Arc::new(AtomicU64::new(0));
     let router = Router::new()
         .route("/count", get(move |State(elector)| count(elector, counter.clone())))
         .route("/readyz", get(readyz))
-        .with_state(elector.clone());
+        .with_state(service.elector().clone());
 
     let (stop, stopped) = oneshot::channel::<()>();
     let server = axum::serve(listener, router).with_graceful_shutdown(async {
@@ -48,12 +47,8 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     });
     let server = tokio::spawn(server.into_future());
 
-    #[cfg(unix)]
-    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
-    #[cfg(windows)]
-    let mut shutdown = signal::windows::ctrl_c()?;
     // The handlers do the real work. This call keeps the replica available to lead until shutdown.
-    elector.while_leader_until(shutdown.recv(), until_lost).await?;
+    service.run(until_lost).await?;
 
     // Stop the server last, so that it keeps answering during the handover.
     drop(stop);

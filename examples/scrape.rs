@@ -1,20 +1,20 @@
-//! Three replicas whose metrics Prometheus scrapes. `examples/backends/prometheus.yaml` has the scrape
-//! job and loads the alert rules.
+//! Three replicas that serve their metrics from a meter provider of the application's own, beside
+//! any that it records itself. `examples/backends/prometheus.yaml` has the scrape job.
 //!
 //! ```text
-//! cargo run --example scrape -F _prometheus 0    # and 1, and 2, in terminals of their own
+//! cargo run --example scrape -F service 0    # and 1, and 2, in terminals of their own
 //! curl 127.0.0.1:7320/metrics
 //! ```
 //!
-//! The response lists the member's election metrics in Prometheus's text format. In your own crate,
-//! depend on `opentelemetry-prometheus` and `prometheus` instead of the feature `_prometheus`.
+//! In your own crate, also depend on `opentelemetry-prometheus` and `prometheus`. The same provider
+//! serves an `Elector` without `Service`.
 
 use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::{Router, routing::get};
-use hustings::{BoxError, Elector, Leadership};
+use hustings::{BoxError, Elector, Leadership, Service};
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use prometheus::{Registry, TEXT_FORMAT, TextEncoder};
-use tokio::{net::TcpListener, signal};
+use tokio::net::TcpListener;
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
@@ -26,16 +26,14 @@ async fn main() -> Result<(), BoxError> {
     let listener = TcpListener::bind(format!("127.0.0.1:732{replica}")).await?;
     tokio::spawn(async { axum::serve(listener, metrics).await });
 
-    let elector = Elector::builder()
+    let member = Elector::builder()
         .cluster("scraped")
         .node(format!("scraped-{replica}"))
         .listen(format!("127.0.0.1:733{replica}"))
         .peers((0..3).map(|n| (format!("scraped-{n}"), format!("127.0.0.1:733{n}"))))
         .data_dir(format!("data/scraped-{replica}"))
-        .tolerate_pauses(std::time::Duration::from_secs(2))
-        .start()
-        .await?;
-    Ok(elector.while_leader_until(signal::ctrl_c(), work).await?)
+        .tolerate_pauses(std::time::Duration::from_secs(2));
+    Service::start(member).await?.run(work).await
 }
 
 /// Installs the global meter provider, and returns the route `/metrics` that reads it.

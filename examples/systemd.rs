@@ -2,7 +2,7 @@
 //! `examples/systemd/planner@.service`.
 //!
 //! ```text
-//! cargo run --example systemd 0    # and 1, and 2, in terminals of their own
+//! cargo run --example systemd -F service 0    # and 1, and 2, in terminals of their own
 //! ```
 //!
 //! The leader logs its fencing token once a second. Under systemd, the unit becomes active when its
@@ -10,33 +10,27 @@
 
 use std::time::Duration;
 
-use hustings::{BoxError, Elector, Leadership};
+use hustings::{BoxError, Elector, Leadership, Service};
 #[cfg(unix)]
 use sd_notify::{NotifyState, notify, watchdog_enabled};
-use tokio::signal;
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
-    let elector = Elector::builder()
+    let member = Elector::builder()
         .cluster("planner")
         .node(format!("planner-{replica}"))
         .listen(format!("127.0.0.1:734{replica}"))
         .peers((0..3).map(|n| (format!("planner-{n}"), format!("127.0.0.1:734{n}"))))
         .data_dir(std::env::var("STATE_DIRECTORY").unwrap_or(format!("data/unit-{replica}")))
-        .tolerate_pauses(Duration::from_secs(2))
-        .start()
-        .await?;
+        .tolerate_pauses(Duration::from_secs(2));
+    let service = Service::start(member).await?;
 
     #[cfg(unix)]
-    tokio::spawn(notify_systemd(elector.clone()));
+    tokio::spawn(notify_systemd(service.elector().clone()));
 
-    #[cfg(unix)]
-    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
-    #[cfg(windows)]
-    let mut shutdown = signal::windows::ctrl_c()?;
-    Ok(elector.while_leader_until(shutdown.recv(), work).await?)
+    service.run(work).await
 }
 
 /// Sends `READY=1` once the member is ready, and then `WATCHDOG=1` while it is alive. Outside

@@ -33,8 +33,11 @@ pages! {
         "guide/8-releases.md",
         "guide/9-incidents.md";
 
+    #[cfg_attr(doctest, cfg(feature = "service"))]
+    library: "library.md";
     #[cfg_attr(doctest, cfg(feature = "_test-deps"))]
     service: "embedding.md";
+    #[cfg_attr(doctest, cfg(feature = "otlp"))]
     transports: "transports.md";
     schedules: "jobs.md";
     timing: "timing.md";

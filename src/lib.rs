@@ -50,12 +50,14 @@
 //! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`promise`], [`config`], [`types`], [`clock`] |
 //! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`driver`], [`quorum`], [`properties`] |
 //!
-//! hustings only elects leaders. It has no replicated log, state machine or service discovery.
+//! hustings only elects leaders. It does not replicate your data, and has no service discovery.
 //!
 //! # Manual
 //!
 //! [The guide](guide::getting_started) takes you from nothing to a traced, fenced and deployed
-//! service. The module [`guide`] also has the reference and the internals.
+//! service. [The library](guide::library) goes from `Service` down to the state machine, and
+//! [Telemetry](guide::telemetry) explains the trace. The module [`guide`] also has the reference
+//! and the internals.
 //!
 //! # Features
 //!

@@ -80,16 +80,17 @@ async fn run(options: Options) -> Result<StopCause, BoxError> {
     }
 
     let elector = start(&options, exporter.as_ref()).await?;
-    let shutdown = async {
+    let member = elector.clone();
+    tokio::spawn(async move {
         shutdown_signal().await;
         print_line("stopping: leadership is handed over first");
-    };
-    // An HTTP server would run as a separate task, and keep serving until this call returns.
-    match elector.while_leader_until(shutdown, |lead| work(lead, options.start_when)).await {
-        // The cause of the stop is read from the view below.
-        Ok(()) | Err(LeadError::Stopped) => {}
-        Err(error) => return Err(error.into()),
-    }
+        member.shutdown().await;
+    });
+
+    // The member goes on voting whatever the work returns, and asks to lead again.
+    let work = |lead| work(lead, options.start_when);
+    while !matches!(elector.while_leader(work).await, Err(LeadError::Stopped)) {}
+    elector.stopped().await;
 
     if let Some(exporter) = exporter {
         exporter.shutdown();

@@ -74,8 +74,7 @@ where
 
     let orchestrator =
         Orchestrator { name: name.to_owned(), addresses, ledger, client: HttpClient::default() };
-    let shutdown = processes::shutdown_signal()?;
-    elector.while_leader_until(shutdown, |lead| orchestrator.clone().lead(lead, run_task)).await?;
+    processes::lead(&elector, |lead| orchestrator.clone().lead(lead, run_task)).await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use axum::Router;
+use hustings::BoxError;
 use hustings::agent::Agent;
+use hustings::elector::{Elector, LeadError, Leadership};
 use hustings::telemetry::{self, Exporter, Init};
-use hustings::{BoxError, Elector};
 #[cfg(unix)]
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,26 @@ pub fn shutdown_signal() -> std::io::Result<impl Future<Output = Option<()>>> {
     #[cfg(windows)]
     let mut shutdown = signal::windows::ctrl_c()?;
     Ok(async move { shutdown.recv().await })
+}
+
+/// Runs `work` whenever this member leads, until the shutdown signal. The member goes on voting
+/// whatever the work returns.
+pub async fn lead<F>(
+    elector: &Elector,
+    mut work: impl FnMut(Leadership) -> F,
+) -> Result<(), BoxError>
+where
+    F: Future<Output = Result<(), BoxError>>,
+{
+    let (shutdown, member) = (shutdown_signal()?, elector.clone());
+    tokio::spawn(async move {
+        shutdown.await;
+        member.shutdown().await;
+    });
+
+    while !matches!(elector.while_leader(&mut work).await, Err(LeadError::Stopped)) {}
+    elector.stopped().await;
+    Ok(())
 }
 
 /// Serves `router` until the shutdown signal, and then flushes the exporter.

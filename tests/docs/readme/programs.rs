@@ -18,6 +18,11 @@ mod examples {
     #[expect(dead_code, reason = "its `main` would read the arguments of the test harness")]
     pub(super) mod watch;
 
+    pub(super) mod failover;
+    pub(super) mod nodes;
+    #[cfg(feature = "grpc")]
+    pub(super) mod transport;
+
     /// Shadows `std::format` in the examples below, so that they run unchanged on free ports.
     macro_rules! format {
         ($($arguments:tt)*) => {
@@ -25,10 +30,11 @@ mod examples {
         };
     }
 
+    #[cfg(feature = "service")]
     pub(super) mod http;
     #[cfg(all(unix, feature = "service"))]
     pub(super) mod service;
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "service"))]
     pub(super) mod systemd;
 }
 
@@ -101,6 +107,39 @@ fn watch_prints_what_the_readme_shows() {
 fn watch_prints_single_requests_when_asked() {
     let Some(printed) = watch(&["--all", "--verbose"]) else { return };
     assert!(printed.contains("RequestVote") && printed.contains("The last election"), "{printed}");
+}
+
+/// Runs an example in a child process and returns its output. Returns `None` in the child.
+fn output_of(main: fn() -> Result<(), hustings::BoxError>) -> Option<String> {
+    if process::is_child() {
+        main().expect("the example succeeds");
+        return None;
+    }
+
+    let run = process::child().output().expect("the example runs");
+    assert!(run.status.success(), "{run:?}");
+    Some(String::from_utf8(run.stdout).expect("text"))
+}
+
+#[test]
+fn the_example_failover_elects_two_leaders_in_turn() {
+    let Some(printed) = output_of(examples::failover::main) else { return };
+    let leaders =
+        printed.lines().filter_map(|line| line.split_once(" leads term ")?.0.rsplit(' ').next());
+    assert_eq!(BTreeSet::from_iter(leaders).len(), 2, "{printed}");
+}
+
+#[test]
+#[cfg(feature = "grpc")]
+fn the_example_transport_keeps_the_contract_and_carries_an_election() {
+    let Some(printed) = output_of(examples::transport::main) else { return };
+    assert!(printed.contains("keeps the contract") && printed.contains(" leads\n"), "{printed}");
+}
+
+#[test]
+fn the_example_nodes_elects_an_exclusive_leader() {
+    let Some(printed) = output_of(examples::nodes::main) else { return };
+    assert!(printed.contains("leads term 1, and no other node can"), "{printed}");
 }
 
 /// The three replicas of the README's service.
@@ -196,7 +235,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
 
 /// Each replica sends `READY=1` once, and otherwise only `WATCHDOG=1`.
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "service"))]
 fn a_service_tells_systemd_when_it_is_ready() {
     if process::is_child() {
         return examples::systemd::main().expect("the example succeeds");
@@ -228,7 +267,7 @@ fn a_service_tells_systemd_when_it_is_ready() {
 
 /// Followers redirect to the leader, and to its successor after it is killed.
 #[test]
-#[cfg(unix)]
+#[cfg(all(unix, feature = "service"))]
 fn each_replica_directs_clients_to_the_leader() {
     if process::is_child() {
         return examples::http::main().expect("the example succeeds");

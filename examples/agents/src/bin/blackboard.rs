@@ -91,8 +91,7 @@ async fn moderate(name: &str, dir: &Path) -> Result<(), BoxError> {
     let elector = Addresses::read(dir)?.elector(name, dir, exporter.as_ref()).await?;
     let board = open_board(dir)?;
 
-    let shutdown = processes::shutdown_signal()?;
-    elector.while_leader_until(shutdown, |lead| post_topics(lead, name, &board)).await?;
+    processes::lead(&elector, |lead| post_topics(lead, name, &board)).await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
