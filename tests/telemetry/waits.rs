@@ -86,6 +86,7 @@ pub(crate) async fn a_crash_shows_its_detection_and_the_tolerance_apart() {
     assert_eq!(text(&won, "raft.wait.cause"), "tolerate_pauses");
     assert_eq!(seconds(&won, "raft.wait.duration"), waited);
     assert_eq!((seconds(&won, "raft.tolerate_pauses"), range(&won)), (2.0, [2.635, 2.785]));
+    assert_eq!(seconds(&won, "raft.heartbeat.interval"), 0.25);
     assert!(detection < 0.3 && waited > 2.0, "{detection} {waited}");
     assert!((seconds(&won, "raft.leader.contact.age") - detection - waited).abs() < 1e-6);
     assert_eq!(attribute(&won, "raft.timeout.drawn"), None, "no timeout has expired");
