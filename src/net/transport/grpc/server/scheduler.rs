@@ -182,26 +182,19 @@ mod tests {
         assert_eq!(ran.load(Ordering::Relaxed), 20 * TASKS, "every task has finished");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_limited_scheduler_keeps_to_its_share() {
-        let scheduler = Scheduler::limited();
-        let begun = Instant::now();
-        let mut worked = Duration::ZERO;
+        const SLICES: u32 = 32;
+        let (scheduler, begun) = (Scheduler::limited(), Instant::now());
+        let worked = BURST_MAX * 2;
+
         let busy = async {
-            while worked < BURST_MAX * 2 {
-                let begun = Instant::now();
-                while begun.elapsed() < Duration::from_millis(1) {
-                    std::hint::spin_loop();
-                }
-                worked += begun.elapsed();
-                yield_now().await;
+            for _ in 0..SLICES {
+                tokio::time::advance(worked / SLICES).await;
             }
         };
         run(|| &scheduler, busy).await;
-        assert!(
-            begun.elapsed() > worked * (SHARE_DIVISOR - 1),
-            "{:?} for {worked:?}",
-            begun.elapsed()
-        );
+
+        assert!(begun.elapsed() > worked * (SHARE_DIVISOR - 1), "{:?}", begun.elapsed());
     }
 }
