@@ -247,6 +247,7 @@ const TABLE: &[Span] = {
             &[
                 "raft.election.id",
                 "raft.election.trigger",
+                "raft.heartbeat.interval",
                 "raft.timeout.min",
                 "raft.timeout.max",
                 "raft.timeout.drawn",

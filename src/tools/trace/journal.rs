@@ -17,7 +17,6 @@ use super::processes::{KEPT_MAX, Processes};
 use super::value::{Fields, Value};
 use super::{Each, Flaw, LogId, Record, State, Who, report};
 use crate::observe::reports::{AT_TERM, IN_TERM, JOBS_TERM, TERM};
-use crate::raft::types::TraceContext;
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];
@@ -255,9 +254,8 @@ impl LineParser<'_> {
             Record { sequence, term, state, ..self.record(event.wall, Some(event.at), fact) };
         self.processes.emit(record, self.on_record);
 
-        let election = election.flatten().and_then(TraceContext::from_traceparent);
-        if let Some(election) = election.filter(TraceContext::is_sampled) {
-            let fact = Fact::ElectionTrace { trace_id: election.trace_id.into() };
+        if let Some(trace_id) = election.flatten().and_then(sampled_trace_id) {
+            let fact = Fact::ElectionTrace { trace_id: trace_id.into() };
             let record = Record { term, ..self.record(event.wall, Some(event.at), fact) };
             self.processes.emit(record, self.on_record);
         }
@@ -320,4 +318,11 @@ impl LineParser<'_> {
         self.processes.current()?.offset = offset;
         Some(())
     }
+}
+
+/// Returns the trace id of a W3C `traceparent` whose flag `sampled` is set.
+fn sampled_trace_id(traceparent: &str) -> Option<u128> {
+    let mut fields = traceparent.split('-').map(|field| u128::from_str_radix(field, 16).ok());
+    let (trace_id, flags) = (fields.nth(1)??, fields.nth(1)??);
+    (trace_id != 0 && flags & 1 == 1).then_some(trace_id)
 }

@@ -37,8 +37,9 @@ fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing
     assert!(ask(&cluster, &["disk", "recover", "a"]).contains("with their pauses"));
     ask(&cluster, &["disk", "recover", "a", "--yes"]);
     cluster.start("a", &[], "work");
-    let why = wait_for("a healthy cluster", || {
-        Some(ask(&cluster, &["why", "a", "b", "c"])).filter(|why| why.contains("HEALTHY"))
+    let why = wait_for("the new cluster's work", || {
+        let why = ask(&cluster, &["why", "a", "b", "c"]);
+        (why.contains("work is running on a") && why.contains("Voters: 1")).then_some(why)
     });
 
     assert!(why.lines().nth(1).is_some_and(|verdict| verdict.starts_with("HEALTHY")), "{why}");
