@@ -192,10 +192,14 @@ struct DialCluster {
 
 impl DialCluster {
     async fn start(timing: Timing) -> DialCluster {
+        DialCluster::start_with(|builder| builder.timing(timing.clone())).await
+    }
+
+    async fn start_with(set_up: impl Fn(ElectorBuilder) -> ElectorBuilder) -> DialCluster {
         let network = Network::default();
         let mut members = Vec::new();
         for port in PORTS {
-            members.push(start(builder(&network, port, &PORTS).timing(timing.clone())).await);
+            members.push(start(set_up(builder(&network, port, &PORTS))).await);
         }
 
         let cluster = DialCluster { network, members };

@@ -9,6 +9,9 @@ pub(super) fn mark(histories: &mut [History]) {
         let former = &histories[at];
         let takeovers = histories.iter().filter_map(|newer| takeover(former, newer));
         histories[at].replaced_at = takeovers.min();
+
+        let newer = &histories[at];
+        histories[at].is_replacement = histories.iter().any(|it| takeover(it, newer).is_some());
     }
     histories.sort_by_key(|history| history.replaced_at.is_some());
 }

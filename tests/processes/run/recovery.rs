@@ -44,6 +44,7 @@ fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing
 
     assert!(why.lines().nth(1).is_some_and(|verdict| verdict.starts_with("HEALTHY")), "{why}");
     assert!(why.contains("and was replaced") && !why.contains("back"), "{why}");
+    assert!(why.contains("Do: nothing"), "{why}");
     for reader in ["terms", "stats", "state"] {
         let text = ask(&cluster, &[reader, "a", "b", "c"]);
         assert!(text.starts_with("jobs/main (founding ") && text.contains("replaced"), "{text}");

@@ -1,6 +1,8 @@
 //! A broken link between two followers, which carries no heartbeats, and its healthy twins.
 
 use hustings::elector::{Condition, ConditionKind};
+use hustings::observer::journal::Journal;
+use hustings::trace::explain::{History, Wanted, review};
 
 use super::*;
 
@@ -66,6 +68,33 @@ async fn a_lasting_break_is_a_ticket_within_a_minute_and_moves_nothing() {
         assert_eq!(cluster.ticket(), None, "{fault:?}");
         cluster.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn why_names_both_followers_during_the_break_and_after_it() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let journal = Journal::create(file.path()).expect("a journal");
+    let why = || {
+        journal.flush().expect("it is written");
+        let histories = History::read(file.path()).expect("records");
+        review(&histories[0], Wanted::Newest).expect("a review").brief()
+    };
+    let cluster =
+        DialCluster::start_with(|it| it.timing(tolerant()).observer(journal.clone())).await;
+    sleep(5 * SECOND).await;
+    let [_, one, other] = cluster.roles();
+
+    cluster.network.cut((one, other), Fault::Refused);
+    sleep(60 * SECOND).await;
+    let during = why();
+    cluster.network.heal();
+    sleep(20 * SECOND).await;
+    let after = why();
+
+    let link = format!("is broken (m{one} to m{other}: ");
+    assert!(during.contains("Condition (ticket)") && !during.contains("spare"), "{during}");
+    assert!(during.contains(&link) && after.contains(&link), "{during}\n{after}");
+    assert!(!after.contains("Condition") && after.contains("spare 1"), "{after}");
 }
 
 #[tokio::test(start_paused = true)]

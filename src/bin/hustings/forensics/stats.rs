@@ -219,7 +219,7 @@ fn print(measured: &Measured, out: &mut dyn Write) -> io::Result<()> {
     let elections =
         if outcomes.is_empty() { "none recorded" } else { elections.trim_end_matches("; ") };
     writeln!(out, "  elections: {elections}")?;
-    writeln!(out, "  votes: {votes}")?;
+    writeln!(out, "  votes: {}", if votes.is_empty() { "none recorded" } else { &votes })?;
     writeln!(
         out,
         "  leader changes: {}, of which {} replaced a running leader that had not resigned",

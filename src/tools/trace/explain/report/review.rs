@@ -296,7 +296,7 @@ impl Review {
         let is_unexplained = self.verdict.causes.iter().all(|it| it.cause == Cause::ColdStart)
             && self.outage.is_none_or(|outage| !outage.has_beginning);
         let gap = history.gaps.first().filter(|gap| gap.before != Some(Work::Running))?;
-        (is_unexplained && gap.downtime_min.as_secs() > 0).then(|| {
+        (is_unexplained && !history.is_replacement && gap.downtime_min.as_secs() > 0).then(|| {
             let until = gap.until.clock();
             format!("read from an earlier time, to see why no work ran before {until}.")
         })

@@ -41,6 +41,8 @@ pub struct History {
     pub(crate) is_truncated: bool,
     /// When a newer cluster of the same name took over, as after a recovery.
     pub(crate) replaced_at: Option<Moment>,
+    /// Whether it took over from an older one, so that it has no earlier records.
+    pub(crate) is_replacement: bool,
     /// The measures in the routine records that are folded into ranges.
     pub(in crate::tools::trace) samples: Samples,
     clocks: Clocks,
@@ -94,6 +96,7 @@ impl History {
             left_out: 0,
             is_truncated: false,
             replaced_at: None,
+            is_replacement: false,
             samples: Samples::new(),
             clocks,
             traces,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{ROWS_MAX, Row, Table, when};
+use crate::observe::conditions::ConditionKind::FollowersDisconnected;
 use crate::tools::trace::explain::diagnosis::ranking::NEAR;
 use crate::tools::trace::explain::report::signs::describe_handover;
 use crate::tools::trace::explain::report::words::list;
@@ -145,6 +146,12 @@ impl Change {
                     return None;
                 }
                 format!("gave up leadership ({})", describe_handover(&reason))
+            }
+            // The followers' own records show such a break only from their next election on.
+            Fact::Condition { condition, holds: true, text, .. }
+                if *condition == FollowersDisconnected.code() =>
+            {
+                format!("reported that {}", printable(text))
             }
             Fact::StartFailed { error, .. } => format!("could not start: {}", printable(error)),
             _ => return None,
