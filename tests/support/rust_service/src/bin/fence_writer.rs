@@ -48,8 +48,15 @@ impl Transport for OnlyACampaigns {
         self.0.start(inbox).await
     }
 
-    async fn call(&self, request: Request, context: TraceContext, deadline: Duration) -> Result<Reply, CallError> {
-        if request.from.node.as_str() != "a" && matches!(request.body, RequestBody::PreVote { last: Some(_) }) {
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        if request.from.node.as_str() != "a"
+            && matches!(request.body, RequestBody::PreVote { last: Some(_) })
+        {
             return Err(CallError::Timeout);
         }
         self.0.call(request, context, deadline).await
