@@ -9,7 +9,6 @@ pub mod config;
 pub mod event;
 pub mod message;
 pub mod node;
-#[doc(hidden)]
 pub mod promise;
 pub mod quorum;
 pub mod record;

@@ -1,6 +1,7 @@
 # Jaeger 2 on loopback: receives traces over OTLP, and serves its UI at http://127.0.0.1:16686.
 #   jaeger --config examples/backends/jaeger.yaml
 # To change an address, set the environment variable on its line.
+# Jaeger sends traces of its own queries to 127.0.0.1:4317, unless you set OTEL_TRACES_SAMPLER=always_off for it.
 service:
   extensions: [jaeger_storage, jaeger_query]
   pipelines:

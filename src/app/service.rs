@@ -98,6 +98,7 @@ impl Service {
     ///
     /// # Errors
     /// A setting or an `OTEL_*` variable is invalid, or the storage or the port cannot be opened.
+    /// Members that share a host over a custom transport lack [`ElectorBuilder::admin_addresses`].
     /// SIGTERM no longer ends the process then, so return from `main` or wait for it yourself.
     pub async fn start(member: impl SettingsOrBuilder) -> Result<Service, BoxError> {
         // First, so that neither a signal nor a warning about the settings is lost.

@@ -22,6 +22,7 @@ pub struct Promise {
 }
 
 /// All lease grants that bind one node, and its quarantine: the time without votes after a restart.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Promises {
     current: Option<Promise>,

@@ -89,6 +89,10 @@ fn a_kind_without_its_event_omits_the_role_and_ages() {
         cause: LossOfLeader::Timeout,
     };
     assert_eq!(lost.to_string(), "leader n1 of T3 lost: timeout, last heard at 1000ms");
+
+    let (cause, since) = (LeadershipEnd::LeaseLapsed, at(153));
+    let ended = EventKind::LeadershipEnded { cause, since, work_running: false, missing: vec![] };
+    assert_eq!(ended.to_string(), "leadership ended: lease lapsed, led since 153ms");
 }
 
 #[test]

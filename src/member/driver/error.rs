@@ -131,7 +131,7 @@ impl StartError {
 
 /// Wraps an error after which the work must not be restarted:
 /// [`Elector::while_leader_until`](crate::elector::Elector::while_leader_until) leaves the cluster
-/// and returns the inner error.
+/// and returns the inner error. In a scheduled job it ends only that run, without a retry.
 ///
 /// ```
 /// # use hustings::elector::{BoxError, GiveUp};

@@ -44,8 +44,8 @@ pub trait Cluster: Send {
     /// later call for a stopped node simulates a restart, and must use the same address.
     fn transport(&mut self, node: &NodeId) -> impl Future<Output = Self::Transport> + Send;
 
-    /// Whether [`Transport::stop`] closes the port. Return `false` if that belongs to the
-    /// application or to a broker. A call to a stopped peer may then fail with any error.
+    /// Whether callers are refused after [`Transport::stop`]. Return `false` if the port belongs to
+    /// the application or a broker, or as over UDP. Such a call may then fail with any error.
     fn owns_port(&self) -> bool {
         true
     }

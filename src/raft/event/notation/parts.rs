@@ -16,7 +16,11 @@ pub(super) struct Ago {
 impl fmt::Display for Ago {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(now) = self.now else {
-            return write!(f, "{} at {}", self.what, self.then);
+            return match self.what {
+                "last heard" => write!(f, "last heard at {}", self.then),
+                "leaderless" => write!(f, "leaderless since {}", self.then),
+                what => write!(f, "{}since {}", what.trim_end_matches("for"), self.then),
+            };
         };
         let ago = if self.what == "last heard" { " ago" } else { "" };
         write!(f, "{} {}{ago}", self.what, Millis(now.since(self.then)))
