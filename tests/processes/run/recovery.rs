@@ -39,7 +39,7 @@ fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing
     cluster.start("a", &[], "work");
     let why = wait_for("the new cluster's work", || {
         let why = ask(&cluster, &["why", "a", "b", "c"]);
-        (why.contains("work is running on a") && why.contains("Voters: 1")).then_some(why)
+        (why.contains("HEALTHY") && why.contains("Voters: 1")).then_some(why)
     });
 
     assert!(why.lines().nth(1).is_some_and(|verdict| verdict.starts_with("HEALTHY")), "{why}");
