@@ -5,15 +5,19 @@
 //! it is idle. A *condition* is a lasting problem that it reports.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder};
+use hustings::message::{CallError, Reply, Request};
 use hustings::observer::journal::{self, Journal, Line};
 use hustings::telemetry::ElectionSampler;
 use hustings::trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
-use hustings::transport::memory::MemoryNetwork;
-use hustings::types::NodeId;
+use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::{NodeId, TraceContext};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::stage::{Exported, node, virtual_spans};
@@ -405,4 +409,56 @@ async fn a_running_leader_has_exported_its_start_election_and_work() {
     assert!(has(|fact| matches!(fact, Fact::Exclusive { .. })));
     assert!(has(|fact| matches!(fact, Fact::WorkStarted)));
     cluster.assert_alike(electors).await;
+}
+
+/// A transport whose calls fail with an error of its own, once the flag is set.
+struct Unroutable(MemoryTransport, Arc<AtomicBool>);
+
+impl Transport for Unroutable {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        if self.1.load(Ordering::Relaxed) {
+            return Err(CallError::Unreachable("no route to host".to_owned()));
+        }
+        self.0.call(request, context, deadline).await
+    }
+
+    async fn stop(&self) {
+        self.0.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+pub(crate) async fn a_lost_peer_is_recorded_with_the_transport_s_own_error() {
+    let (recorded, fails) = (Recorded::new(3, steady()), Arc::<AtomicBool>::default());
+    let mut electors = Vec::new();
+    for at in 0..3 {
+        let transport = Unroutable(recorded.network.transport(&name(at)), fails.clone());
+        electors.push(recorded.start(recorded.builder(at).transport(transport)).await);
+    }
+    let leader = recorded.settled().await;
+
+    fails.store(true, Ordering::Relaxed);
+
+    let error_of = |fact: &Fact| match fact {
+        Fact::PeerError { error, .. } => Some(error.to_string()),
+        _ => None,
+    };
+    let error = recorded.next(leader, 0, error_of).await;
+    assert!(error.contains("no route to host"), "{error}");
+
+    stop(&electors).await;
+    let mut in_spans = Vec::new();
+    recorded.exported.all().read(&mut Reader::new(), &mut |read| {
+        in_spans.extend(error_of(&read.expect("a span").fact));
+    });
+    assert!(in_spans.contains(&error), "{in_spans:?}");
 }

@@ -69,6 +69,7 @@ const PLAYS: &[fn()] = &[
     // application's spans.
     collective::a_status_appears_in_its_members_entry_and_event,
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
+    evidence::a_lost_peer_is_recorded_with_the_transport_s_own_error,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
     rollout::why_names_the_exit_that_left_no_worker,
