@@ -218,7 +218,8 @@ fn a_run_that_returns_because_the_runtime_cancelled_its_task_is_no_success() {
             if run.attempt == 1 {
                 fs::write("began", "")?;
                 let runtime = tokio::runtime::Handle::current();
-                while runtime.block_on(runtime.spawn(async {})).is_ok() {
+                // Waiting for a task could block it until the runtime has stopped waiting for the member.
+                while !runtime.spawn(std::future::pending::<()>()).is_finished() {
                     thread::sleep(STEP);
                 }
                 return Ok(());
