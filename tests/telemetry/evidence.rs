@@ -412,9 +412,9 @@ async fn a_running_leader_has_exported_its_start_election_and_work() {
 }
 
 /// A transport whose calls fail with an error of its own, once the flag is set.
-struct Unroutable(MemoryTransport, Arc<AtomicBool>);
+struct Failing(MemoryTransport, Arc<AtomicBool>);
 
-impl Transport for Unroutable {
+impl Transport for Failing {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
         self.0.start(inbox).await
     }
@@ -426,7 +426,7 @@ impl Transport for Unroutable {
         deadline: Duration,
     ) -> Result<Reply, CallError> {
         if self.1.load(Ordering::Relaxed) {
-            return Err(CallError::Unreachable("no route to host".to_owned()));
+            return Err(CallError::Tls("unknown issuer".to_owned()));
         }
         self.0.call(request, context, deadline).await
     }
@@ -441,7 +441,7 @@ pub(crate) async fn a_lost_peer_is_recorded_with_the_transport_s_own_error() {
     let (recorded, fails) = (Recorded::new(3, steady()), Arc::<AtomicBool>::default());
     let mut electors = Vec::new();
     for at in 0..3 {
-        let transport = Unroutable(recorded.network.transport(&name(at)), fails.clone());
+        let transport = Failing(recorded.network.transport(&name(at)), fails.clone());
         electors.push(recorded.start(recorded.builder(at).transport(transport)).await);
     }
     let leader = recorded.settled().await;
@@ -453,7 +453,7 @@ pub(crate) async fn a_lost_peer_is_recorded_with_the_transport_s_own_error() {
         _ => None,
     };
     let error = recorded.next(leader, 0, error_of).await;
-    assert!(error.contains("no route to host"), "{error}");
+    assert!(error.contains("unknown issuer"), "{error}");
 
     stop(&electors).await;
     let mut in_spans = Vec::new();
