@@ -15,7 +15,7 @@ from support import PATIENCE, ROOT, wait_for
 from test_testing import in_thread
 
 import hustings
-from hustings import Job, _leadership
+from hustings import Job, _lease
 from hustings.testing import FakeMember
 
 SCHEDULES = json.loads((ROOT / "clients/conformance/schedules.json").read_text())
