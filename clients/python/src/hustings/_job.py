@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import Any
 
-from ._blocking_leadership import Leadership as BlockingLeadership
+from . import _blocking_leadership as blocking
 from ._leadership import Leadership
 
 ATTEMPTS_DEFAULT = 3
@@ -47,7 +47,7 @@ class Job:
     def __init__(
         self,
         name: str,
-        work: Callable[[Leadership], Awaitable[object]] | Callable[[BlockingLeadership], object],
+        work: Callable[[Leadership], Awaitable[object]] | Callable[[blocking.Leadership], object],
         schedule: str | None = None,
         timeout: float | timedelta | str | None = None,
         attempts: int | None = None,
