@@ -16,7 +16,12 @@ BREAKING = [
     ("_leadership.py", "def alive(", "def beat(", "blocking.Leadership.alive is gone"),
     ("_leadership.py", "async def confirm(self", "async def confirm(self, x", "now requires x"),
     ("_errors.py", "Lost(HustingsError)", "Lost(Exception)", "is caught as HustingsError"),
-    ("blocking.py", "def sleep(", "async def sleep(", "sleep no longer is a plain function"),
+    (
+        "_blocking_leadership.py",
+        "def sleep(",
+        "async def sleep(",
+        "sleep no longer is a plain function",
+    ),
     ("testing.py", "advance(self, seconds", "advance(self, by", "takes seconds by keyword"),
     ("testing.py", "grant(self, fence", "grant(self, *, fence", "takes fence at position 1"),
     ("testing.py", "wait: bool = True", "wait: bool = False", "defaults wait to True"),
