@@ -98,8 +98,9 @@ impl Service {
     ///
     /// # Errors
     /// A setting or an `OTEL_*` variable is invalid, or the storage or the port cannot be opened.
-    /// Members that share a host over a custom transport lack [`ElectorBuilder::admin_addresses`].
-    /// SIGTERM no longer ends the process then, so return from `main` or wait for it yourself.
+    /// With a custom transport, members that share a host need [`ElectorBuilder::admin_addresses`].
+    ///
+    /// After an error, SIGTERM no longer ends the process. Return from `main`, or handle the signal.
     pub async fn start(member: impl SettingsOrBuilder) -> Result<Service, BoxError> {
         // First, so that neither a signal nor a warning about the settings is lost.
         let monitor = monitor::runtime()?;

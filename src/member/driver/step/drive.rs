@@ -122,7 +122,7 @@ impl GroupMut<'_> {
     }
 
     /// On a follower: checks the connections to the other followers that are in doubt, and updates
-    /// what the leader is told of them. Runs with each reply to a heartbeat, and acts once a second.
+    /// its report to the leader. Runs with each reply to a heartbeat, and acts once a second.
     pub(super) fn review_links(&mut self, now: Time) {
         if !self.group.members.take_link_review(now) {
             return;
