@@ -174,3 +174,22 @@ async fn members_that_were_each_recovered_report_each_other() {
     until("no condition is left", || recovered[0].conditions().is_empty()).await;
     assert!(begun.elapsed().as_secs() < 5, "it has only expired");
 }
+
+#[tokio::test]
+async fn a_wiped_member_without_a_leader_notices_that_a_peer_is_back() {
+    let site = Site::in_virtual_time();
+    let old = site.three().await;
+    stop(&old[1..]).await;
+    let restart_wiped = async |at| {
+        site.wipe(at);
+        start_one(site.member(at, &[0, 1, 2])).await
+    };
+
+    let first = restart_wiped(1).await;
+    let said = condition(&first, ConditionKind::DiskNotAdmitted).await;
+    assert!(said.contains("connection refused"), "{said}");
+
+    let _second = restart_wiped(2).await;
+    let is_outdated = || format!("{:?}", first.conditions()).contains("Refused");
+    until("the refusal is outdated", || !is_outdated()).await;
+}

@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use super::readiness::is_listed;
-use crate::member::driver::peers::Peers;
+use crate::member::driver::peers::{Peers, other_members};
+use crate::observe::observer::PeerCause;
 use crate::raft::message::{Identity, Reason, Verdict};
 use crate::raft::node::{Input, Node};
 use crate::raft::record::MEMBERS_MAX;
 use crate::raft::types::{ClusterHash, NodeId, Time};
 
-/// The interval of probes from a member that is alone in its record, while its configuration lists
-/// others. `hustings disk recover` leaves such a record.
-const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
+/// The interval of probes from a member that has a record.
+const MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
 /// The longest interval of probes before a bootstrap.
 const BOOTSTRAP_PROBE_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
@@ -73,10 +73,15 @@ impl Discovery {
         true
     }
 
-    /// When `probes` next has nodes to return. Never, outside the two cases that it describes.
+    /// When `probes` next has nodes to return. Never, outside the cases that it describes.
     pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
         let wants_probe = match &node.hard_state().record {
             None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
+            Some(_) if has_new_disk(node) => {
+                is_listed(node)
+                    && node.leader().is_none()
+                    && unanswered(node, peers).next().is_some()
+            }
             Some(record) => {
                 // `is_listed`: the record's only member is this node.
                 record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
@@ -87,6 +92,8 @@ impl Discovery {
 
     /// Returns the nodes to probe now. Before a bootstrap: the unlisted nodes with a known address.
     /// After `disk recover`: the other listed nodes, which may have been recovered, too.
+    /// With a new disk and no leader: the members that have not answered. Such a member does not
+    /// campaign, so it would otherwise report the outcome of its first call for ever.
     pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         if now < self.next_probe_at(node, peers) {
             return Vec::new();
@@ -99,7 +106,19 @@ impl Discovery {
             return peers.unlisted(node).cloned().collect();
         }
 
-        self.probe_at = now + SOLE_MEMBER_PROBE_EVERY;
+        self.probe_at = now + MEMBER_PROBE_EVERY;
+        if has_new_disk(node) {
+            return unanswered(node, peers).cloned().collect();
+        }
         config.members.iter().filter(|other| **other != config.node).cloned().collect()
     }
+}
+
+/// Unlike `is_amnesiac`, this is false while a founder stores its first record.
+fn has_new_disk(node: &Node) -> bool {
+    node.hard_state().votes_above.is_none()
+}
+
+fn unanswered<'n>(node: &'n Node, peers: &Peers) -> impl Iterator<Item = &'n NodeId> {
+    other_members(node).filter(|name| peers.cause_of(name) != PeerCause::Answers)
 }
