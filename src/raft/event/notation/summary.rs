@@ -12,6 +12,7 @@ use crate::raft::event::{
     ElectionEvidence, Event, EventKind, LossOfLeader, LostLeader, Outcome, Role, Trigger, Vote,
     VoterAnswer,
 };
+use crate::raft::message::CallError;
 use crate::raft::types::{Millis, NodeId, Time};
 
 impl Event {
@@ -150,6 +151,9 @@ impl Display for Vote {
                 write!(f, "{voter} refused ({reason})")
             }
             VoterAnswer::Late => write!(f, "{voter} answered the pre-vote only"),
+            VoterAnswer::Failed { error: CallError::Unreachable(text) } => {
+                write!(f, "{voter} unreachable ({})", OneLine(text))
+            }
             VoterAnswer::Failed { error } => {
                 write!(f, "{voter} unreachable ({})", OneLine(&error.to_string()))
             }

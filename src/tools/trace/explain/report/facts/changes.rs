@@ -61,7 +61,10 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     let earlier = all.partition_point(|change| change.at < from);
     let listed = &all[earlier.saturating_sub(LISTED_MAX)..all.len().min(earlier + LISTED_MAX)];
     let row = |change: &Change| {
-        let mut what = format!("{} {}", list(&change.nodes), change.what);
+        let mut what = match change.nodes.as_slice() {
+            [one] => format!("{one} {}", change.what),
+            several => format!("{} {}", list(several), in_plural(&change.what)),
+        };
         if change.repeats > 0 {
             what += &format!(" ({} times within a minute)", change.repeats + 1);
         }
@@ -75,6 +78,13 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     Table {
         first_shown: earlier.min(LISTED_MAX).saturating_sub(ROWS_MAX / 2),
         ..Table::new("changes", title, listed.iter().map(row).collect())
+    }
+}
+
+fn in_plural(what: &str) -> String {
+    match what.strip_prefix("was ") {
+        Some(rest) => format!("were {rest}"),
+        None => what.replace("became a voter", "became voters"),
     }
 }
 
