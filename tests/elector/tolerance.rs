@@ -176,3 +176,21 @@ async fn members_connect_although_each_handshake_takes_a_second() {
     }
     crate::support::site::ready(&members).await;
 }
+
+#[cfg(all(feature = "sim", feature = "grpc"))]
+#[tokio::test]
+async fn a_sole_voter_reports_only_the_pauses_that_the_default_tolerance_would() {
+    use hustings::event::EventKind;
+
+    let recorder = crate::support::fakes::Recorder::default();
+    let builder = alone().timing(Timing::of(ms(10))).observer(recorder.clone());
+    let elector = builder.start().await.expect("a start");
+    until("it leads", || elector.leader().is_some()).await;
+
+    for (pause, is_reported) in [(ms(200), false), (ms(5_000), true)] {
+        tokio::time::advance(pause).await;
+        tokio::time::sleep(ms(100)).await;
+        let has_reported = recorder.saw(|kind| matches!(kind, EventKind::Paused { .. }));
+        assert_eq!(has_reported, is_reported, "{pause:?}");
+    }
+}

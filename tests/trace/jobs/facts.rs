@@ -224,3 +224,22 @@ async fn a_due_time_that_a_fast_clock_has_run_is_a_ticket_when_it_is_skipped() {
     sleep(20 * SECOND).await;
     assert_eq!(member.conditions(), []);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_refused_as_a_non_member_is_not_cut_off() {
+    let group = Recorded::start(3, [Job::scheduled("report", "@daily", succeed)]).await;
+    let removed = group.follower().await;
+    group.cluster.kill(&removed).await;
+    let leader = group.cluster.leader().await;
+    group.cluster.elector(&leader).remove_member(removed.clone()).await.expect("it is removed");
+    group.cluster.restart(&removed).await.expect("it restarts");
+    sleep(10 * SECOND).await;
+
+    group.cluster.kill(&leader).await;
+    sleep(15 * SECOND).await;
+
+    let journal = group.journal();
+    assert!(journal.contains("not_a_member"), "the node was refused");
+    let review = why(&journal).to_string();
+    assert!(review.contains("CRASH") && !review.contains("CUT"), "{review}");
+}

@@ -30,11 +30,7 @@ impl Scheduler<'_> {
                 tracked.skips_until =
                     wait.filter(|it| it.code == WaitCode::Clock).and_then(|it| it.until);
             }
-            if wait.map(|wait| wait.code) != tracked.wait.map(|wait| wait.code) {
-                tracked.since = now.monotonic;
-                tracked.is_reported = false;
-            }
-            if std::mem::replace(&mut tracked.wait, wait) != wait {
+            if tracked.set(wait, now.monotonic) {
                 session.handle.gauges.running_work().set_job_wait(&spec.name, wait);
             }
 
@@ -83,6 +79,15 @@ impl Scheduler<'_> {
 }
 
 impl Tracked {
+    /// Returns whether the wait has changed.
+    fn set(&mut self, wait: Option<JobWait>, now: Time) -> bool {
+        if wait.map(|wait| wait.code) != self.wait.map(|wait| wait.code) {
+            self.since = now;
+            self.is_reported = false;
+        }
+        std::mem::replace(&mut self.wait, wait) != wait
+    }
+
     /// Returns whether to report the job's state now, and notes that. An unusual wait is reported
     /// once it has lasted, which the commit before a healthy run does not. Its end is reported
     /// too, when the job starts or waits for its due time again. A brief other wait is no end.
@@ -96,5 +101,24 @@ impl Tracked {
             self.unusual = unusual;
         }
         self.is_reported && is_new
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WaitCode::{Commit, DueTime, Turn};
+    use super::*;
+
+    #[test]
+    fn a_wait_is_reported_once_although_brief_ones_interrupt_it() {
+        let (mut tracked, mut now, mut reported) = (Tracked::default(), Time::default(), vec![]);
+        for code in [DueTime, Turn, Turn, Commit, Turn, Turn, Commit, Turn, Turn, DueTime] {
+            tracked.set(Some(JobWait { code, until: None, held_since: None }), now);
+            if !tracked.is_reported && tracked.take_report(now) {
+                reported.push(code);
+            }
+            now = now + CLOCK_CHECK_INTERVAL;
+        }
+        assert_eq!(reported, [Turn, DueTime]);
     }
 }
