@@ -1,6 +1,8 @@
 //! Checks that the facts, programs and sample output in the README and the guide match the code.
 
 mod programs;
+#[cfg(all(unix, feature = "service"))]
+mod services;
 
 use hustings::config::Timing;
 use hustings::types::Millis;
