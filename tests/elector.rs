@@ -26,7 +26,7 @@ mod elector {
     mod faulty_links;
     mod gate;
     mod groups;
-    #[cfg(all(feature = "agent", feature = "jobs"))]
+    #[cfg(all(feature = "agent", feature = "jobs", feature = "testing"))]
     mod habits;
     mod handle;
     mod healing;

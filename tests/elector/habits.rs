@@ -9,11 +9,11 @@ use std::time::Duration;
 use hustings::agent::{Attempt, Retry, StepError, Task};
 use hustings::elector::{FenceGate, LeadError, LossCause, OutdatedFence};
 use hustings::jobs::{Job, JobOrder, Jobs};
+use hustings::testing::TestCluster;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{BoxError, GiveUp};
 
 use crate::support::virtual_time::single;
-use crate::support::waiting::until;
 
 #[derive(Debug, thiserror::Error)]
 enum Own<E: Error> {
@@ -77,26 +77,30 @@ async fn work_gives_up_through_each_wrapper() {
     }
 }
 
+/// Orders a run that may have three attempts, and counts those that it gets.
+async fn attempts_of_a_run(error: impl Fn() -> BoxError + Send + Sync + 'static) -> u32 {
+    let attempts = Arc::new(AtomicU32::new(0));
+    let counted = attempts.clone();
+    let job = Job::scheduled("bill", "@yearly", move |_, _| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(Err(error()))
+    });
+    let jobs = Jobs::new([job.attempts(3)]).unwrap();
+    let cluster = TestCluster::builder(1).start(move |lead| jobs.run(lead)).await.unwrap();
+
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.elector(cluster.leader().await).order_job(JobOrder::run("bill")).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    attempts.load(Ordering::Relaxed)
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_run_gives_up_through_each_wrapper() {
+    assert_eq!(attempts_of_a_run(|| "no answer".into()).await, 3);
+
     for at in 0..5 {
-        let attempts = Arc::new(AtomicU32::new(0));
-        let counted = attempts.clone();
-        let job = Job::scheduled("bill", "@yearly", move |_, _| {
-            counted.fetch_add(1, Ordering::Relaxed);
-            let errors = wrapped(|| GiveUp::new("card declined"));
-            std::future::ready(Err(errors.into_iter().nth(at).unwrap()))
-        });
-        let jobs = Jobs::new([job.attempts(3)]).unwrap();
-        let elector = single(|builder| builder).await;
-        let member = elector.clone();
-        tokio::spawn(async move { member.while_leader(|lead| jobs.run(lead)).await });
-
-        until("the leadership", || elector.leadership()).await;
-        elector.order_job(JobOrder::run("bill")).await.unwrap();
-        tokio::time::sleep(Duration::from_secs(120)).await;
-
-        assert_eq!(attempts.load(Ordering::Relaxed), 1, "wrapper {at}");
+        let error = move || wrapped(|| GiveUp::new("card declined")).into_iter().nth(at).unwrap();
+        assert_eq!(attempts_of_a_run(error).await, 1, "wrapper {at}");
     }
 }
 
