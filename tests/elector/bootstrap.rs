@@ -190,6 +190,7 @@ async fn a_wiped_member_without_a_leader_notices_that_a_peer_is_back() {
     assert!(said.contains("connection refused"), "{said}");
 
     let _second = restart_wiped(2).await;
-    let is_outdated = || format!("{:?}", first.conditions()).contains("Refused");
-    until("the refusal is outdated", || !is_outdated()).await;
+    let answer = format!("({}): answers", site.addresses[2]);
+    let is_reported = || first.conditions().iter().any(|it| it.to_string().contains(&answer));
+    until("the peer is reported to answer", is_reported).await;
 }
