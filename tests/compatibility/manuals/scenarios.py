@@ -12,7 +12,9 @@ from manual import Excerpt
 
 V0_1_2 = "9e17abca"
 V0_1_4 = "37cb89e8"
-RELEASES = (V0_1_2, V0_1_4)
+V0_1_5 = "a747d448"
+SINCE_0_1_4 = (V0_1_4, V0_1_5)
+RELEASES = (V0_1_2, *SINCE_0_1_4)
 
 
 @dataclass(frozen=True)
@@ -70,7 +72,7 @@ COMMANDS = [
         Excerpt("./backup.sh", "run.md"),
         files={"member.toml": "stubs/member.toml", "backup.sh": "stubs/backup.sh"},
         expected=(),
-        releases=(V0_1_4,),
+        releases=SINCE_0_1_4,
         uses_package=False,
     ),
     Scenario(
@@ -258,7 +260,7 @@ PYTHON = [
         files={**SERVE, "review.py": Excerpt("# review.py")},
         expected=("row 29",),
         rows=Rows("SELECT plan FROM reviews", sqlite="planner.db"),
-        releases=(V0_1_4,),
+        releases=SINCE_0_1_4,
     ),
     Scenario(
         "python-children",
@@ -270,7 +272,7 @@ PYTHON = [
             "child_job.py": "stubs/child_job.py",
         },
         expected=("exported", "ended"),
-        releases=(V0_1_4,),
+        releases=SINCE_0_1_4,
     ),
     Scenario(
         "schedule-test",
@@ -322,7 +324,7 @@ NODE = [
         files={**SERVE_NODE, "manual.mjs": Excerpt("export const withDrizzle")},
         expected=("row 1", "row 2"),
         rows=ORDERS,
-        releases=(V0_1_4,),
+        releases=SINCE_0_1_4,
     ),
     Scenario(
         "node-children",
@@ -330,7 +332,7 @@ NODE = [
         f"{LONG_DRAIN} node serve.mjs child",
         files={**SERVE_NODE, "manual.mjs": Excerpt("// children.mjs")},
         expected=("exported", "ended"),
-        releases=(V0_1_4,),
+        releases=SINCE_0_1_4,
     ),
     Scenario(
         "node-test",
@@ -376,23 +378,21 @@ DESCRIBED = [
     described("node-aborts", situations.finishing, "imported"),
     described("node-exits", situations.finishing, "imported", releases=(V0_1_2,)),
     described("node-unawaited", situations.writing, "row nested", releases=(V0_1_2,), rows=AUDIT),
-    described("node-awaited", situations.writing, "row nested", releases=(V0_1_4,), rows=AUDIT),
+    described("node-awaited", situations.writing, "row nested", releases=SINCE_0_1_4, rows=AUDIT),
 ]
 
 SCENARIOS = [*PYTHON, *NODE, *COMMANDS, *DESCRIBED]
 
 # The blocks that are not run, with the reason.
-NOT_RUN_OF_BOTH = {
+NOT_RUN_OF_ALL = {
     Excerpt("start $old hustings run"): "It repeats the command of `shell-loop`.",
     Excerpt("[settings]", "python.md"): "It has placeholders, which `sidecar` fills in.",
     Excerpt("--fence-floor", "recovery.md"): "It is a step of a recovery, and has no program.",
     Excerpt("# spans.py"): "It sets up OpenTelemetry, and calls nothing of hustings.",
 }
-NOT_RUN = {
-    V0_1_2: NOT_RUN_OF_BOTH,
-    V0_1_4: {
-        **NOT_RUN_OF_BOTH,
-        Excerpt("# env.py, of Alembic"): "It configures Alembic, and calls nothing of hustings.",
-        Excerpt("// drizzle.config.js"): "It configures Drizzle, and calls nothing of hustings.",
-    },
+NOT_RUN_SINCE_0_1_4 = {
+    **NOT_RUN_OF_ALL,
+    Excerpt("# env.py, of Alembic"): "It configures Alembic, and calls nothing of hustings.",
+    Excerpt("// drizzle.config.js"): "It configures Drizzle, and calls nothing of hustings.",
 }
+NOT_RUN = {V0_1_2: NOT_RUN_OF_ALL, V0_1_4: NOT_RUN_SINCE_0_1_4, V0_1_5: NOT_RUN_SINCE_0_1_4}

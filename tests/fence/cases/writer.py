@@ -36,7 +36,8 @@ HERE = Path(__file__).parent
 RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
 # The Python packages of these releases, with psycopg. That of 0.1.2 has no shared mode.
-RELEASE_0_1_2, RELEASE_0_1_4 = RELEASES = ["9e17abca", "37cb89e8"]
+RELEASE_0_1_2, RELEASE_0_1_4 = "9e17abca", "37cb89e8"
+RELEASES = [RELEASE_0_1_2, RELEASE_0_1_4, "a747d448"]
 
 
 class Call:
