@@ -331,3 +331,15 @@ mod long {
         assert_eq!(findings(&review(&history, Wanted::Newest).expect("a review")), ["cold_start"]);
     }
 }
+
+/// In this first start, b campaigns just after a, which wins.
+#[test]
+fn a_late_rival_does_not_hide_the_winning_vote() {
+    let history = history(records("late_rival.journal")).expect("a group");
+    let review = review(&history, Wanted::Term(1)).expect("a review");
+
+    for text in [review.brief(), review.explanation.expect("an election").brief()] {
+        let vote = text.lines().find(|line| line.contains("  a ") && line.contains(" granted"));
+        assert!(vote.is_some(), "{text}");
+    }
+}

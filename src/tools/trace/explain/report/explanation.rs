@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::finding::Diagnosis;
 use super::words::list;
-use crate::tools::trace::explain::diagnosis::{Cause, IncidentContext};
+use crate::tools::trace::explain::diagnosis::IncidentContext;
 use crate::tools::trace::explain::timeline::{
     Campaign, DETECTION, Era, FORMER_LEASE, History, Moment, Outage, TOLERATE_PAUSES, campaigns,
     iso, phases, spoken, tolerated_since,
@@ -83,8 +83,9 @@ impl IncidentContext<'_> {
         })
     }
 
-    /// Returns the timeline: the beginning, the failed campaigns, the winning one and the end.
-    fn story(&self) -> Vec<(Moment, String)> {
+    /// Returns the timeline: the beginning, the failed campaigns if wanted, the winning one and the
+    /// end.
+    pub(super) fn story(&self, has_failures: bool) -> Vec<(Moment, String)> {
         let mut story = vec![(self.incident.from, self.beginning())];
         let campaigns = campaigns(self.events);
         let is_winner = |campaign: &&Campaign| {
@@ -96,7 +97,9 @@ impl IncidentContext<'_> {
         };
         let winner = campaigns.iter().rev().find(is_winner);
         let in_time = |campaign: &&Campaign| {
-            campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
+            has_failures
+                && campaign.at <= self.until
+                && winner.is_none_or(|winner| winner.at != campaign.at)
         };
         let unsuccessful: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign| match &campaign.outcome {
@@ -268,7 +271,7 @@ impl Explanation {
             group: history.group.clone(),
             from,
             until: context.and_then(|context| context.incident.until),
-            story: context.map(IncidentContext::story).unwrap_or_default(),
+            story: context.map(|context| context.story(true)).unwrap_or_default(),
             cause,
             trigger: None,
             is_leaderless: context.is_some_and(IncidentContext::is_change),
@@ -302,22 +305,23 @@ impl Explanation {
         lines.push(format!("  Do: {}", self.cause.advice()));
         lines.extend(self.trigger.iter().filter_map(|trigger| line("Also", trigger)));
         lines.extend(self.note_lines());
-        let election = self.election(in_full, None);
+        let election = self.election(&self.story, in_full, None);
         format!("{}{}\n\n{election}", gap.unwrap_or_default(), lines.join("\n"))
     }
 
-    /// Formats the timeline and duration. With `in_full`, lists every step and a bar per phase.
-    pub(crate) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
+    /// Formats the timeline and duration. With `in_full`, adds a bar per phase.
+    pub(crate) fn election(
+        &self,
+        story: &[(Moment, String)],
+        in_full: bool,
+        outage: Option<Outage>,
+    ) -> String {
         let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
-        let last = self.story.len().saturating_sub(2);
-        for (at, (when, what)) in self.story.iter().enumerate() {
-            // The brief text omits the first of many failed elections, and those of a cold start.
-            let is_usual = (self.story.len() > 4 && at == 1)
-                || (self.cause.cause == Cause::ColdStart && (1..last).contains(&at));
+        for (when, what) in story {
             if in_full {
                 let after = spoken(when.since(self.from));
                 let _ = writeln!(text, "  {}  +{after:<10} {what}.", when.clock());
-            } else if !is_usual {
+            } else {
                 let _ = writeln!(text, "{}  {what}.", when.clock());
             }
         }

@@ -39,6 +39,8 @@ pub struct Review {
     /// Other faults during the incident, within a minute of it, or ongoing at the last record.
     pub also: Vec<Finding>,
     pub(super) facts: Facts,
+    /// The timeline of the brief text.
+    brief_story: Vec<(Moment, String)>,
     pub(super) verdict: Verdict,
     pub(super) around: Surroundings,
     pub(crate) gap: Option<Gap>,
@@ -170,6 +172,7 @@ impl<'h> Reviewer<'h> {
             outage: None,
             also: Vec::new(),
             facts: Facts::default(),
+            brief_story: Vec::new(),
             verdict: Verdict::default(),
             around: Surroundings::default(),
             gap: episode.and_then(|episode| episode.gap).cloned(),
@@ -213,6 +216,9 @@ impl Review {
             episode.from,
         );
         explanation.trigger = self.verdict.causes.get(1).map(Diagnosis::of);
+        // Failed campaigns are usual in a cold start.
+        let has_failures = explanation.cause.cause != Cause::ColdStart;
+        self.brief_story = context.as_ref().map(|it| it.story(has_failures)).unwrap_or_default();
         if let Some(gap) = episode.gap {
             explanation.workless = if gap.job.is_none() { gap.recorded_downtime() } else { None };
             let is_series = asked.is_none() && gap.losses.len() > 1;
@@ -263,6 +269,7 @@ impl Review {
     }
 
     fn explain_as_unknown(&mut self, fault: Fault, story: Vec<(Moment, String)>) {
+        self.brief_story.clone_from(&story);
         self.explanation = Some(Explanation {
             cluster: self.cluster.clone(),
             group: self.group.clone(),
@@ -371,7 +378,8 @@ impl Review {
         lines.extend(explanation.note_lines());
         lines.extend(self.period.lines());
         if !explanation.story.is_empty() {
-            lines.push(format!("\n{}", explanation.election(in_full, self.outage)));
+            let story = if in_full { &explanation.story } else { &self.brief_story };
+            lines.push(format!("\n{}", explanation.election(story, in_full, self.outage)));
         }
         lines.join("\n")
     }
