@@ -50,7 +50,8 @@ impl Script {
     }
 
     fn disturb_leader(&mut self, event: &str, link: Link, span: Duration) -> StepResult {
-        self.expect_steady_work(&format!("the leader {event} for {span:?}"), |script, leader| {
+        let event = format!("the leader {event} for {span:?}");
+        self.expect_steady_work(&event, span, |script, leader| {
             let cluster = &script.cluster;
             for other in script.all().filter(|at| *at != leader) {
                 cluster.links.set(cluster.place(leader), cluster.place(other), link);
@@ -65,7 +66,7 @@ impl Script {
 
     /// Moves a follower, which must be reached within two lookups plus 2 s of its name changing.
     fn move_follower(&mut self, lookup: Duration) -> StepResult {
-        self.expect_steady_work("a follower has moved", |script, leader| {
+        self.expect_steady_work("a follower has moved", Duration::ZERO, |script, leader| {
             let follower = (leader + 1) % script.cluster.len();
             script.cluster.kill(follower);
             script.cluster.move_to(follower, NAME_SERVER - 1);
@@ -83,10 +84,12 @@ impl Script {
         })
     }
 
-    /// Runs `disturb` with the working leader, and records a failure if its work ends.
+    /// Runs `disturb` with the working leader, and records a failure if its work ends. `span`
+    /// is the time for which it keeps the leader from a quorum.
     fn expect_steady_work(
         &mut self,
         event: &str,
+        span: Duration,
         disturb: impl FnOnce(&mut Script, usize) -> StepResult,
     ) -> StepResult {
         let begun = monotonic::now();
@@ -98,7 +101,7 @@ impl Script {
 
         let is_end = |entry: &Entry| matches!(entry, Entry::Over { at, .. } if *at > begun);
         let is_reported = self.cluster.wrote(leader, is_end);
-        if is_reported && self.has_stalled_since(begun) {
+        if is_reported && self.has_stalled_since(begun, span) {
             println!("{event}: the machine stalled too, and the leader reported its loss");
         } else if is_reported || self.cluster.leader() != Some(leader) {
             self.failures.push(format!("{event}: exclusive work was interrupted"));
@@ -106,10 +109,10 @@ impl Script {
         Ok(())
     }
 
-    /// Whether all members stood still for more than the longest disturbance leaves of the tolerance.
+    /// Whether all members stood still for more than a disturbance of `span` leaves of the tolerance.
     /// A fault of one member does not stop the others, so that is a stall of the machine.
-    fn has_stalled_since(&self, begun: u64) -> bool {
-        let spare = monotonic::nanos(TOLERANCE - Duration::from_millis(DISTURBANCE_MS_MAX));
+    fn has_stalled_since(&self, begun: u64, span: Duration) -> bool {
+        let spare = monotonic::nanos(TOLERANCE - span);
         let is_stall = |entry: &Entry| matches!(entry, Entry::Gap { from, to } if *to > begun && to - from > spare);
         self.all().all(|at| self.cluster.wrote(at, is_stall))
     }
