@@ -674,6 +674,37 @@ async fn a_connection_that_drops_all_traffic_is_replaced() {
     a.hear(News::Connected(name("b"))).await;
 }
 
+/// The peer's host has restarted, and a firewall drops the packets of the old connection.
+#[tokio::test]
+async fn a_refusal_after_silence_is_evidence_of_a_crash() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let peers = [("b", listener.local_addr().expect("its address").to_string())];
+    let of_a = config("a", "127.0.0.1:0", peers.into_iter());
+    // The reconnect has as long as `backoff_max` to be refused.
+    let mut a =
+        Node::start_with(GrpcConfig { backoff_max: Duration::from_millis(500), ..of_a }).await;
+    let mut silent = Vec::new();
+    let accept = async {
+        loop {
+            silent.push(listener.accept().await.expect("a connects").0);
+            silent.last_mut().expect("just added").write_all(ACCEPT).await.expect("a reads");
+        }
+    };
+    tokio::select! {
+        () = accept => {}
+        () = a.hear(News::Connected(name("b"))) => {}
+    }
+    drop(listener);
+
+    // Without the refusal, this request's lease would keep the connection in use.
+    let mut body = heartbeat();
+    if let RequestBody::AppendEntries { promise, .. } = &mut body {
+        *promise = PATIENCE * 2;
+    }
+    assert_eq!(a.call("b", body).await, Err(CallError::Closed));
+    a.hear(News::Lost(name("b"), true)).await;
+}
+
 // ---- strangers
 // ----------------------------------------------------------------------------------------------------
 

@@ -4,6 +4,7 @@ mod distance;
 mod followers;
 mod names;
 mod network;
+mod replacement;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -196,7 +197,13 @@ impl DialCluster {
     }
 
     async fn start_with(set_up: impl Fn(ElectorBuilder) -> ElectorBuilder) -> DialCluster {
-        let network = Network::default();
+        DialCluster::start_on(Network::default(), set_up).await
+    }
+
+    async fn start_on(
+        network: Network,
+        set_up: impl Fn(ElectorBuilder) -> ElectorBuilder,
+    ) -> DialCluster {
         let mut members = Vec::new();
         for port in PORTS {
             members.push(start(set_up(builder(&network, port, &PORTS))).await);

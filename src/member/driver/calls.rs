@@ -122,6 +122,12 @@ impl Calls {
         // the exit.
         let token = (!request.asks_to_leave()).then_some(token);
         let timer = self.round_trip_timer(group, &request);
+        let renewal = match request.body {
+            RequestBody::AppendEntries { promise, record: None, .. } if contexts.is_none() => {
+                Some((route.clone(), request.clone(), promise.saturating_sub(deadline)))
+            }
+            _ => None,
+        };
 
         let transport = self.transport.clone();
         let clock = self.clock.clone();
@@ -153,12 +159,19 @@ impl Calls {
             pending.settle(result.unwrap_or(Err(CallError::Timeout)));
             drop(held);
 
-            // The call has failed for the core, but a late reply still shows the peer's distance.
-            if is_late
-                && let Some(timer) = timer
-                && let Some(Ok(reply)) = clock.timeout(limit, call).await
+            // The call has failed for the core. But a late reply still shows the peer's distance,
+            // or renews the lease.
+            if !is_late {
+                return;
+            }
+            if let Some(timer) = timer {
+                if let Some(Ok(reply)) = clock.timeout(limit, call).await {
+                    timer.report(clock.now(), &reply);
+                }
+            } else if let Some((route, request, time_left)) = renewal
+                && let Some(Ok(reply)) = clock.timeout(time_left, call).await
             {
-                timer.report(clock.now(), &reply);
+                route.complete(&request, Ok(reply));
             }
         });
     }

@@ -8,7 +8,7 @@ use super::*;
 
 impl DialCluster {
     /// Returns the ports of the leader and of its two followers.
-    fn roles(&self) -> [u16; 3] {
+    pub(super) fn roles(&self) -> [u16; 3] {
         let (leader, _) = self.leader().expect("a leader");
         [leader, leader % 3 + 1, (leader + 1) % 3 + 1]
     }
@@ -22,7 +22,7 @@ impl DialCluster {
         conditions.find(|it| it.kind == ConditionKind::FollowersDisconnected)
     }
 
-    async fn connection(&self, from: u16, to: u16) -> Option<String> {
+    pub(super) async fn connection(&self, from: u16, to: u16) -> Option<String> {
         let status = self.member(from).status().await;
         status.member(&node(&format!("m{to}"))).expect("a member").connection.clone()
     }

@@ -52,6 +52,8 @@ struct State {
     delay: Duration,
     /// A local proxy accepts each connection at once, and then makes the distant one.
     has_sidecar: bool,
+    /// The offer of frames is changed to an unknown version, which forces gRPC.
+    is_grpc_only: bool,
     last_seed: u64,
     names: BTreeMap<String, u16>,
     lookup_times: Vec<Duration>,
@@ -99,6 +101,10 @@ impl Network {
 
     pub(super) fn set_sidecar(&self, has_sidecar: bool) {
         self.state().has_sidecar = has_sidecar;
+    }
+
+    pub(super) fn set_grpc_only(&self, is_grpc_only: bool) {
+        self.state().is_grpc_only = is_grpc_only;
     }
 
     /// Waits for `span`, and returns the number of connections that each path began meanwhile.
@@ -243,6 +249,9 @@ impl Network {
                     return pending().await;
                 }
 
+                if self.state().is_grpc_only && bytes[..len] == *super::OFFER {
+                    bytes[len - 1] += 1;
+                }
                 sender.send((Instant::now(), bytes[..len].to_vec())).map_err(io::Error::other)?;
                 if len == 0 {
                     return pending().await;

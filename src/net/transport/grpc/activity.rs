@@ -1,13 +1,12 @@
 //! Tracks whether the other end of a connection responds, and whether it is the expected peer.
 //!
-//! `peer.rs` gives up an outbound connection that has a wrong peer, or whose silence outlasts a
-//! ping.
+//! `peer/watch.rs` acts on this for outbound connections.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 use tokio::time::Instant;
 
 use crate::observe::observer::PeerCause;
@@ -16,8 +15,6 @@ use crate::raft::types::{ClusterHash, NodeId, nanos};
 
 /// The number of consecutive invalid replies after which the other end counts as a wrong peer.
 const INVALID_REPLIES_MAX: u32 = 8;
-/// The most round trips that connecting takes: TCP, TLS and the choice of the protocol.
-const CONNECT_ROUND_TRIPS: u32 = 4;
 
 /// The liveness and identity of the other end of a connection.
 #[derive(Debug)]
@@ -30,17 +27,14 @@ pub(super) struct Activity {
     /// The send time of the first request since the last received byte, in nanoseconds after
     /// `since`; 0 if there is none.
     unanswered_since: AtomicU64,
-    first_request: OnceLock<Instant>,
-    /// The time from the first request to the first reply: at least one round trip.
-    round_trip: OnceLock<Duration>,
+    has_requested: AtomicBool,
     /// The number of consecutive replies that were malformed or did not prove the peer's identity.
     invalid_replies: AtomicU32,
     /// Whether the expected peer has replied.
     is_verified: AtomicBool,
     /// Whether this node runs several election groups, which all use this connection.
     is_shared: AtomicBool,
-    /// Notified once, at the first bytes.
-    pub(super) first_bytes: Notify,
+    received: Notify,
 }
 
 impl Activity {
@@ -50,12 +44,11 @@ impl Activity {
             has_received: AtomicBool::new(false),
             received_at: AtomicU64::new(0),
             unanswered_since: AtomicU64::new(0),
-            first_request: OnceLock::new(),
-            round_trip: OnceLock::new(),
+            has_requested: AtomicBool::new(false),
             invalid_replies: AtomicU32::new(0),
             is_verified: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
-            first_bytes: Notify::new(),
+            received: Notify::new(),
         }
     }
 
@@ -68,7 +61,7 @@ impl Activity {
     }
 
     pub(super) fn has_requested(&self) -> bool {
-        self.first_request.get().is_some()
+        self.has_requested.load(Ordering::Relaxed)
     }
 
     /// The time for which a request has been outstanding without any byte arriving.
@@ -79,18 +72,13 @@ impl Activity {
         }
     }
 
-    /// Returns the longest silence that the link's latency explains. A handshake that waited for a
-    /// partition to heal overstates the latency, so the first reply corrects it.
-    pub(super) fn latency_allowance(&self, connect_time: Duration) -> Duration {
-        let handshake = match self.round_trip.get() {
-            Some(round_trip) => connect_time.min(*round_trip * CONNECT_ROUND_TRIPS),
-            None => connect_time,
-        };
-        handshake * 2
+    /// Returns a future that completes with the first bytes after this call.
+    pub(super) fn next_bytes(&self) -> Notified<'_> {
+        self.received.notified()
     }
 
     pub(super) fn record_request(&self, now: Instant) {
-        self.first_request.get_or_init(|| now);
+        self.has_requested.store(true, Ordering::Relaxed);
 
         // Only the first unanswered request sets the time, and 0 is reserved for none.
         let now = nanos(now - self.since).max(1);
@@ -101,9 +89,8 @@ impl Activity {
     pub(super) fn record_received(&self) {
         self.unanswered_since.store(0, Ordering::Relaxed);
         self.received_at.store(nanos(self.since.elapsed()), Ordering::Relaxed);
-        if !self.has_received.swap(true, Ordering::Relaxed) {
-            self.first_bytes.notify_one();
-        }
+        self.has_received.store(true, Ordering::Relaxed);
+        self.received.notify_waiters();
     }
 
     pub(super) fn mark_shared(&self) {
@@ -112,10 +99,6 @@ impl Activity {
 
     /// Records whether the reply to a request from `me` came from the `expected` peer.
     pub(super) fn check_responder(&self, me: &Identity, expected: &NodeId, reply: &Reply) {
-        if let Some(sent) = self.first_request.get() {
-            self.round_trip.get_or_init(|| sent.elapsed());
-        }
-
         // A cluster hash of 0 means that the responder has no membership record. If it also refuses
         // this node as unverified, it may belong to any cluster.
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
@@ -189,19 +172,6 @@ mod tests {
             newer_start: None,
         };
         (0..times).for_each(|_| activity.check_responder(&me, &from.node, &reply));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_first_reply_corrects_the_latency_of_a_delayed_handshake() {
-        let ms = Duration::from_millis;
-        for (round_trip, allowance) in [(ms(5), ms(40)), (ms(400), ms(2000))] {
-            let activity = Activity::new();
-            activity.record_request(Instant::now());
-            assert_eq!(activity.latency_allowance(ms(1000)), ms(2000));
-            tokio::time::advance(round_trip).await;
-            answer(&activity, 1, 7, Verdict::Granted);
-            assert_eq!(activity.latency_allowance(ms(1000)), allowance);
-        }
     }
 
     #[test]

@@ -136,6 +136,12 @@ impl FrameClient {
         }
     }
 
+    pub(super) fn expire_all_heartbeats(&self) {
+        for sent in self.lock().heartbeats.drain(..) {
+            sent.heartbeat.end(Err(CallError::Timeout));
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Calls> {
         self.0.lock()
     }

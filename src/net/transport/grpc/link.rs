@@ -5,7 +5,6 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -33,6 +32,7 @@ use super::security::Security;
 use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
+use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{Envelope, FRAME_LEN_MAX};
 use crate::observe::observer::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
@@ -93,6 +93,13 @@ impl Protocol {
             Protocol::Grpc(client) => Box::pin(ping_by_grpc(Grpc::clone(client))).await,
         }
     }
+
+    /// Times out the unanswered heartbeats, which the end of the connection would have resent.
+    pub(super) fn expire_heartbeats(&self) {
+        if let Protocol::Frames(frame_client) = self {
+            frame_client.expire_all_heartbeats();
+        }
+    }
 }
 
 async fn ping_by_grpc(mut client: Grpc<Channel>) {
@@ -135,6 +142,20 @@ pub(super) struct Route {
     pub(super) connect_time: Duration,
 }
 
+/// The time at which an attempt last completed a handshake, of TCP or of TLS.
+#[derive(Debug, Default)]
+pub(super) struct Progress(Mutex<Option<Instant>>);
+
+impl Progress {
+    pub(super) fn advanced_at(&self) -> Option<Instant> {
+        *self.0.lock()
+    }
+
+    fn advance(&self) {
+        *self.0.lock() = Some(Instant::now());
+    }
+}
+
 impl Link {
     /// Connects and waits for the peer's first bytes, so that a proxy that accepts and closes, or a
     /// suspended process, does not count as connected. After a slow TCP connect, the handshake may
@@ -144,17 +165,18 @@ impl Link {
         address: SocketAddr,
         limit: Duration,
         traffic: Arc<Traffic>,
+        progress: &Progress,
     ) -> io::Result<Link> {
         let begun = Instant::now();
         let tasks = ConnectionTasks::new();
 
-        let opened = OpenStream::open(to, address, limit, &traffic).await?;
+        let opened = OpenStream::open(to, address, limit, &traffic, progress).await?;
         let (connection, ended) =
             match with_deadline(opened.deadline, opened.offer_frames(&tasks)).await? {
                 Some(accepted) => accepted,
                 None => {
                     // The offer has used up the HTTP/2 preface, so gRPC needs a new connection.
-                    let opened = OpenStream::open(to, address, limit, &traffic).await?;
+                    let opened = OpenStream::open(to, address, limit, &traffic, progress).await?;
                     with_deadline(opened.deadline, opened.start_grpc(&to.address, &tasks)).await?
                 }
             };
@@ -192,14 +214,18 @@ impl OpenStream {
         address: SocketAddr,
         limit: Duration,
         traffic: &Arc<Traffic>,
+        progress: &Progress,
     ) -> io::Result<OpenStream> {
         let begun = Instant::now();
         let stream = with_deadline(begun + limit, to.net.connect(address)).await?;
         let deadline = begun + limit.max(begun.elapsed() * (1 + HANDSHAKE_ROUND_TRIPS));
         stream.set_nodelay()?;
+        progress.advance();
 
         let stream =
             with_deadline(deadline, to.security.connect(stream, &to.address, &to.node)).await?;
+        progress.advance();
+
         let activity = Arc::new(Activity::new());
         let stream = MeteredStream::new(stream, activity.clone(), traffic.clone());
         Ok(OpenStream { stream, activity, deadline })
@@ -235,6 +261,7 @@ impl OpenStream {
         tasks: &ConnectionTasks,
     ) -> io::Result<(Connection, Ended)> {
         let OpenStream { stream, activity, .. } = self;
+        let first_bytes = activity.next_bytes();
         let builder = Builder::new(tasks.spawner());
         let (sender, connection) =
             builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
@@ -246,7 +273,7 @@ impl OpenStream {
 
         tokio::select! {
             biased;
-            () = activity.first_bytes.notified() => {}
+            () = first_bytes => {}
             cause = &mut ended => return Err(handshake_error(cause.ok().flatten())),
         }
 

@@ -32,7 +32,7 @@ impl Leader {
         self.repeat_at = common.now + interval / REPEATS;
 
         // Note the round's first request id and its time, to date the lease grants in the replies.
-        self.rounds.begin(common.next_request, common.now);
+        self.rounds.begin(common.next_request, common.now, self.promise);
         // A follower that has been silent for an election timeout gets no resends.
         let cutoff = common.now.before(common.timing.election_timeout_max);
         for follower in self.followers.iter_mut() {

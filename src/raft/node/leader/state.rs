@@ -1,6 +1,7 @@
 //! Parts of the leader's state: its phase, a pending membership change, its idle time, and the send
 //! times of its heartbeats.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::raft::event::{Change, LeadershipEnd, Revocation};
@@ -104,7 +105,7 @@ impl Idleness {
     }
 }
 
-/// The number of rounds whose send time is kept. A reply to an older round extends no lease.
+/// The least number of rounds whose send time is kept. A reply to a forgotten round extends no lease.
 const ROUNDS_KEPT: usize = 16;
 
 /// The send times of recent heartbeat rounds. The leader counts a lease grant from when it sent the
@@ -112,37 +113,34 @@ const ROUNDS_KEPT: usize = 16;
 /// two rounds counts as sent with the earlier one, which can only shorten the lease.
 #[derive(Debug)]
 pub(crate) struct Rounds {
-    /// A ring buffer of each round's first request and send time. Id 0 marks an unused slot.
-    sent: [(RequestId, Time); ROUNDS_KEPT],
-    newest: usize,
+    /// Each round's first request and send time, oldest first. Never empty.
+    sent: VecDeque<(RequestId, Time)>,
 }
 
 impl Rounds {
     pub(super) fn beginning_with(first: RequestId, now: Time) -> Rounds {
-        let mut rounds = Rounds { sent: [(RequestId(0), Time::ZERO); ROUNDS_KEPT], newest: 0 };
-        rounds.begin(first, now);
-        rounds
+        let mut sent = VecDeque::with_capacity(ROUNDS_KEPT);
+        sent.push_back((first, now));
+        Rounds { sent }
     }
 
-    pub(super) fn begin(&mut self, first: RequestId, now: Time) {
-        self.newest = (self.newest + 1) % ROUNDS_KEPT;
-        self.sent[self.newest] = (first, now);
+    /// Begins a round, and forgets those whose lease grants of length `promise` have ended.
+    pub(super) fn begin(&mut self, first: RequestId, now: Time, promise: Duration) {
+        while self.sent.len() >= ROUNDS_KEPT && now.since(self.sent[0].1) >= promise {
+            self.sent.pop_front();
+        }
+        self.sent.push_back((first, now));
     }
 
     /// The first request of the newest round, and when it was sent.
     pub(super) fn newest(&self) -> (RequestId, Time) {
-        self.sent[self.newest]
+        self.sent[self.sent.len() - 1]
     }
 
     /// The send time of the request's round; `None` if it is no longer kept.
     pub(super) fn sent_at(&self, id: RequestId) -> Option<Time> {
-        // Each part of the ring is in order, and nearly every reply is to the newest round.
-        let (newer, older) = self.sent.split_at(self.newest + 1);
-        let earlier = [newer, older].map(|part| part.iter().rfind(|(first, _)| *first <= id));
-        let (first, at) = earlier.into_iter().flatten().max_by_key(|(first, _)| *first)?;
-
-        let is_unused_slot = *first == RequestId(0);
-        if is_unused_slot { None } else { Some(*at) }
+        // Nearly every reply is to the newest round.
+        self.sent.iter().rfind(|(first, _)| *first <= id).map(|(_, at)| *at)
     }
 }
 
@@ -153,7 +151,7 @@ mod tests {
     #[test]
     fn a_request_counts_as_sent_with_the_round_before_it() {
         let mut rounds = Rounds::beginning_with(RequestId(5), Time(10));
-        rounds.begin(RequestId(8), Time(20));
+        rounds.begin(RequestId(8), Time(20), Duration::ZERO);
         assert_eq!(rounds.sent_at(RequestId(4)), None);
         assert_eq!(rounds.sent_at(RequestId(7)), Some(Time(10)));
         assert_eq!(rounds.sent_at(RequestId(8)), Some(Time(20)));
@@ -161,12 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn old_rounds_are_forgotten() {
-        let mut rounds = Rounds::beginning_with(RequestId(1), Time(1));
-        for at in 2..=ROUNDS_KEPT as u64 + 1 {
-            rounds.begin(RequestId(at), Time(at));
+    fn old_rounds_are_forgotten_once_they_cannot_renew_the_lease() {
+        for (promise, oldest) in [(1, 85), (50, 51)] {
+            let mut rounds = Rounds::beginning_with(RequestId(1), Time(1));
+            for at in 2..=100 {
+                rounds.begin(RequestId(at), Time(at), Duration::from_nanos(promise));
+            }
+            assert_eq!(rounds.sent_at(RequestId(oldest - 1)), None);
+            assert_eq!(rounds.sent_at(RequestId(oldest)), Some(Time(oldest)));
         }
-        assert_eq!(rounds.sent_at(RequestId(1)), None);
-        assert_eq!(rounds.sent_at(RequestId(2)), Some(Time(2)));
     }
 }
