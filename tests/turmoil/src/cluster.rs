@@ -42,6 +42,8 @@ pub struct Plan {
     pub disk_takes: Duration,
     /// The protocol's timing.
     pub timing: Timing,
+    /// The setting `tolerate_pauses`.
+    pub tolerance: Option<Duration>,
     /// The shortest heartbeat interval that a leader may adapt to.
     pub fastest_heartbeat: Option<Duration>,
 }
@@ -61,6 +63,7 @@ impl Plan {
             round_trip: Duration::ZERO,
             disk_takes: Duration::ZERO,
             timing: Timing::default(),
+            tolerance: None,
             fastest_heartbeat: None,
         }
     }
@@ -129,6 +132,7 @@ impl TurmoilCluster {
             trusting: plan.trusting,
             founders: plan.founders,
             timing: timing.clone(),
+            tolerance: plan.tolerance,
             fastest_heartbeat: plan.fastest_heartbeat,
             disk: Disk::default(),
             history: history.clone(),
@@ -329,6 +333,11 @@ impl TurmoilCluster {
     /// Holds back all traffic between a member and its peers.
     pub fn isolate(&self, at: usize) {
         (0..self.len()).filter(|other| *other != at).for_each(|other| self.hold(at, other, true));
+    }
+
+    /// Sets the round trip between two members, for the segments that are sent from now on.
+    pub fn set_round_trip(&self, a: usize, b: usize, round_trip: Duration) {
+        self.sim.set_link_latency(self.address(a), self.address(b), round_trip / 2);
     }
 
     /// Runs another program on a machine of its own.

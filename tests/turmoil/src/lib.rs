@@ -20,6 +20,7 @@
 //! - E1 and F1: no work overlaps, even work that ignores cancellation, and fences rise.
 //! - Within two virtual seconds of the last fault, all members agree on a working leader. After
 //!   that, neither leader nor term changes.
+//! - V16: a disturbance within the tolerance changes no term and cancels no work.
 //! - A shutdown completes, and leaks no task, connection or listener.
 //!
 //! # Sensitivity
@@ -27,8 +28,8 @@
 //!
 //! | fault | noticed by |
 //! |---|---|
-//! | `peer.rs`: any reconnect that failed counts as refused, and so as the proof of a death | `an_unanswered_reconnect_does_not_end_the_lease_early`: two work at once |
-//! | `peer.rs`: attempts to connect have no limit, so that those that hang are all there are | `a_failed_name_lookup_is_retried` |
+//! | `peer/reconnect.rs`: any reconnect that failed counts as refused, and so as the proof of a death | `an_unanswered_reconnect_does_not_end_the_lease_early`: two work at once |
+//! | `peer/dial.rs`: attempts to connect have no limit, so that those that hang are all there are | `a_failed_name_lookup_is_retried` |
 //!
 //! The tests of the transport on real sockets pass with both.
 //!
@@ -52,6 +53,7 @@ mod tests {
     mod replicas;
     mod seeds;
     mod sockets;
+    mod tolerance;
 
     fn ms(ms: u64) -> std::time::Duration {
         std::time::Duration::from_millis(ms)

@@ -46,6 +46,7 @@ pub struct Member {
     /// If set, the member is a pod of a `StatefulSet` with this many initial members.
     pub(crate) founders: Option<u32>,
     pub(crate) timing: Timing,
+    pub(crate) tolerance: Option<Duration>,
     pub(crate) fastest_heartbeat: Option<Duration>,
     pub(crate) disk: Disk,
     pub(crate) history: History,
@@ -140,6 +141,9 @@ impl Member {
         // Only a builder without a timing adapts its heartbeat.
         if self.timing != Timing::default() {
             builder = builder.timing(self.timing.clone());
+        }
+        if let Some(tolerance) = self.tolerance {
+            builder = builder.tolerate_pauses(tolerance);
         }
         if self.trusting {
             builder = builder.trust_connection_refused();

@@ -44,6 +44,8 @@ struct State {
     machines: BTreeSet<IpAddr>,
     /// The directions in which nothing passes.
     held: BTreeSet<(IpAddr, IpAddr)>,
+    /// The directions in which a new connection's first segment is lost.
+    blacked_out: BTreeSet<(IpAddr, IpAddr)>,
     ends: BTreeMap<u64, End>,
     /// Tasks that wait for a change.
     wakers: BTreeMap<u64, Waker>,
@@ -96,9 +98,19 @@ impl Network {
         self.change(|state| state.held.extend([(from, to)]));
     }
 
-    /// Releases all held traffic.
+    /// Loses all traffic between these two until [`Network::release`]. Nothing is sent again, so
+    /// only a connection that begins after that works.
+    pub fn black_out(&self, a: IpAddr, b: IpAddr) {
+        self.change(|state| state.blacked_out.extend([(a, b), (b, a)]));
+        self.stall(a, b);
+    }
+
+    /// Releases all held traffic, and ends all blackouts.
     pub fn release(&self) {
-        self.change(|state| state.held.clear());
+        self.change(|state| {
+            state.held.clear();
+            state.blacked_out.clear();
+        });
     }
 
     /// Whether nothing passes this way.
@@ -218,6 +230,9 @@ impl Sockets for Machine {
 
     fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>> {
         Box::pin(async move {
+            if self.network.state().blacked_out.contains(&(self.address, to.ip())) {
+                return std::future::pending().await;
+            }
             self.network.passes(self.address, to.ip()).await;
             if !self.network.state().has_process.contains(&to.ip()) {
                 tokio::time::sleep(REFUSAL).await;
