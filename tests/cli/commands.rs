@@ -52,7 +52,8 @@ fn run_story(text: &str, flags: &[&str]) -> (i32, String, String, String) {
     (status, out, err, std::fs::read_to_string(file).expect("the story"))
 }
 
-const PASSING_STORY: &str = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\n";
+const PASSING_STORY: &str =
+    "nodes a b c\nsettings\nstart a b c\nrun until leader\nexpect changes = 1\n";
 
 #[test]
 fn a_passing_story_prints_its_events_and_exits_with_0() {

@@ -72,7 +72,7 @@ static KEYS: &[Key] = keys! {
     timing.election_timeout_max: "300ms", "derived", "The longest election timeout";
     timing.promise: "150ms", "derived", "How long a follower refuses other candidates after a heartbeat";
     timing.promise_max: "5s", "the promise", "The longest promise that a leader may ask for";
-    timing.round_trip_max: "20ms", "derived", "The longest round trip with which a leader keeps its lease";
+    timing.round_trip_max: "20ms", "derived", "Leave it unset: members measure the round trip, and a value slows failovers between regions";
     timing.succession_slot: "15ms", "derived", "The delay between the campaigns of two successors";
     timing.drift_ppm: "10000", "10000", "The bound on clock drift, in parts per million";
     start_when: "exclusive", "exclusive", "exclusive: work waits for the former leader's lease; elected: fenced work starts at once";

@@ -33,8 +33,11 @@ pub struct Timing {
     /// The longest promise that a leader may ever ask for. A node that restarts, or starts on a new
     /// disk, waits this long to vote, in case it gave one. Default: [`Timing::promise`].
     pub promise_max: Duration,
-    /// The longest round trip with which a leader keeps its lease. The margins ([`Timing::margin`])
-    /// and timer lateness ([`LATENESS_MAX`]) are allowed for separately. Default 20 ms.
+    /// The round trip that the lease allows for, beside the margins ([`Timing::margin`]) and timer
+    /// lateness ([`LATENESS_MAX`]). Default 20 ms.
+    ///
+    /// With a tolerance, leave it as it is: the leader measures the distance, but adapts the waits
+    /// of an election only to one above this value.
     pub round_trip_max: Duration,
     /// The delay between the campaigns of consecutive successors when the leader is gone. It covers
     /// a round trip, a write and a margin. Default 15 ms. A member with many groups uses at least

@@ -424,7 +424,7 @@ const SIMULATION: &[Entry] = &[
         name: "sim",
         summary: "Simulate clusters and faults in virtual time (run, hunt, graph, watch)",
         notes: "",
-        examples: &[("sim watch", ""), ("sim hunt --seeds 0..1000", "")],
+        examples: &[("sim watch", ""), ("sim hunt --seeds 10000000000..10000001000", "")],
         exits: &[
             (0, "success"),
             (1, "a scenario, seed or case failed"),
@@ -438,9 +438,12 @@ const SIMULATION: &[Entry] = &[
 A scenario is a script for a simulated cluster, with one command per line:
 
   nodes a b c
+  settings
   start a b c
   run until leader
   expect changes = 1
+
+`settings` selects the default timing of `hustings run`. Without it, no pause is tolerated.
 
 The output shows each command, then the nodes' events on lines that begin with `|`. If the file
 contains such lines, the run must reproduce them; --rewrite writes them for you. Faults include
@@ -465,12 +468,14 @@ Each seed determines one cluster and its faults, the same on every machine. The 
 properties are checked after every step, for example S1 (at most one leader per term) and E1 (at
 most one exclusive leader at any time).
 
+Seeds from 10000000000 run the default timing of `hustings run`. Lower ones tolerate no pause.
+
 A failing run is reduced to a short script that still fails, which is printed and written to
 seed_NUMBER_PROPERTY.txt. Ctrl-C stops the search and prints the totals so far.",
         examples: &[
-            ("sim hunt --seeds 0..100000", ""),
-            ("sim hunt --seeds 0..20000 --net operator --jobs 2", ""),
-            ("sim hunt --seeds 4711", "repeat one seed"),
+            ("sim hunt --seeds 10000000000..10000020000", ""),
+            ("sim hunt --seeds 10000000000..10000002000 --net operator --jobs 2", ""),
+            ("sim hunt --seeds 10000004711", "repeat one seed"),
         ],
         exits: &[
             (0, "every seed that was run passed"),
@@ -486,7 +491,9 @@ seed_NUMBER_PROPERTY.txt. Ctrl-C stops the search and prints the totals so far."
 Each case starts with a healthy cluster, then permanently cuts the links that one graph lacks.
 A node is quorum-connected if it has two-way links to a majority, counting itself. If there is such
 a node, a stable exclusive leader must emerge within 10 election timeouts. Otherwise terms must not
-grow. Cases vary the graph, the previous leader, and which nodes have a stale membership record.",
+grow. Cases vary the graph, the previous leader, and which nodes have a stale membership record.
+
+The nodes tolerate no pause. This command cannot use the default timing of `hustings run`.",
         examples: &[
             ("sim graph", "every graph of 5 nodes: 81,920 cases"),
             ("sim graph --nodes 4 --directed", "include one-way links"),
@@ -505,7 +512,10 @@ grow. Cases vary the graph, the previous leader, and which nodes have a stale me
         summary: "",
         notes: "\
 The members run the real protocol on simulated disks, clocks and links. Kill the leader or
-partition the network, and see which member takes over and why. Press ? for the keys.",
+partition the network, and see which member takes over and why. Press ? for the keys.
+
+The members tolerate no pause, so they fail over much sooner than those of `hustings run`.
+This command cannot use that default timing.",
         examples: &[("sim watch", ""), ("sim watch --nodes 5 --speed 0.02", "")],
         exits: &[
             (0, "the screen was closed"),
