@@ -2,8 +2,8 @@
 //!
 //! The tests check two of the scheduler's promises in `docs/jobs.md`:
 //! - Promise 2: the leader keeps trying to record a run's outcome, so the run is not repeated.
-//! - Promise 3: a passing stall cuts off no run. Nor does it leave other jobs *held*, which means
-//!   kept from starting by a pending handover.
+//! - Promise 3: a passing stall cuts off no run, and a lasting one moves leadership. Short jobs
+//!   are not *held*, which means kept from starting by a pending handover.
 //!
 //! Commits stall because a lossy link drops the large records that carry the job table.
 
@@ -231,7 +231,7 @@ async fn a_stall_of_the_disk_that_passes_during_the_run_moves_nothing() {
 }
 
 #[tokio::test]
-async fn long_runs_that_overlap_keep_no_leader_with_a_dead_disk() {
+async fn a_long_run_that_is_due_during_a_stall_waits_for_the_next_leader() {
     // Without a timeout or an earlier success, each of these runs counts as long.
     let work = Workload::default();
     let ends: [CancellationToken; 3] = Default::default();
@@ -249,17 +249,44 @@ async fn long_runs_that_overlap_keep_no_leader_with_a_dead_disk() {
     leader.order_job(JobOrder::resume("third")).await.unwrap();
 
     leader.order_job(JobOrder::run("second")).await.unwrap();
-    assert_eq!(start_of("second").await, token, "the first run blocks the move anyway");
-
     ends[0].cancel();
-    let has_succeeded = async || leader.status().await.jobs[0].last_success.is_some();
-    while !has_succeeded().await {
-        sleep(SECOND / 50).await;
-    }
-    leader.order_job(JobOrder::run("third")).await.unwrap();
-    ends[1].cancel();
 
-    assert!(start_of("third").await > token);
-    assert_eq!(names.map(|job| work.starts(job).len()), [1; 3]);
+    assert!(start_of("second").await > token);
+    assert_eq!(names.map(|job| work.starts(job).len()), [1, 1, 0]);
+    cluster.disks[cluster.leader].clear();
+}
+
+#[tokio::test]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn a_stall_of_the_disk_for_30_seconds_cuts_off_no_run() {
+    let work = Workload::default();
+    let cluster = FaultyDisks::start(&work.jobs()).await;
+    work.order_long_run(&cluster.members[cluster.leader]).await;
+
+    cluster.stall_leader().await;
+    sleep(30 * SECOND).await;
+    cluster.disks[cluster.leader].clear();
+
+    // The deadline of a stall that has passed is forgotten.
+    sleep(35 * SECOND).await;
+    let [(token, _)] = work.starts("long")[..] else { panic!("the run was repeated") };
+    assert_eq!(work.token_after_three_runs().await, token);
+}
+
+#[tokio::test]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn a_run_that_hangs_on_a_dead_disk_moves_after_a_minute() {
+    let work = Workload::default();
+    let cluster = FaultyDisks::start(&work.jobs()).await;
+    work.order_long_run(&cluster.members[cluster.leader]).await;
+
+    cluster.stall_leader().await;
+    let stalled_at = Instant::now();
+    sleep(55 * SECOND).await;
+    let (token, moved_at) = until("the move", || work.starts("long").get(1).copied()).await;
+
+    assert!(token > work.starts("long")[0].0);
+    let waited = moved_at - stalled_at;
+    assert!((59 * SECOND..70 * SECOND).contains(&waited), "{waited:?}");
     cluster.disks[cluster.leader].clear();
 }

@@ -330,7 +330,7 @@ impl Group {
     pub(super) fn is_at_rest(&self) -> bool {
         if self.is_leaving
             || self.maintenance.requested.is_some()
-            || self.stalled_since.earliest().is_some()
+            || self.stalled_since.is_stalled()
         {
             return false;
         }

@@ -28,8 +28,8 @@ pub(crate) struct RunGateState {
     pub(crate) runs_end: Time,
     /// The part of the drain limit that the jobs need to stop, once a handover has begun.
     pub(crate) stop_time: Duration,
-    /// Since when the driver would hand over because its disk or its commits are stalled.
-    pub(crate) stalled_since: Option<Time>,
+    /// The driver would hand over, because its disk or its commits are stalled.
+    pub(crate) is_stalled: bool,
     requested_until: Time,
     closed_until: Time,
 }
@@ -43,7 +43,7 @@ pub(crate) enum Hold {
     /// An ordered move has been allowed, and is about to begin.
     Allowed,
     /// The leader's disk or its commits are stalled.
-    Stall { since: Time },
+    Stall,
     /// A failing job asks for another leader.
     FailingJob,
 }
@@ -74,7 +74,7 @@ impl RunGate {
         let holds = [
             (now < state.requested_until).then_some(Hold::Requested),
             (now < state.closed_until).then_some(Hold::Allowed),
-            state.stalled_since.map(|since| Hold::Stall { since }),
+            state.is_stalled.then_some(Hold::Stall),
         ];
         holds.into_iter().flatten().collect()
     }

@@ -60,6 +60,23 @@ async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/simulate runs it"]
+async fn a_run_that_never_ends_delays_the_last_attempt_of_a_rare_run_by_an_hour() {
+    let (work, hung) = (Workload::default(), Workload::default());
+    let jobs = [work.nightly(SECOND), relay(), hung.job("hung", "1 0 * * *", HOUR * 100)];
+    let cluster = start(slow_builder(), jobs).await;
+    work.cut_database_from([cluster.leader().await]);
+    sleep(NIGHT + HOUR - MINUTE).await;
+    assert_eq!(work.attempts("nightly").len(), 2);
+
+    work.cut_database_from([]);
+    sleep(MINUTE * 3).await;
+
+    assert_eq!(work.done("nightly"), [NIGHT]);
+    assert_eq!(hung.attempts("hung").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn retry_for_survives_any_shorter_outage_and_moves_once_to_each_member() {
     for (outage, is_done) in [(MINUTE * 4 - SECOND, true), (MINUTE * 4 + SECOND, false)] {
         let work = Workload::default();

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::{Scheduler, read_clocks};
-use crate::app::jobs::attempt::{Running, Stage};
+use crate::app::jobs::attempt::Running;
 use crate::app::jobs::machine::{Admission, Move, Now, Start};
 use crate::member::driver::{Command, Hold, LossCause, Obstacle, target};
 use crate::member::elector::Leadership;
@@ -96,21 +96,13 @@ impl Scheduler<'_> {
                 Hold::Allowed => return Admission::Continuous,
                 Hold::Requested if !is_overdue => {}
                 _ if !self.machine.has_long_run(now) => return Admission::Continuous,
-                Hold::Requested => admission = Admission::Short,
-                // Long runs that overlap would otherwise keep a leader with a dead disk for ever.
-                Hold::Stall { since } if !self.has_run_from_before(*since) => {
-                    admission = Admission::Short;
-                }
-                // Nobody has ordered these moves, and a long run blocks them anyway.
-                Hold::Stall { .. } | Hold::FailingJob => {}
+                // A stall has a deadline, which would cut a new long run off.
+                Hold::Requested | Hold::Stall => admission = Admission::Short,
+                // Nobody has ordered this move, and a long run blocks it anyway.
+                Hold::FailingJob => {}
             }
         }
         admission
-    }
-
-    fn has_run_from_before(&self, time: Time) -> bool {
-        let mut runs = self.running.values().filter(|running| running.is_live_run());
-        runs.any(|run| matches!(run.stage, Stage::Running { since } if since <= time))
     }
 
     /// Whether an ordered move has waited so long that new runs are held for it.

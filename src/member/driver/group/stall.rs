@@ -1,11 +1,16 @@
 //! Delays the handover for a stalled disk or stalled commits while scheduled runs are in progress.
 //!
-//! Most stalls pass, and a handover holds every job until the longest run has ended. A leader whose
-//! own disk stalls still commits through its followers, so it waits for as long as runs last. For
-//! stalled commits, the wait and the handover share one drain limit.
+//! Most stalls pass, and a handover cuts off the runs that outlast the drain limit. But a run may
+//! itself be waiting for the stalled disk. So the wait and the handover share one deadline.
+
+use std::time::Duration;
 
 use super::Group;
 use crate::raft::types::Time;
+
+/// The least time from a stall of the disk to its deadline. Such a leader still commits through its
+/// followers, so it can wait for longer than one whose commits stall, which gets the drain limit.
+const DISK_WAIT_MIN: Duration = Duration::from_secs(60);
 
 /// Since when each kind of stall has asked for a handover.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -15,8 +20,8 @@ pub(super) struct StalledSince {
 }
 
 impl StalledSince {
-    pub(super) fn earliest(self) -> Option<Time> {
-        self.disk.into_iter().chain(self.commits).min()
+    pub(super) fn is_stalled(self) -> bool {
+        self != StalledSince::default()
     }
 }
 
@@ -35,7 +40,7 @@ impl Group {
         };
 
         if self.stalled_since != before {
-            self.run_gate.lock().stalled_since = self.stalled_since.earliest();
+            self.run_gate.lock().is_stalled = self.stalled_since.is_stalled();
             // The deadlines and the rest that short steps rely on have changed.
             self.steady = None;
         }
@@ -47,7 +52,7 @@ impl Group {
         gate.runs_end == Time::NEVER && now + gate.stop_time < self.stall_deadline()
     }
 
-    /// Ends the drain one drain limit after stalled commits asked for it.
+    /// Ends the drain at the stall's deadline.
     pub(in crate::member::driver) fn limit_stall_drain(&self) {
         if let Some(lease) = &self.lease {
             lease.limit_drain(self.stall_deadline());
@@ -55,6 +60,9 @@ impl Group {
     }
 
     fn stall_deadline(&self) -> Time {
-        self.stalled_since.commits.map_or(Time::NEVER, |since| since + self.drain_limit)
+        let StalledSince { disk, commits } = self.stalled_since;
+        let of_disk = disk.map_or(Time::NEVER, |since| since + self.drain_limit.max(DISK_WAIT_MIN));
+        let of_commits = commits.map_or(Time::NEVER, |since| since + self.drain_limit);
+        of_disk.min(of_commits)
     }
 }
