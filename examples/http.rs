@@ -16,6 +16,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
+use hustings::event::Role;
 use hustings::{BoxError, Elector, Leadership, Service};
 use tokio::{net::TcpListener, sync::oneshot};
 
@@ -60,8 +61,8 @@ async fn until_lost(lead: Leadership) -> Result<(), BoxError> {
     Ok(())
 }
 
-/// Handles `GET /count`: counts on the leader, redirects on a follower, and returns 503 while there
-/// is no leader.
+/// Handles `GET /count`: counts on the leader, redirects on a follower, and returns 503 while no
+/// leader works.
 async fn count(elector: Elector, counter: Arc<AtomicU64>) -> Response {
     if let Some(lead) = elector.leadership() {
         // Abandon the request if leadership ends while it runs.
@@ -71,7 +72,9 @@ async fn count(elector: Elector, counter: Arc<AtomicU64>) -> Response {
         };
     }
 
-    match elector.leader().and_then(|leader| leader.advertised) {
+    // A leader whose work is starting or stopping must not redirect to itself.
+    let is_follower = elector.view().role != Role::Leader;
+    match elector.leader().filter(|_| is_follower).and_then(|leader| leader.advertised) {
         Some(address) => Redirect::temporary(&format!("{address}/count")).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "nobody leads: ask again\n").into_response(),
     }

@@ -61,9 +61,12 @@ pub trait Storage: Send + 'static {
 
     /// Recovers from a failed `save`, `settle` or `verify` by rewriting the storage.
     ///
-    /// Must durably replace the stored content with `states`, the newest of each group, without
-    /// relying on anything that the failure touched. If it fails, it is called again after a while.
-    /// After `Ok`, the storage is as good as one that never failed.
+    /// Must durably replace the states of the groups in `states`, without relying on anything that
+    /// the failure touched. **It must keep the states of all other groups:** `states` may name only
+    /// one, and a member that forgets a vote can vote twice in a term.
+    ///
+    /// If it fails, it is called again after a while. After `Ok`, the storage is as good as one that
+    /// never failed.
     ///
     /// # Errors
     /// [`StorageError`]; the content of the disk is still unknown. A storage that cannot start over
