@@ -21,6 +21,7 @@ mod cli {
     mod losses;
     mod members;
     mod output;
+    mod panicked_group;
     mod passwords;
     mod recording;
     #[cfg(feature = "agent")]

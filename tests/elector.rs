@@ -38,6 +38,7 @@ mod elector {
     mod maintenance;
     mod membership;
     mod moves;
+    mod overlapping_work;
     #[cfg(feature = "_test-deps")]
     mod proxies;
     mod readiness;

@@ -21,9 +21,9 @@ use crate::app::jobs::{Job, Jobs};
 use crate::app::settings::Settings;
 use crate::host::clock::spawn_isolated;
 use crate::member::elector::leadership::mark_spans_dropped;
-use crate::member::elector::work::{catch_panic, panic_message, run_with_retries};
+use crate::member::elector::work::{Runner, catch_panic, panic_message, run_with_retries};
 use crate::member::elector::{
-    BoxError, Elector, ElectorBuilder, LeadError, Leadership, StopReason, WorkEnd,
+    BoxError, Elector, ElectorBuilder, LeadError, Leadership, StopReason,
 };
 use crate::observe::observer::journal::Milestone;
 use crate::telemetry;
@@ -240,7 +240,7 @@ where
         }
     };
 
-    let ended = run_with_retries(&elector, without_panics, &WorkEnd::FinishedUntilNextTerm).await;
+    let ended = run_with_retries(&elector, without_panics, Runner::Service).await;
     if let Err(LeadError::Work(error)) = ended {
         let _ = gave_up.send(error);
         tracing::error!(

@@ -47,9 +47,11 @@ mod handover;
 pub(crate) mod job_orders;
 pub(crate) mod leadership;
 mod membership;
+mod panicked;
 mod readiness;
 #[cfg(feature = "service")]
 mod service;
+mod sessions;
 mod statefulset;
 mod status;
 mod ticker;
@@ -97,8 +99,8 @@ pub use crate::telemetry::LinkOutcome;
 
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
-use crate::host::sync::{Arc, Mutex, Weak};
-use crate::member::driver::{Command, Handle, Session};
+use crate::host::sync::{Arc, OnceLock};
+use crate::member::driver::{Command, Handle};
 use crate::net::transport::HandleError;
 use crate::observe::observer::explain::Recent;
 #[cfg(feature = "service")]
@@ -156,8 +158,9 @@ struct Shared {
     all_groups: Arc<[Handle]>,
     is_witness: bool,
     drain_limit: Duration,
-    /// The state of the most recently started run of the work.
-    session: Mutex<Weak<Session>>,
+    sessions: sessions::Sessions,
+    /// Set if a panic has ended the group. The member's port keeps it beyond the last handle.
+    panicked: Arc<OnceLock<panicked::Panicked>>,
     #[cfg(feature = "service")]
     journal: Option<journal::Source>,
 }
@@ -178,14 +181,16 @@ impl Shared {
     fn is_leaving(&self) -> bool {
         self.is_leaving.load(Ordering::Relaxed)
     }
-
-    fn set_session(&self, session: &Arc<Session>) {
-        *self.session.lock() = Arc::downgrade(session);
-    }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
+        if std::thread::panicking() && !self.is_leaving() {
+            let message = "it panicked while it held the last handle".to_owned();
+            self.handle.send(Command::Shutdown(self.record_panic(message)));
+            return;
+        }
+
         let view = self.handle.view.borrow().clone();
         if view.role == Role::Leader && !self.is_leaving() {
             let group = self.group.clone();
@@ -226,7 +231,8 @@ impl Elector {
     /// Returns the known leader and its advertised value, for example to redirect clients.
     /// `None` while none is known.
     ///
-    /// After a process pause this may be a former leader, even this node, until messages arrive.
+    /// This is still this node while its work is stopping, so do not redirect to it then. After a
+    /// process pause it may be a former leader, until messages arrive.
     #[must_use]
     pub fn leader(&self) -> Option<Leader> {
         let view = self.view();
@@ -238,11 +244,12 @@ impl Elector {
     /// handlers. Returns `None` if no work runs here, or it was asked to stop. A handler that
     /// already has the handle checks [`Leadership::holds_lease`] to commit.
     ///
-    /// The returned handle does not keep the leadership alive.
+    /// The returned handle does not keep the leadership alive. If several calls work at once, it
+    /// ends with the work of the `Service`, or else with the newest of them.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
-        let session = self.shared.session.lock().upgrade();
-        let leadership = Leadership::non_owning(session?, self.shared.start_when);
+        let session = self.shared.sessions.find(|session| session.holds(session.lease.now()))?;
+        let leadership = Leadership::non_owning(session, self.shared.start_when);
         leadership.is_valid().then_some(leadership)
     }
 

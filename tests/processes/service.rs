@@ -40,6 +40,42 @@ fn single(data: &Path) -> ElectorBuilder {
     builder.expect_members(1).transport(transport).data_dir(data)
 }
 
+#[tokio::test]
+async fn a_side_task_neither_hides_nor_repeats_the_work() {
+    if passed_in_child() {
+        return;
+    }
+    let data = tempfile::tempdir().unwrap();
+    let service = Service::start(single(data.path())).await.unwrap();
+    let elector = service.elector().clone();
+    let (began, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    tokio::spawn(service.run(move |_| {
+        let (finish, finished) = tokio::sync::oneshot::channel::<()>();
+        began.send(finish).unwrap();
+        async { Ok(finished.await?) }
+    }));
+    let finish = starts.recv().await.unwrap();
+
+    // A handler's leadership outlasts a side task.
+    let migration = elector.campaign().await.unwrap();
+    let of_handler = elector.leadership().unwrap();
+    drop(migration);
+    assert!(of_handler.is_valid() && elector.leadership().is_some());
+
+    // A side task outlasts the work.
+    let migration = elector.campaign().await.unwrap();
+    finish.send(()).unwrap();
+    of_handler.lost().await;
+    assert!(elector.leadership().is_some());
+    drop(migration);
+
+    let status = elector.status().await;
+    assert_eq!((status.role.as_str(), status.term), ("leader", of_handler.fence().get()));
+    assert_eq!(status.work.unwrap().state, "finished");
+    assert!(starts.is_empty());
+    elector.shutdown().await;
+}
+
 #[test]
 fn a_signal_lets_the_run_finish_and_nothing_warns_of_telemetry() {
     if is_child() {

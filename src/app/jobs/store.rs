@@ -29,7 +29,7 @@ pub(super) struct Store {
 impl Store {
     /// Returns `None` if another scheduler, or one of its attempts, still holds this term's claim.
     pub(super) fn open(session: &Arc<Session>) -> Option<Store> {
-        let claim = Arc::new(session.lease.scheduler.clone().try_lock_owned().ok()?);
+        let claim = session.claim_jobs()?;
         Some(Store {
             session: session.clone(),
             claim,

@@ -11,6 +11,7 @@ use super::caller::Caller;
 use super::error::{
     LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
 };
+use super::lease::guard::SessionId;
 use super::lease::guard::{Delivery, Guard};
 use super::lease::lease_cell::OnHandover;
 use super::policy::applicants::Applicant;
@@ -144,6 +145,9 @@ pub enum WorkEvent {
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) term: Term,
+    pub(crate) session: SessionId,
+    /// No other call works under the same leadership.
+    pub(crate) is_last: bool,
     pub(crate) ran: Duration,
     pub(crate) end: WorkEnd,
     pub(crate) progress: Progress,
@@ -239,7 +243,7 @@ pub(crate) enum Command {
     SetDrained(DrainChange),
     SetStatus {
         status: Option<Arc<str>>,
-        of_work: Option<Term>,
+        of_work: Option<SessionId>,
     },
     /// Return a token that fires when the resignation calls in flight end. Unanswered without any.
     AwaitResignation {
@@ -289,8 +293,11 @@ pub(crate) enum AddressCheck {
 }
 
 impl Command {
-    /// `of_work`: if set, the status lasts only as long as the work of that term.
-    pub(crate) fn set_status(status: &str, of_work: Option<Term>) -> Result<Command, StatusError> {
+    /// `of_work`: if set, the status lasts only as long as that session.
+    pub(crate) fn set_status(
+        status: &str,
+        of_work: Option<SessionId>,
+    ) -> Result<Command, StatusError> {
         if status.len() > STATUS_LEN_MAX {
             return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });
         }

@@ -3,12 +3,13 @@
 //! The transport calls it through the trait `AdminService`, whose methods return `None` for an
 //! unknown group. Each group has an `Elector`, which is a handle to a `Shared`.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
+use super::panicked::Panicked;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::net::transport::{AdminService, Boxed};
 use crate::observe::observer::journal;
@@ -31,6 +32,7 @@ pub(super) struct AdminHandler {
 struct ServedGroup {
     group: GroupId,
     shared: Weak<Shared>,
+    panicked: Arc<OnceLock<Panicked>>,
     cache: Mutex<Option<CachedStatus>>,
 }
 
@@ -47,6 +49,7 @@ impl AdminHandler {
         let served = |elector: &Elector| ServedGroup {
             group: elector.group().clone(),
             shared: Arc::downgrade(&elector.shared),
+            panicked: elector.shared.panicked.clone(),
             cache: Mutex::new(None),
         };
         AdminHandler {
@@ -78,6 +81,11 @@ impl AdminHandler {
 }
 
 impl ServedGroup {
+    /// Only a group that the application has shut down leaves the status.
+    fn is_listed(&self) -> bool {
+        self.running().is_some() || self.panicked.get().is_some()
+    }
+
     fn elector(&self) -> Option<Elector> {
         self.shared.upgrade().map(|shared| Elector { shared })
     }
@@ -130,7 +138,11 @@ impl AdminService for AdminHandler {
             let served = self.find_group(group.as_deref())?;
             // Held while the status is built, so that concurrent requests share the result.
             let mut cache = served.cache.lock().await;
-            let elector = served.elector()?;
+            let panicked = served.panicked.get();
+            let elector = match panicked {
+                Some(_) => self.groups.iter().find_map(ServedGroup::elector)?,
+                None => served.elector()?,
+            };
 
             let view = elector.view();
             let now = elector.shared.clock.now();
@@ -143,10 +155,13 @@ impl AdminService for AdminHandler {
             }
 
             let mut status = elector.status().await;
+            if let Some(panicked) = panicked {
+                status = panicked.status(status);
+            }
             status.groups = self
                 .groups
                 .iter()
-                .filter(|other| other.group == served.group || other.running().is_some())
+                .filter(|other| other.group == served.group || other.is_listed())
                 .map(|other| other.group.clone())
                 .collect();
 

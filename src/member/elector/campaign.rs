@@ -40,7 +40,7 @@ impl Elector {
     pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
         let guard = self.await_valid_guard(when).await?;
         let owner = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
-        self.shared.set_session(owner.session());
+        self.shared.sessions.add(owner.session(), false);
         Ok(Leadership::owning(owner, when))
     }
 

@@ -177,7 +177,10 @@ impl Leadership {
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let command = Command::set_status(status.as_ref(), Some(self.session.lease.term))?;
+        let command = Command::set_status(status.as_ref(), Some(self.session.id()))?;
+        // The status would outlast this work, if other work still leads.
+        let has_ended = self.session.parent.as_ref().unwrap_or(&self.session).has_ended();
+        let command = if has_ended { Command::Recheck } else { command };
         if self.session.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 

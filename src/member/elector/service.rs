@@ -1,9 +1,7 @@
 //! The calls with which a `Service` drives its member.
 
-use std::sync::Arc;
-
 use super::{ApplicationEvent, Elector, WorkFailure};
-use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState, Session};
+use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState};
 use crate::observe::observer::{RunningWork, journal};
 use crate::raft::types::Time;
 
@@ -28,7 +26,8 @@ impl Elector {
     }
 
     pub(crate) fn report_runtime(&self, state: RuntimeState) {
-        if let (RuntimeState::Failed(_), Some(session)) = (state, self.session())
+        if let (RuntimeState::Failed(_), Some(session)) =
+            (state, self.shared.sessions.find(|_| true))
             && !session.lease.is_stop_planned()
         {
             session.hand_over_stalled(WorkFailure::of_error(RUNTIME_BLOCKED));
@@ -53,11 +52,6 @@ impl Elector {
             return Some(jobs.join(", "));
         }
 
-        let is_plain_work = running.count() > 0 && !self.session()?.runs_jobs();
-        is_plain_work.then(|| "the work".to_owned())
-    }
-
-    fn session(&self) -> Option<Arc<Session>> {
-        self.shared.session.lock().upgrade()
+        self.shared.sessions.find(|session| !session.runs_jobs()).map(|_| "the work".to_owned())
     }
 }

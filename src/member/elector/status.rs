@@ -30,6 +30,14 @@ impl Elector {
     /// Sends no messages. If the driver is blocked or has ended, it returns within a second and
     /// without [`Status::members`].
     pub async fn status(&self) -> Status {
+        let status = self.running_status().await;
+        match self.shared.panicked.get() {
+            Some(panicked) => panicked.status(status),
+            None => status,
+        }
+    }
+
+    async fn running_status(&self) -> Status {
         let Shared { handle, group, recent, clock, telemetry, .. } = &*self.shared;
         let state = clock.timeout(STATE_TIMEOUT, self.collective_state()).await.flatten();
 
@@ -118,7 +126,7 @@ impl Elector {
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
+        let of_work = current_work::of(&self.shared.handle).map(|work| work.id());
         let command = Command::set_status(status.as_ref(), of_work)?;
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }

@@ -19,6 +19,17 @@ use crate::raft::quorum::quorum;
 use crate::raft::types::error_marker::{GivenUp, Marker, chain};
 use crate::raft::types::{Millis, Term, error_text};
 
+/// The call that runs the work.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Runner {
+    WhileLeader,
+    /// The member leaves the group after a panic, so the panic need not make it unready.
+    WhileLeaderUntil,
+    /// After the work has returned `Ok`, the node keeps leading, and this waits for its next term.
+    #[cfg_attr(not(feature = "service"), allow(dead_code, reason = "only `Service` runs it"))]
+    Service,
+}
+
 /// The way in which one run of the work ended.
 pub(crate) enum Outcome {
     Returned(Result<(), BoxError>),
@@ -72,12 +83,11 @@ impl Elector {
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
     {
-        self.lead(work, &WorkEnd::Finished).await
+        self.lead(work, Runner::WhileLeader).await
     }
 
-    /// The loop of `while_leader`. `finished` is recorded if the work returns `Ok` while it leads.
-    /// With `FinishedUntilNextTerm`, the node keeps leading, and this waits for its next term.
-    async fn lead<F, Fut>(&self, mut work: F, finished: &WorkEnd) -> Result<(), LeadError>
+    /// The loop of `while_leader`.
+    async fn lead<F, Fut>(&self, mut work: F, runner: Runner) -> Result<(), LeadError>
     where
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
@@ -89,11 +99,14 @@ impl Elector {
             let guard = self.await_valid_guard(when).await?;
             let owner = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
             let session = owner.session();
-            self.shared.set_session(session);
+            self.shared.sessions.add(session, runner == Runner::Service);
+            if runner == Runner::WhileLeaderUntil {
+                session.leave_on_panic();
+            }
             let outcome = drive(session, work(Leadership::non_owning(session.clone(), when))).await;
 
             let term = session.lease.term;
-            let ControlFlow::Break(result) = finish_run(self, session, outcome, finished) else {
+            let ControlFlow::Break(result) = finish_run(self, session, outcome, runner) else {
                 continue;
             };
 
@@ -140,7 +153,8 @@ impl Elector {
     /// backoff from [`RETRY_MIN`](super::RETRY_MIN) to [`RETRY_MAX`](super::RETRY_MAX) while
     /// failures repeat. Work that should not begin again returns [`GiveUp`]; work that returns `Ok`
     /// has finished. In both cases this member leaves and stops voting. It also leaves before a
-    /// panic of the work continues in the caller.
+    /// panic of the work continues in the caller. A member that runs other groups goes on listing
+    /// this one with that panic: see [Embedding](crate::guide::service#survive-a-panic-in-one-group).
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the
@@ -152,7 +166,7 @@ impl Elector {
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
     {
-        let mut leading = pin!(catch_panic(run_with_retries(self, work, &WorkEnd::Finished)));
+        let mut leading = pin!(catch_panic(run_with_retries(self, work, Runner::WhileLeaderUntil)));
         let ended_before_signal = tokio::select! {
             biased;
             ended = &mut leading => Some(ended),
@@ -167,7 +181,7 @@ impl Elector {
                 self.begin_shutdown(match &ended {
                     Ok(Ok(())) => StopReason::WorkEnded,
                     Ok(Err(error)) => StopReason::WorkFailed(error_text::with_causes(error)),
-                    Err(panic) => StopReason::WorkFailed(panic_message(&**panic)),
+                    Err(panic) => self.shared.record_panic(panic_message(&**panic)),
                 });
                 self.shutdown().await;
                 ended
@@ -189,7 +203,7 @@ fn finish_run(
     elector: &Elector,
     session: &Session,
     outcome: Outcome,
-    finished: &WorkEnd,
+    runner: Runner,
 ) -> ControlFlow<Result<(), LeadError>> {
     let lease = &session.lease;
     let still_leads = session.holds(lease.now());
@@ -198,11 +212,12 @@ fn finish_run(
 
     let error = match outcome {
         Outcome::Returned(Ok(())) if still_leads && !is_handing_over => {
-            session.set_work_end(finished.clone());
-            return match finished {
-                WorkEnd::FinishedUntilNextTerm => ControlFlow::Continue(()),
-                _ => ControlFlow::Break(Ok(())),
-            };
+            if runner == Runner::Service {
+                session.set_work_end(WorkEnd::FinishedUntilNextTerm);
+                return ControlFlow::Continue(());
+            }
+            session.set_work_end(WorkEnd::Finished);
+            return ControlFlow::Break(Ok(()));
         }
         Outcome::Returned(Ok(())) => return ControlFlow::Continue(()),
         Outcome::Dropped(_) if lease.is_cut_off_for_exit() => return ControlFlow::Continue(()),
@@ -328,14 +343,14 @@ fn warn_of_leaving(elector: &Elector) {
 pub(crate) async fn run_with_retries<F, Fut>(
     elector: &Elector,
     mut work: F,
-    finished: &WorkEnd,
+    runner: Runner,
 ) -> Result<(), LeadError>
 where
     F: FnMut(Leadership) -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
     loop {
-        match elector.lead(&mut work, finished).await {
+        match elector.lead(&mut work, runner).await {
             Err(LeadError::Work(error)) if gives_up(&error) => {
                 // A `GiveUp` that is only the source of another error stays wrapped.
                 let error = match error.downcast::<GiveUp>() {

@@ -332,6 +332,11 @@ impl RunningWork {
         self.running.lock().len()
     }
 
+    /// The number of calls that work, without the attempts of jobs.
+    pub(crate) fn calls(&self) -> usize {
+        self.running.lock().iter().filter(|work| work.purpose().job.is_none()).count()
+    }
+
     pub(crate) fn publish(&self, summary: WorkSummary) {
         *self.summary.lock() = summary;
     }

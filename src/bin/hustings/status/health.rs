@@ -304,6 +304,7 @@ fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
     let Status { node, term, .. } = status;
     let text = match &status.leader {
         Some(named) if (named, *term) == leader => return None,
+        None if status.role == "stopped" => return None,
         Some(named) => format!("{node} follows {named} in term {term}"),
         None => format!("{node} knows no leader in term {term}"),
     };

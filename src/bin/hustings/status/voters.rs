@@ -129,7 +129,8 @@ fn can_vote(group: &Group, node: &NodeId) -> bool {
     let mut conditions = group.statuses.get(node).into_iter().flat_map(|it| &it.conditions);
     let is_barred =
         conditions.any(|it| matches!(&*it.kind, "disk_not_admitted" | "storage_failed"));
-    contact(group, node) == Contact::Recent && !is_barred
+    let has_left = group.statuses.get(node).is_some_and(|it| it.role == "stopped");
+    contact(group, node) == Contact::Recent && !is_barred && !has_left
 }
 
 /// Whether the member answers this tool or, in a partial view, the member that was asked.

@@ -6,7 +6,7 @@
 //! have that effect. So the guard travels in a `Delivery`, which hands it back if it is dropped.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::lease_cell::LeaseCell;
 use crate::observe::observer::RunningWork;
@@ -21,6 +21,13 @@ pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {
     fn take_back(&self, guard: Arc<Guard>);
 }
 
+/// Identifies one of the sessions that share a guard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SessionId {
+    pub(crate) term: Term,
+    number: u64,
+}
+
 /// Shared by all work of one term. Dropping it tells the driver that the work has ended.
 #[derive(Debug)]
 pub(crate) struct Guard {
@@ -29,6 +36,7 @@ pub(crate) struct Guard {
     issuer: Arc<dyn Issuer>,
     pub(crate) running_work: Arc<RunningWork>,
     claimed: AtomicBool,
+    sessions: AtomicU64,
     /// The drop does not report the end of the work. Set by `take_back` if no call claimed it.
     is_disarmed: bool,
 }
@@ -46,8 +54,13 @@ impl Guard {
             issuer,
             running_work,
             claimed: AtomicBool::new(false),
+            sessions: AtomicU64::new(0),
             is_disarmed: false,
         }
+    }
+
+    pub(super) fn next_session_id(&self) -> SessionId {
+        SessionId { term: self.lease.term, number: self.sessions.fetch_add(1, Ordering::Relaxed) }
     }
 
     /// Drops the guard. Returns `true`, and keeps the leadership, if no call ever claimed it.

@@ -65,7 +65,7 @@ pub(crate) struct LeaseCell {
     pub(crate) takeover: Takeover,
     /// Locked while a list of jobs runs, since the job table has one writer.
     #[cfg(feature = "jobs")]
-    pub(crate) scheduler: Arc<tokio::sync::Mutex<()>>,
+    pub(super) scheduler: Arc<tokio::sync::Mutex<()>>,
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
     /// The same context, if it is known without the observers.

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::guard::Guard;
+use super::guard::{Guard, SessionId};
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
 use super::watchdog::{self, Watched};
 use crate::host::sync::{Arc, Mutex, OnceLock, Weak};
@@ -55,6 +55,13 @@ pub(crate) struct Session {
     /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
+    /// Tells this call from the others of its term. An attempt has that of its scheduler.
+    id: SessionId,
+    /// The member leaves the group if this work panics.
+    leaves_on_panic: AtomicBool,
+    /// The claim of the scheduler that runs in this session, which its attempts share.
+    #[cfg(feature = "jobs")]
+    scheduler: Mutex<Weak<tokio::sync::OwnedMutexGuard<()>>>,
     /// This attempt of a continuous job was asked to stop, even if the lease is not revoked.
     was_asked_to_stop: AtomicBool,
     began: Time,
@@ -135,7 +142,9 @@ impl Drop for OwnedSession {
         // Checked here and not in the guard, whose last reference may be on the driver's thread.
         if std::thread::panicking() {
             self.0.set_work_end(WorkEnd::Failed(WorkFailure::of_error("the work panicked")));
-            self.0.send(Command::WorkPanicked);
+            if !self.0.leaves_on_panic.load(Ordering::Relaxed) {
+                self.0.send(Command::WorkPanicked);
+            }
         }
         self.0.end(LossCause::WorkEnded);
     }
@@ -170,6 +179,10 @@ impl Session {
             loss: OnceLock::new(),
             loss_token: guard.lease.loss_token().child_token(),
             over: AtomicBool::new(false),
+            id: guard.next_session_id(),
+            leaves_on_panic: AtomicBool::new(false),
+            #[cfg(feature = "jobs")]
+            scheduler: Mutex::default(),
             was_asked_to_stop: AtomicBool::new(false),
             began: guard.lease.now(),
             overrun_since: OnceLock::new(),
@@ -191,6 +204,19 @@ impl Session {
         let now = self.lease.now();
         let first_check = self.lease.next_check_at(now).min(self.stalls_at());
         watchdog::watch(watched, first_check, self.lease.clock());
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.over.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn leave_on_panic(&self) {
+        self.leaves_on_panic.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the owner of a status that this work sets.
+    pub(crate) fn id(&self) -> SessionId {
+        self.id
     }
 
     /// Whether the session is open, the lease valid and no stop requested. `false` is final.
@@ -431,6 +457,8 @@ impl Session {
         let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
         EndedRun {
             term: self.lease.term,
+            session: self.id,
+            is_last: self.running_work.calls() == 0,
             ran: whole_millis(now.since(self.began)),
             end: self.work_end.get().cloned().unwrap_or(unreported),
             progress: self.progress(now),

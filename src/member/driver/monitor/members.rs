@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::peers::{Peers, links, members};
 use crate::member::driver::policy::standby::Standby;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
@@ -29,7 +30,8 @@ struct OwnState {
     disk_latency: Option<Duration>,
     has_disk_failed: bool,
     app_status: Option<Arc<str>>,
-    source: StatusSource,
+    /// The texts that running work has set or cleared. The last hides the others, and `app_status`.
+    work_statuses: Vec<(SessionId, Option<Arc<str>>)>,
     /// The text to send if neither the application nor its work has set one.
     fallback: Option<Arc<str>>,
     standby: Option<Standby>,
@@ -40,15 +42,6 @@ struct OwnState {
     links_reviewed: Option<Time>,
     /// When `status` was last sent to the leader.
     status_sent: Option<Time>,
-}
-
-/// The origin of the status text in force.
-#[derive(Debug, Default)]
-enum StatusSource {
-    #[default]
-    Application,
-    /// The work has set or cleared the text. That hides the application's until the work ends.
-    Work(Option<Arc<str>>),
 }
 
 /// The fields whose change causes a publication. Not the lag, which each record raises briefly.
@@ -99,15 +92,22 @@ impl MemberMonitor {
         self.clear_work_status();
     }
 
-    /// Sets the status for as long as the work runs.
-    pub(crate) fn set_work_status(&mut self, status: Option<Arc<str>>) {
-        self.own.source = StatusSource::Work(status);
+    /// Sets the status for as long as that session runs.
+    pub(crate) fn set_work_status(&mut self, session: SessionId, status: Option<Arc<str>>) {
+        self.own.work_statuses.retain(|(owner, _)| *owner != session);
+        self.own.work_statuses.push((session, status));
+        self.update_status();
+    }
+
+    /// Removes the status of a session that has ended.
+    pub(crate) fn end_work_status(&mut self, session: SessionId) {
+        self.own.work_statuses.retain(|(owner, _)| *owner != session);
         self.update_status();
     }
 
     /// Restores the application's status.
     pub(crate) fn clear_work_status(&mut self) {
-        self.own.source = StatusSource::Application;
+        self.own.work_statuses.clear();
         self.update_status();
     }
 
@@ -124,10 +124,7 @@ impl MemberMonitor {
 
     /// Rebuilds the text to send. A new one is due for the leader and the observers.
     fn update_status(&mut self) {
-        let text = match &self.own.source {
-            StatusSource::Application => &self.own.app_status,
-            StatusSource::Work(text) => text,
-        };
+        let text = self.own.work_statuses.last().map_or(&self.own.app_status, |(_, text)| text);
         let status =
             Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
         if self.own.status() == status.as_ref() {

@@ -151,7 +151,13 @@ impl Lifecycle {
     /// Records a run's outcome, and when work may start again in its term.
     /// `others_failed`: the number of other members whose work has failed recently.
     pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {
-        let EndedRun { term, ran, end, progress } = run;
+        let EndedRun { term, ran, end, progress, .. } = run;
+        // A side task that ends after the work of a `Service` must not have that work repeated.
+        let has_finished = matches!(self.end_in(term), Some((WorkEnd::FinishedUntilNextTerm, _)));
+        if has_finished && matches!(end, WorkEnd::Finished | WorkEnd::Stopped) {
+            return;
+        }
+
         let restart_at = match &end {
             WorkEnd::Failed(failure) => {
                 let failed = FailedRun { at: now, term, failure: failure.clone() };

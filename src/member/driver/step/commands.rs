@@ -11,6 +11,7 @@ use crate::member::driver::StopReason;
 use crate::member::driver::caller::Caller;
 use crate::member::driver::command::Command;
 use crate::member::driver::error::{LossCause, ProclaimError, ResignError};
+use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::lease::lease_cell::OnHandover;
 use crate::member::driver::lease::waiter::Waiter;
 use crate::observe::job_table::is_table;
@@ -98,10 +99,12 @@ impl GroupMut<'_> {
     }
 
     /// Sets the status text. With `of_work`, it lasts only as long as the work of that term.
-    pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
+    pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<SessionId>) {
         match of_work {
             None => self.group.members.set_status(status),
-            Some(term) if self.group.works_in(term) => self.group.members.set_work_status(status),
+            Some(session) if self.group.works_in(session.term) => {
+                self.group.members.set_work_status(session, status);
+            }
             // That work has ended.
             Some(_) => {}
         }

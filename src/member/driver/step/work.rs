@@ -33,7 +33,12 @@ impl GroupMut<'_> {
         // Work may ask for a transfer and return at once. Decide that transfer while this member
         // still leads.
         self.decide_transfer_now()?;
-        self.back_off_if_short(&run);
+        if run.is_last {
+            self.back_off_if_short(&run);
+        } else {
+            self.group.members.end_work_status(run.session);
+            self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
+        }
 
         // The backoff grows with the failures of the whole group, not only of this member.
         let others_failed = self.count_others_failed();

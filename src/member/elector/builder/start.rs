@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use super::{ElectorBuilder, StartError, members, required, warnings};
 use crate::host::storage::Storage;
-use crate::host::sync::{Arc, Mutex};
+use crate::host::sync::Arc;
 use crate::member::driver::{self, Setup};
 use crate::member::elector::admin::AdminHandler;
 use crate::member::elector::{Elector, Shared, groups};
@@ -159,7 +159,8 @@ impl ElectorBuilder {
                 all_groups: all_groups.clone(),
                 is_witness: self.maintenance.is_witness,
                 drain_limit: self.drain_limit,
-                session: Mutex::default(),
+                sessions: Default::default(),
+                panicked: Arc::default(),
                 #[cfg(feature = "service")]
                 journal: self.served_journal.clone(),
             }),

@@ -41,6 +41,7 @@ impl OwnedSession {
         // The `None` is the `owner` field, which only a session of `campaign` needs.
         let session = Arc::new(Session {
             parent: Some(parent.clone()),
+            id: parent.id,
             attempt_name: Some(name),
             on_handover,
             sleep_limit,
@@ -79,8 +80,14 @@ impl Session {
 
     /// Whether this is the session of a scheduler, and not that of the application's own code.
     pub(crate) fn runs_jobs(&self) -> bool {
-        // A scheduler's guard holds a clone of the `Arc`. `try_lock` could refuse one that starts.
-        self.parent.is_none() && Arc::strong_count(&self.lease.scheduler) > 1
+        self.scheduler.lock().strong_count() > 0
+    }
+
+    /// Returns the term's claim to the job table, unless another scheduler or its attempts hold it.
+    pub(crate) fn claim_jobs(&self) -> Option<Arc<tokio::sync::OwnedMutexGuard<()>>> {
+        let claim = Arc::new(self.lease.scheduler.clone().try_lock_owned().ok()?);
+        *self.scheduler.lock() = Arc::downgrade(&claim);
+        Some(claim)
     }
 
     /// Lets a handover proceed without waiting for the stuck attempts, which `stuck` counts.

@@ -40,6 +40,8 @@ pub struct Health {
     pub(crate) jobs: JobProblems,
     pub(crate) down: DownApplications,
     pub(crate) drained: Vec<Name>,
+    /// The members whose last process stopped because of an error or a panic.
+    pub(crate) failed: Vec<Name>,
     /// The member whose clock is furthest from the others, if the evidence shows it.
     pub(crate) wrong_clock: Option<Name>,
 }
@@ -54,7 +56,7 @@ pub enum Status {
     Degraded,
     /// There is no leader.
     Leaderless,
-    /// Every member shut down cleanly.
+    /// Every member has shut down.
     Stopped,
     /// The evidence does not show the status.
     Unknown,
@@ -136,6 +138,9 @@ impl History {
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
         let drained = self.members.drained_voters(at).into_iter().cloned().collect();
+        let has_failed = |node: &&Name| {
+            self.members.processes(node).last().is_some_and(|process| process.has_failed())
+        };
         Health {
             at,
             status,
@@ -150,6 +155,7 @@ impl History {
             jobs,
             down,
             drained,
+            failed: self.members.nodes().filter(has_failed).cloned().collect(),
             wrong_clock: self.offsets(at).largest().map(|(node, _)| node.clone()),
         }
     }

@@ -16,6 +16,9 @@ impl Health {
     /// Returns the remedy for a problem that only the status line shows, as when the records stop.
     pub(super) fn advice(&self) -> Option<String> {
         let advice = match (self.status, self.silent_for) {
+            (Status::Stopped, _) if !self.failed.is_empty() => {
+                "fix that failure, and restart the members."
+            }
             (Status::Stopped, _) => "start the members when the service is needed again.",
             (_, Some(_)) => {
                 "run `hustings status`: if this evidence is current, every member is down or has \
@@ -105,7 +108,10 @@ impl fmt::Display for Health {
         let severity = self.severity().map(|it| format!(" ({})", it.code())).unwrap_or_default();
         write!(f, "{}{severity}: ", self.status.code().to_uppercase())?;
         if self.status == Status::Stopped {
-            return f.write_str("every member shut down cleanly.");
+            return match &*self.failed {
+                [] => f.write_str("every member shut down cleanly."),
+                failed => write!(f, "every member has stopped, {} after a failure.", list(failed)),
+            };
         }
 
         write!(f, "{}; ", self.work)?;
