@@ -88,6 +88,7 @@ CELLS = {
     "far-tls-blackout-1.9": stops(FAR_TLS, link.blackout, 1.9),
     "throttled-blackout-1.5": stops(NEAR_TLS, link.throttled_blackout, 1.5),
     "uploads": stops(NEAR, link.uploads, 1, 10),
+    "uploads-packet-queue": stops(NEAR, partial(link.uploads, counts_packets=True), 1, 10),
     "far-loss-20": stops(FAR_TLS, link.loss, 0.2, 10),
     "nat": stops(NEAR, link.forgetful_nat)._replace(has_etcd=False),
     "proxy-restart": stops(PROXIED_TLS, link.proxy_restart, 1),

@@ -82,13 +82,19 @@ def proxy_restart(seconds: float, cluster: Cluster, leader: int) -> None:
     cluster.start_sidecar(leader)
 
 
-def uploads(queue: float, seconds: float, cluster: Cluster, leader: int) -> None:
-    """Other connections of the leader's host fill its uplink, whose queue holds `queue` seconds."""
+def uploads(
+    queue: float, seconds: float, cluster: Cluster, leader: int, counts_packets: bool = False
+) -> None:
+    """Other connections of the leader's host fill its uplink, whose queue holds `queue` seconds.
+
+    A full queue that counts bytes, as `tc tbf` does, often has room for a heartbeat. One that counts
+    packets has not.
+    """
     network = cluster.network
     sink = (leader + 1) % len(MEMBERS)
 
     with contextlib.ExitStack() as stack:
-        stack.enter_context(network.suffering(_uplink(leader, queue)))
+        stack.enter_context(network.suffering(_uplink(leader, queue, counts_packets)))
         listener = stack.enter_context(network.socket(sink))
         listener.bind((address(sink), 0))
         listener.listen()
@@ -104,7 +110,7 @@ def uploads(queue: float, seconds: float, cluster: Cluster, leader: int) -> None
         time.sleep(seconds)
 
 
-def _uplink(host: int, queue: float) -> Fault:
+def _uplink(host: int, queue: float, counts_packets: bool) -> Fault:
     free_at = 0.0
 
     def fault(packet: Packet) -> float | None:
@@ -112,9 +118,11 @@ def _uplink(host: int, queue: float) -> Fault:
         now = time.monotonic()
         if packet.source != host:
             return 0
-        if free_at - now > queue:
+
+        sent_at = max(free_at, now) + len(packet.data) / UPLINK_BYTES_PER_SECOND
+        if (free_at if counts_packets else sent_at) - now > queue:
             return None
-        free_at = max(free_at, now) + len(packet.data) / UPLINK_BYTES_PER_SECOND
+        free_at = sent_at
         return free_at - now
 
     return fault
