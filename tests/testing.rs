@@ -15,6 +15,8 @@ mod testing {
     mod fenced;
     mod jobs;
     mod lifecycle;
+    #[cfg(all(feature = "jobs", feature = "trace"))]
+    mod losses;
     #[cfg(feature = "jobs")]
     mod order_api;
     #[cfg(feature = "jobs")]

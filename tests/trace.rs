@@ -6,6 +6,7 @@ mod trace {
     #[cfg(feature = "testing")]
     mod agent_states;
     mod agents;
+    mod brief;
     #[cfg(feature = "sim")]
     mod causes;
     mod check;

@@ -18,8 +18,8 @@ x-member: &member
   tmpfs: [/tmp]
   cap_drop: [ALL]
   restart: unless-stopped
-  # The drain limit (10 s) plus 20 s: see "Time to shut down" in docs/operations.md.
-  stop_grace_period: 30s
+  # The drain limit (10 s) plus 21 s: see "Time to shut down" in docs/operations.md.
+  stop_grace_period: 31s
   # `up --wait` waits for this. Do not let one member depend on another's health: they start together.
   healthcheck:
     test: [CMD, curl, -fsS, "http://localhost:7300/ready/work"]

@@ -68,8 +68,8 @@ spec:
       enableServiceLinks: false
       # Members do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # The preStop sleep (5 s), the drain limit (10 s) and 20 s: see "Time to shut down" in docs/operations.md.
-      terminationGracePeriodSeconds: 35
+      # The preStop sleep (5 s), the drain limit (10 s) and 21 s: see "Time to shut down" in docs/operations.md.
+      terminationGracePeriodSeconds: 36
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

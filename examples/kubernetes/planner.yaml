@@ -56,8 +56,8 @@ spec:
       enableServiceLinks: false
       # Members do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # The drain limit (10 s) plus 20 s: see "Time to shut down" in docs/operations.md.
-      terminationGracePeriodSeconds: 30
+      # The drain limit (10 s) plus 21 s: see "Time to shut down" in docs/operations.md.
+      terminationGracePeriodSeconds: 31
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

@@ -86,7 +86,9 @@ fn a_lease_lost_to_a_stall_logs_a_sufficient_tolerance() {
         assert!(line.contains("WARN") && line.contains(cause), "{line}");
 
         let advised = line.split("_pauses` to ").nth(1).and_then(|rest| rest.split('s').next());
-        let advised: u64 = advised.expect("advice").parse().expect("a number");
-        assert!((2..10).contains(&advised), "{line}");
+        let advised = advised.map(|it| it.parse::<u64>().expect("a number"));
+        // The leader cannot tell paused followers from stopped ones.
+        assert_eq!(advised.is_some(), pauses_leader, "{line}");
+        assert!(advised.is_none_or(|it| (2..10).contains(&it)), "{line}");
     }
 }

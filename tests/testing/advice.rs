@@ -35,9 +35,11 @@ async fn the_log_why_and_stats_advise_the_same_tolerance_and_it_suffices() {
             let stats = stats(&history).advice().join("\n");
             let all = format!("{who:?} for {pause:?}\nlog: {logged}\nwhy: {why}\nstats: {stats}");
 
-            let seconds = advised_seconds(&logged).expect(&all);
+            let seconds = advised_seconds(&why).expect(&all);
             assert!((at_least..at_least * 2).contains(&seconds), "{all}");
-            assert_eq!(advised_seconds(&why), Some(seconds), "{all}");
+            // A leader measures only its own stall.
+            let has_stalled = !matches!(who, Paused::Followers);
+            assert_eq!(advised_seconds(&logged), has_stalled.then_some(seconds), "{all}");
             assert_eq!(advised_seconds(&stats), Some(seconds), "{all}");
             assert!(!all.contains("`heartbeat`") && !all.contains("long enough"), "{all}");
 

@@ -59,6 +59,17 @@ async fn a_member_logs_the_grace_period_that_it_needs() {
     assert!(log::all().contains("allow this member 806 s"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_drain_limit_of_a_scheduled_command_needs_no_advice() {
+    log::start();
+    let builder = TestCluster::builder(1)
+        .configure(|_, builder| builder.drain_limit(SECOND * 11).tolerate_pauses(SECOND * 2));
+
+    let _cluster = builder.start(|_| std::future::pending()).await.unwrap();
+
+    assert!(!log::all().contains("allow this member 31 s"));
+}
+
 #[test]
 fn a_heartbeat_that_turns_the_tolerance_off_is_warned_of_until_that_is_accepted() {
     log::start();

@@ -136,7 +136,8 @@ fn a_clean_deploy_lists_the_outages_before_it_with_their_commands() {
     assert_eq!(Vec::from_iter(listed.iter().map(|it| seconds(&it["max_s"]) as u64)), [31, 15]);
     for incident in listed {
         let from = incident["from"].as_str().expect("a time");
-        assert!(deploy.brief().contains(&format!("hustings why --at {from} planner-0:7300\n")));
+        let command = format!("hustings why --at {from} planner-0:7300");
+        assert!(deploy.brief().lines().any(|line| line.trim() == command));
 
         let explained = review(&history, at(from)).expect("a review").to_json();
         assert_eq!(explained["cause"]["cause"], incident["cause"]);
@@ -309,7 +310,7 @@ fn what_a_member_recorded_stays_the_cause_after_the_repair() {
     for (sample, cause, text) in [
         ("loop_falls_silent", "work_silent", "reported no progress for"),
         ("port_in_use", "start_failed", "could not start: "),
-        ("port_in_use", "start_failed", "b shut down (signal"),
+        ("port_in_use", "start_failed", "b shut down (SIGTERM)"),
         ("release_crashes", "no_worker", "keeps exiting"),
         ("service_exits_at_start", "restart_loop", "restarted"),
     ] {

@@ -57,8 +57,8 @@ fn work_that_is_slow_to_stop_is_reported() {
     let stopping_since = &review.to_json()["state"]["work"]["stopping_since"];
     assert_eq!(stopping_since, "2026-12-26T20:23:26.849Z", "{review}");
     assert!(review.advice().contains("drain_limit"), "{review}");
-    let brief = whole("killed_while_stopping.journal").1.brief();
-    assert!(brief.contains("whose work was asked to stop at 20:23:26.849"), "{brief}");
+    let text = whole("killed_while_stopping.journal").1.to_string();
+    assert!(text.contains("whose work was asked to stop at 20:23:26.849"), "{text}");
 }
 
 #[test]
@@ -86,12 +86,9 @@ fn a_crash_after_a_stall_did_not_begin_the_incident() {
 
 #[test]
 fn the_first_record_after_a_rotation_is_no_election_and_no_start_of_work() {
-    let brief = whole("rotated_election.journal").1.brief();
-    assert!(
-        brief.contains("a leads T2, since an election that is not in the evidence."),
-        "{brief}"
-    );
-    assert!(brief.contains("were rotated away"), "{brief}");
+    let text = whole("rotated_election.journal").1.to_string();
+    assert!(text.contains("a leads T2, since an election that is not in the evidence."), "{text}");
+    assert!(text.contains("were rotated away"), "{text}");
 }
 
 #[test]

@@ -73,18 +73,21 @@ fn the_gap_after_a_frozen_member_is_a_bound() {
     assert!(gap["min_s"].as_f64() < Some(0.4) && Some(0.4) < gap["max_s"].as_f64(), "{gap}");
     let brief = review.brief();
     assert!(brief.contains("Gap: no work for up to 2.65 s.\n"), "{brief}");
-    assert!(brief.contains("No leader for up to 2.65 s (detection up to 2.64 s"), "{brief}");
+    assert!(
+        review.to_string().contains("No leader for up to 2.65 s (detection up to 2.64 s"),
+        "{review}"
+    );
 }
 
 /// Release 0.1.3 recorded this crash.
 #[test]
 fn the_wait_for_the_tolerance_is_shown_only_if_its_start_was_recorded() {
     let mut records = records("tolerated_crash.journal");
-    let brief = |records: &[Record]| {
+    let explain = |records: &[Record]| {
         let history = history(records.to_vec()).expect("a group");
-        review(&history, Wanted::Term(2)).expect("a term").brief()
+        review(&history, Wanted::Term(2)).expect("a term").to_string()
     };
-    let whole = brief(&records);
+    let whole = explain(&records);
     assert!(whole.contains("213 ms later (connection lost), and waited 2.27 s for"), "{whole}");
     assert!(
         whole.contains("(detection up to 213 ms, wait for `tolerate_pauses` 2.27 s"),
@@ -92,7 +95,7 @@ fn the_wait_for_the_tolerance_is_shown_only_if_its_start_was_recorded() {
     );
 
     records.retain(|record| !matches!(record.fact, Fact::Other { .. }));
-    let partial = brief(&records);
+    let partial = explain(&records);
     assert!(partial.contains("(detection up to 2.48 s, pre-vote"), "{partial}");
 }
 
@@ -119,8 +122,8 @@ fn a_leadership_whose_beginning_was_removed_keeps_its_length() {
     let end = all.iter().find(is_end).expect("a handover").wall;
     let history =
         history(all.iter().filter(|record| record.wall >= end).cloned()).expect("a group");
-    let brief = review(&history, Wanted::Term(2)).expect("a review").brief();
-    assert!(brief.contains("of T1 (led for 18.13 s)"), "{brief}");
+    let text = review(&history, Wanted::Term(2)).expect("a review").to_string();
+    assert!(text.contains("of T1 (led for 18.13 s)"), "{text}");
 }
 
 // The recordings below are of `tests/chaos/work`.
@@ -256,7 +259,7 @@ fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
     for (sample, expected, text) in [
         ("leader_copied.journal", "misconfigured n2", "copies of the data directory of n2"),
         ("follower_copied.journal", "misconfigured n2", "Never start a copy"),
-        ("rotated_at_handover.journal", "unknown n1", "Do: to find the cause"),
+        ("rotated_at_handover.journal", "unknown n1", "Do: to find out what happened to n1"),
         ("old_copy_restored.journal", "lost_disk", "with an old copy of its data"),
         ("old_copy_restored.journal", "lost_disk", "from a backup or snapshot"),
         ("leader_copied_late_exit.journal", "misconfigured n1", "Do: stop every process of n1"),

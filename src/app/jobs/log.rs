@@ -8,19 +8,20 @@ use crate::member::driver::{Command, Session};
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
 use crate::observe::observer::{JobAttempt, ReportKind};
 use crate::observe::status::{JobLossStatus, JobOrderStatus};
+use crate::raft::types::error_text::one_line;
 use crate::raft::types::{Millis, TraceContext};
 
 pub(super) fn warn(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
     crate::host::logging::defer(move || {
-        tracing::warn!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
+        tracing::warn!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{}", one_line(&text));
     });
 }
 
 pub(super) fn info(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
     crate::host::logging::defer(move || {
-        tracing::info!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
+        tracing::info!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{}", one_line(&text));
     });
 }
 
@@ -88,7 +89,7 @@ pub(super) fn outcome(session: &Session, report: &Report) {
     attempt.extend(report.order.iter().map(|id| format!(" of order {id}")));
 
     let after = report.duration.map(|ran| format!(" after {}", Millis(ran))).unwrap_or_default();
-    let error = report.error.as_deref().unwrap_or_default().replace(char::is_control, " ");
+    let error = report.error.as_deref().unwrap_or_default();
     let mut text = match (report.outcome, report.reason) {
         (Outcome::Succeeded | Outcome::Stopped | Outcome::Running, _) => {
             return info(session, format!("{attempt} {}{after}", report.outcome.code()));

@@ -175,9 +175,8 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
         let scope = Some((&*cluster, &*group));
-        if let Some(explanation) = &mut review.explanation {
-            explanation.notes.splice(..0, input.missing(scope).iter().map(ToString::to_string));
-        }
+        let missing = input.missing(scope);
+        review.note_missing_journals(missing.iter().map(|it| (it.node(), it.to_string())));
 
         if arguments.asked.json {
             writeln!(out, "{}", input.with_missing(scope, review.to_json()))?;

@@ -9,6 +9,7 @@ use super::calls::Calls;
 use super::connections::Connections;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
+use super::monitor::lost_followers::LostFollowers;
 use super::monitor::observers::Observers;
 use super::policy::addresses::{AddressStore, Addresses, Update};
 use super::policy::bootstrap::Bootstrap;
@@ -33,6 +34,7 @@ pub(super) struct Io {
     pub(super) gauges: Arc<DriverGauges>,
     pub(super) deadlines: Deadlines,
     pub(super) connections: Connections,
+    pub(super) lost_followers: LostFollowers,
     pub(super) bootstrap: Bootstrap,
     pub(super) addresses: Addresses,
     address_store: AddressStore,
@@ -77,6 +79,7 @@ impl Io {
         let IoParts { clock, mail, inbox, writer, calls, observers, addresses, store } = parts;
         Io {
             gauges: inbox.driver_gauges().clone(),
+            lost_followers: LostFollowers::default(),
             clock,
             mail,
             inbox,

@@ -3,6 +3,7 @@
 pub(super) mod diagnosis;
 pub(super) mod handovers;
 pub(super) mod heartbeats;
+pub(super) mod lost_followers;
 pub(super) mod members;
 pub(super) mod observers;
 mod routine;

@@ -242,7 +242,7 @@ fn finish_run(
     if has_resigned {
         session.set_work_end(WorkEnd::Failed(WorkFailure::with_causes(&*error)));
     } else {
-        let error = error_text::with_causes(&*error);
+        let error = error_text::one_line(&error_text::with_causes(&*error));
         crate::host::logging::log_and_wait(move || {
             tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
         });
@@ -290,8 +290,7 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
              `lead.sleep` or `lead.ticker`",
             Millis(limit)
         ),
-        _ => "its lease was lost. If a pause of the process or the network caused that, set tolerate_pauses above its length"
-            .to_owned(),
+        _ => "its lease was lost".to_owned(),
     };
 
     let group = elector.shared.group.clone();

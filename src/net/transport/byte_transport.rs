@@ -252,7 +252,7 @@ fn classify(error: &(dyn Error + 'static)) -> CallError {
         }
     }
 
-    let text = error_text::with_causes(error).replace(char::is_control, " ");
+    let text = error_text::one_line(&error_text::with_causes(error));
     CallError::Unreachable(error_text::shortened(&text, ERROR_LEN_MAX))
 }
 

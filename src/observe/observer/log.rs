@@ -5,6 +5,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::observe::observer::{ConditionNews, ConditionStage, Notice, Observer};
 use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::raft::message::{Reason, RequestKind, Verdict};
+use crate::raft::types::error_text::one_line;
 use crate::raft::types::{Millis, NodeId, TraceContext, millis};
 
 /// The `tracing` target of every log line of an election.
@@ -94,6 +95,7 @@ impl Log {
     /// Logs that a condition began, still lasts, or ended.
     pub fn write_condition(&self, news: &ConditionNews) {
         let condition = &news.condition;
+        let text = one_line(&condition.to_string());
         let lasted = Millis(std::time::Duration::from_millis(millis(news.lasted())));
 
         macro_rules! log_stage {
@@ -113,8 +115,8 @@ impl Log {
         }
 
         match news.stage {
-            ConditionStage::Began => log_stage!(WARN, "began", "{condition}"),
-            ConditionStage::Lasts => log_stage!(WARN, "lasts", "{condition}, for {lasted} now"),
+            ConditionStage::Began => log_stage!(WARN, "began", "{text}"),
+            ConditionStage::Lasts => log_stage!(WARN, "lasts", "{text}, for {lasted} now"),
             ConditionStage::Ended => {
                 log_stage!(INFO, "ended", "resolved after {lasted}: {}", condition.words());
             }

@@ -24,6 +24,11 @@ pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
     without_passwords(&text)
 }
 
+/// Replaces control characters, so that a text cannot start a line of its own in a log.
+pub(crate) fn one_line(text: &str) -> String {
+    text.replace(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'), " ")
+}
+
 /// Shortens a chain of messages to `len_max` bytes. The longest messages lose their middle first,
 /// so that a quoted query or response displaces no other cause. Then the chain loses its middle.
 pub(crate) fn shortened(text: &str, len_max: usize) -> String {

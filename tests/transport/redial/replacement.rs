@@ -63,3 +63,23 @@ async fn a_silent_connection_is_given_up_after_a_lease() {
 
     assert!(began.elapsed() >= TOLERANCE, "given up after {:?}", began.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_peer_that_has_never_answered_gets_a_hint_about_its_port() {
+    for has_answered in [false, true] {
+        let network = Network::default();
+        let _peer = start(builder(&network, 2, &PORTS).tolerate_pauses(TOLERANCE)).await;
+        if !has_answered {
+            network.cut((1, 2), Fault::Closed);
+        }
+        let member = lone_member(&network).await;
+        sleep(SECOND).await;
+
+        network.cut((1, 2), Fault::Closed);
+        sleep(20 * SECOND).await;
+
+        let conditions = format!("{:?}", member.conditions());
+        assert!(conditions.contains("without a handshake"), "{conditions}");
+        assert_eq!(conditions.contains("hustings port"), !has_answered, "{conditions}");
+    }
+}

@@ -41,3 +41,23 @@ async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case()
         patiently(elector.shutdown()).await;
     }
 }
+
+#[tokio::test]
+async fn a_refused_operator_learns_that_its_certificate_is_at_fault() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let builder = places.builder("a", disk.path(), Some(authority.tls(&["a"]).operators(["ops"])));
+    let elector = builder.start().await.expect("it starts");
+
+    let foreign = Authority::new().tls_trusting(&authority, &["ops"]);
+    for tls in [authority.expired(&["ops"]), foreign] {
+        let (address, operator) = (places.of("a"), Security::Tls(tls));
+        let asked = status::ask(&address, None, &operator, PATIENCE).await.map(drop);
+        let ordered = status::order(&address, None, &operator, &Order::Campaign, PATIENCE).await;
+
+        let errors =
+            [asked.expect_err("refused").to_string(), ordered.expect_err("refused").to_string()];
+        assert!(errors.iter().all(|it| it.contains("it refuses the certificate")), "{errors:?}");
+    }
+    patiently(elector.shutdown()).await;
+}

@@ -54,7 +54,7 @@ impl Store {
             match saving.await {
                 Ok(()) => *saved = Some(fence),
                 Err(error) => tracing::warn!(
-                    target: "hustings::election", %fence, error = %error_text::with_causes(&*error),
+                    target: "hustings::election", %fence, error = %error_text::one_line(&error_text::with_causes(&*error)),
                     "fence {fence} could not be stored, so its request gets 503"
                 ),
             }

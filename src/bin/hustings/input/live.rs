@@ -231,6 +231,10 @@ impl Member {
 }
 
 impl MissingJournal {
+    pub(crate) fn node(&self) -> Option<&str> {
+        self.member.name.as_ref().map(|(_, node)| node.as_str())
+    }
+
     /// Whether the member is unknown or in `group`. A `(founding HASH)` suffix is ignored.
     pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
         let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);

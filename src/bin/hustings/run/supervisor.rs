@@ -273,11 +273,7 @@ impl Supervisor {
                 WorkEnd::Killed
             }
             Ending::Lapsed => {
-                warn!(
-                    fence,
-                    "the command was ended because the lease was not renewed. If a pause of the process \
-                     or the network caused that, set tolerate_pauses above its length"
-                );
+                warn!(fence, "the command was ended because the lease was not renewed");
                 WorkEnd::Killed
             }
         }

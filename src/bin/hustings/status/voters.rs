@@ -8,7 +8,7 @@ use super::has_condition;
 use super::partial::{self, Contact};
 use crate::survey::Group;
 
-/// Returns `Voters: 3, needed 2, spare 1`, a sentence if none is spare, and the broken links.
+/// Returns `Voters: 3, needed 2, spare 1`, a sentence if no voter or no worker is spare, and the broken links.
 pub(super) fn describe(group: &Group) -> Vec<String> {
     let voters = voters(group);
     if voters.is_empty() {
@@ -43,7 +43,8 @@ pub(super) fn describe(group: &Group) -> Vec<String> {
     } else {
         Some("No voter is spare: the work stops if one more stops.".to_owned())
     };
-    [counts].into_iter().chain(sentence).chain(broken_links(group)).collect()
+    let sentences = super::work::no_standby(group).into_iter().chain(sentence);
+    [counts].into_iter().chain(sentences).chain(broken_links(group)).collect()
 }
 
 /// Whether enough followers could vote for a successor, but their broken links prevent that.

@@ -58,7 +58,7 @@ pub(crate) fn last_failure(group: &Group) -> Option<&FailureStatus> {
     works.filter_map(|work| work.last_failure.as_ref()).min_by_key(|failure| failure.ago_ms)
 }
 
-/// Lists past failures, exits, kills, dropped log lines and missing standbys. None is a fault.
+/// Lists past failures, exits, kills and dropped log lines. None is a fault.
 pub(super) fn notes(group: &Group) -> Vec<String> {
     let failures = |status: &Status| {
         let work = status.work.as_ref()?;
@@ -88,7 +88,6 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
             [failures(status), command_exits(status), killed(status), dropped(status)]
         })
         .flatten()
-        .chain(no_standby(group))
         .collect()
 }
 
@@ -114,7 +113,7 @@ fn how_often(count: u64) -> String {
 }
 
 /// Returns a warning if one member runs work and all others report that no work waits there.
-fn no_standby(group: &Group) -> Option<String> {
+pub(super) fn no_standby(group: &Group) -> Option<String> {
     let states =
         group.statuses.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));
     let states: Vec<_> = states.collect::<Option<_>>()?;
@@ -122,5 +121,5 @@ fn no_standby(group: &Group) -> Option<String> {
     let [(node, "running")] = busy[..] else { return None };
     let all_replied = group.statuses.len() == group.members().len();
     (all_replied && !idle.is_empty())
-        .then(|| format!("no other member waits to run the work: it will stop if {node} does"))
+        .then(|| format!("No other member waits to run the work: it will stop if {node} does."))
 }

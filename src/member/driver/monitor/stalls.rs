@@ -1,8 +1,9 @@
-//! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
+//! Logs why a lease was lost, and for a stall of this process the pause tolerance that covers it.
 //! `tools/trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
 //!
 //! A lease lapses either because this process stalled, or because no quorum answered. The first is
 //! logged at the lapse. The second is logged once there is a leader again, which gives its length.
+//! It gets no advice: the others may have been down, and then a longer lease only slows failovers.
 
 use std::time::Duration;
 
@@ -41,28 +42,27 @@ impl Stalls {
                 // A leader shows that a quorum answers again.
                 EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
                     if let Some(silence) = self.silent_since.take().map(|since| now.since(since)) {
-                        let summary = format!("no quorum answered for up to {}", rounded(silence));
-                        lapse = Some((summary, silence));
+                        lapse = Some(format!("no quorum answered for up to {}", rounded(silence)));
                     }
                 }
                 _ => {}
             }
         }
 
-        let (summary, stall) = lapse?;
+        let summary = lapse?;
         let who = node.identity().clone();
         let term = self.lapsed.map(|term| term.0);
         Some(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
-                "the lease was lost: {summary}; {}", remedy(stall)
+                "the lease was lost: {summary}"
             );
         })
     }
 
-    /// Records the first lapse of a term. If this process stalled, returns a description and the
-    /// stall's maximum length. Otherwise starts to time the quorum's silence.
-    fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<(String, Duration)> {
+    /// Records the first lapse of a term. If this process stalled, returns a description with
+    /// advice. Otherwise starts to time the quorum's silence.
+    fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<String> {
         if self.lapsed.replace(term) == Some(term) {
             return None;
         }
@@ -83,7 +83,7 @@ impl Stalls {
         let longest = late + interval;
         let from = rounded(late);
         let to = rounded(longest);
-        Some((format!("this process stalled for {from} to {to}"), longest))
+        Some(format!("this process stalled for {from} to {to}; {}", remedy(longest)))
     }
 }
 

@@ -188,10 +188,14 @@ impl GroupMut<'_> {
     /// Tells the observers of changed peers and conditions, and of this member's state if due.
     fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
         let GroupMut { group, io } = self;
-        let Group { node, peers, diagnosis, heartbeats, .. } = &mut **group;
+        let Group { index, node, peers, diagnosis, heartbeats, .. } = &mut **group;
 
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
-            for kind in diagnosis.report_changes(now, peers.review(now, node), &updates) {
+            let of_peers = peers.review(now, node);
+            if let Some(log) = io.lost_followers.record(*index, node, &of_peers) {
+                io.observers.log(log);
+            }
+            for kind in diagnosis.report_changes(now, of_peers, &updates) {
                 io.observers.push_report(report(now, node, kind));
             }
         }

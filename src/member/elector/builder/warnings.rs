@@ -21,13 +21,14 @@ pub(super) fn risky_settings(config: &Config) {
     }
 }
 
-/// Logs the grace period that the platform must allow, if the usual 30 s are too few.
+/// Logs the grace period that the platform must allow, if that is more than with the defaults.
 pub(super) fn time_to_stop(drain_limit: Duration, tolerance: Option<Duration>) {
     // The margin covers an unanswered handover, a hung disk, and a stuck collector or log.
     let longer_pauses = tolerance.unwrap_or_default().saturating_sub(TOLERANCE_RECOMMENDED);
     let needed = drain_limit.saturating_add(Duration::from_secs(20) + longer_pauses * 3);
 
-    if needed > Duration::from_secs(30) {
+    // `hustings run --schedule` adds a second to the default drain limit.
+    if needed > Duration::from_secs(31) {
         tracing::info!(
             target: "hustings::service",
             "allow this member {} s between SIGTERM and SIGKILL, or a handover can become a crash",

@@ -10,6 +10,12 @@ use super::tls::TlsFailure;
 use crate::net::transport::HandleError;
 use crate::net::wire::WireError;
 use crate::raft::message::CallError;
+use crate::raft::types::error_text::with_causes;
+
+/// The other end has accepted a connection and closed it, as a proxy does for a member that is down.
+#[derive(Debug, thiserror::Error)]
+#[error("closed the connection without a handshake")]
+pub(super) struct NoHandshake;
 
 /// On the server: the status for a message that could not be decoded or encoded.
 pub(super) fn status_of_wire(error: &WireError) -> Status {
@@ -66,6 +72,15 @@ pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
     }
 }
 
+/// Converts the error of an attempt to reach a peer that has never answered at its address.
+pub(super) fn first_connect_error(error: &io::Error) -> CallError {
+    if error.get_ref().is_some_and(|inner| inner.is::<NoHandshake>()) {
+        let hint = "check that this is a hustings port, not the application's";
+        return CallError::Unreachable(format!("{error}: {hint}"));
+    }
+    connect_error(error)
+}
+
 /// Converts the error of a failed connection attempt.
 pub(super) fn connect_error(error: &io::Error) -> CallError {
     // A proxy closes the connection in the handshake if its member is down. That is no TLS fault.
@@ -84,6 +99,6 @@ pub(super) fn connect_error(error: &io::Error) -> CallError {
         _ if error.to_string().contains("lookup address") => {
             CallError::Unreachable(format!("does not resolve: {error}"))
         }
-        _ => CallError::Unreachable(error.to_string()),
+        _ => CallError::Unreachable(with_causes(error)),
     }
 }

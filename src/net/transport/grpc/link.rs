@@ -23,7 +23,7 @@ use tonic::metadata::MetadataValue;
 use super::activity::Activity;
 use super::address::Address;
 use super::codec::ElectionCodec;
-use super::error::{call_error, tls_failure};
+use super::error::{NoHandshake, call_error, tls_failure};
 use super::frame_client::FrameClient;
 use super::frames::{ACCEPT, Framed, OFFER};
 use super::metered::MeteredStream;
@@ -290,10 +290,7 @@ impl OpenStream {
 fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     match cause.and_then(|cause| tls_failure(&cause)) {
         Some(failure) => failure,
-        None => io::Error::new(
-            io::ErrorKind::ConnectionReset,
-            "closed the connection without a handshake: check that this is a hustings port, not the application's",
-        ),
+        None => io::Error::new(io::ErrorKind::ConnectionReset, NoHandshake),
     }
 }
 

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use super::activity::Activity;
 use super::backoff::{PAUSE_MIN, Pacing};
-use super::error::connect_error;
+use super::error::{connect_error, first_connect_error};
 use super::link::{Connection, Protocol, Target};
 use super::peers::PeerContext;
 use super::resolver::{Resolver, resolve_once};
@@ -153,7 +153,7 @@ impl Peer {
 
         let call = async {
             let link = self.attempt(addresses, deadline, Arc::default()).await;
-            let link = link.map_err(|error| connect_error(&error))?;
+            let link = link.map_err(|error| first_connect_error(&error))?;
             link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
         };
         tokio::time::timeout(deadline, call).await.unwrap_or(Err(CallError::Timeout))

@@ -9,7 +9,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 use super::super::backoff::{Backoff, PAUSE_MAX};
-use super::super::error::connect_error;
+use super::super::error::{connect_error, first_connect_error};
 use super::super::link::{Link, Progress};
 use super::super::race;
 use super::{Peer, State};
@@ -205,7 +205,11 @@ impl Attempts {
     }
 
     fn record_failure(&mut self, peer: &Peer, error: io::Error) {
-        let failure = connect_error(&peer.resolver.failure().unwrap_or(error));
+        let error = peer.resolver.failure().unwrap_or(error);
+        let has_answered = peer.address.lock().is_some();
+        let failure =
+            if has_answered { connect_error(&error) } else { first_connect_error(&error) };
+
         if let State::Down(known) = &mut *peer.state.lock() {
             known.clone_from(&failure);
         }

@@ -244,12 +244,27 @@ impl TlsFailure {
             return Some(describe(error));
         }
 
+        // HTTP/2 keeps only the text of the alert with which a member refuses a certificate.
+        let alerts = CERTIFICATE_ALERTS.map(rustls::Error::AlertReceived);
+        if let Some(alert) = alerts.iter().find(|alert| alert.to_string() == error.to_string()) {
+            return Some(describe(alert));
+        }
+
         // `io::Error::source` skips the wrapped error itself.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let inner = inner.map(|inner| inner as &(dyn Error + 'static));
         inner.or_else(|| error.source()).and_then(TlsFailure::find)
     }
 }
+
+const CERTIFICATE_ALERTS: [AlertDescription; 6] = [
+    AlertDescription::CertificateExpired,
+    AlertDescription::UnknownCA,
+    AlertDescription::DecryptError,
+    AlertDescription::BadCertificate,
+    AlertDescription::CertificateUnknown,
+    AlertDescription::UnsupportedCertificate,
+];
 
 fn describe(error: &rustls::Error) -> String {
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
@@ -268,6 +283,13 @@ fn describe(error: &rustls::Error) -> String {
         }
         AlertReceived(AlertDescription::UnknownCA) => {
             "it refuses the certificate of this node, whose CA it does not trust"
+        }
+        // A new CA often has the name of the former one.
+        AlertReceived(AlertDescription::DecryptError) => {
+            "it refuses the certificate of this node, whose signature it cannot verify"
+        }
+        AlertReceived(alert) if CERTIFICATE_ALERTS.contains(alert) => {
+            return format!("it refuses the certificate of this node ({alert:?})");
         }
         InvalidMessage(_) => "it does not use TLS",
         _ => return error.to_string(),

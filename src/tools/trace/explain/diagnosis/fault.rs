@@ -134,15 +134,6 @@ impl Fault {
             || matches!(self.signs[0], Sign::WorkFailed(_))
     }
 
-    /// Whether it would have outlasted even a longer lease.
-    pub(crate) fn is_lasting(&self) -> bool {
-        use Cause::{CertificateExpired, Crash, FailedDisk, LostDisk, Misconfigured, NoQuorum};
-        matches!(
-            self.cause,
-            CertificateExpired | Misconfigured | NoQuorum | Crash | FailedDisk | LostDisk
-        )
-    }
-
     /// Adds another fault with the same cause.
     pub(crate) fn join(&mut self, other: Fault) {
         if self.remedy == Remedy::General && self.members == other.members {

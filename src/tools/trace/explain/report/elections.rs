@@ -75,8 +75,26 @@ impl Campaign {
             Ballot::PreVote => format!("{candidate} requested pre-votes for T{}", round.term),
         };
 
+        // A winner does not wait for the other answers.
+        match self.describe_answers(self.elected.is_none()) {
+            Some(answers) => format!("{request_text}: {answers}"),
+            None => request_text,
+        }
+    }
+
+    /// `a won T2: b granted, c had not answered`
+    pub(super) fn describe_victory(&self) -> Option<String> {
+        let victory = format!("{} won T{}", self.candidate, self.rounds.last()?.term);
+        Some(match self.describe_answers(true) {
+            Some(answers) => format!("{victory}: {answers}"),
+            None => victory,
+        })
+    }
+
+    /// Groups the voters of the last round by their answer.
+    fn describe_answers(&self, has_undecided: bool) -> Option<String> {
         let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for vote in &round.votes {
+        for vote in &self.rounds.last()?.votes {
             let answer = match &vote.answer {
                 Answer::Granted => "granted".to_owned(),
                 Answer::Refused(reason, _) => format!("refused ({})", plain(reason)),
@@ -84,10 +102,10 @@ impl Campaign {
                     "unreachable".to_owned()
                 }
                 Answer::Failed(error) => format!("unreachable ({})", plain(error)),
-                // A winner does not wait for the other answers.
-                _ if self.elected.is_some() => continue,
+                _ if !has_undecided => continue,
                 Answer::Late => "granted late".to_owned(),
                 Answer::Uncounted => "granted (not counted)".to_owned(),
+                Answer::Unanswered if self.elected.is_some() => "had not answered".to_owned(),
                 Answer::Unanswered => "did not answer".to_owned(),
             };
             groups.entry(answer).or_default().push(vote.voter.to_string());
@@ -95,11 +113,7 @@ impl Campaign {
 
         let answers: Vec<String> =
             groups.iter().map(|(answer, voters)| format!("{} {answer}", list(voters))).collect();
-        if answers.is_empty() {
-            request_text
-        } else {
-            format!("{request_text}: {}", answers.join(", "))
-        }
+        (!answers.is_empty()).then(|| answers.join(", "))
     }
 }
 

@@ -83,23 +83,27 @@ impl IncidentContext<'_> {
         })
     }
 
-    /// Returns the timeline: the beginning, the failed campaigns if wanted, the winning one and the
-    /// end.
-    pub(super) fn story(&self, has_failures: bool) -> Vec<(Moment, String)> {
+    fn winner<'c>(&self, campaigns: &'c [Campaign]) -> Option<&'c Campaign> {
+        let era = self.after?;
+        campaigns.iter().rev().find(|campaign| {
+            campaign.elected.is_some()
+                && campaign.candidate == era.leader
+                && campaign.at <= era.since
+        })
+    }
+
+    /// Says how each voter answered in the election that was won.
+    pub(super) fn winning_vote(&self) -> Option<String> {
+        self.winner(&campaigns(self.events))?.describe_victory()
+    }
+
+    /// Returns the timeline: the beginning, the failed campaigns, the winning one and the end.
+    fn story(&self) -> Vec<(Moment, String)> {
         let mut story = vec![(self.incident.from, self.beginning())];
         let campaigns = campaigns(self.events);
-        let is_winner = |campaign: &&Campaign| {
-            self.after.is_some_and(|era| {
-                campaign.elected.is_some()
-                    && campaign.candidate == era.leader
-                    && campaign.at <= era.since
-            })
-        };
-        let winner = campaigns.iter().rev().find(is_winner);
+        let winner = self.winner(&campaigns);
         let in_time = |campaign: &&Campaign| {
-            has_failures
-                && campaign.at <= self.until
-                && winner.is_none_or(|winner| winner.at != campaign.at)
+            campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
         let unsuccessful: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign| match &campaign.outcome {
@@ -217,6 +221,13 @@ impl IncidentContext<'_> {
 }
 
 impl History {
+    pub(super) fn silence_note(&self) -> Option<String> {
+        let silent = self.silent();
+        let note =
+            format!("there are no records from {}: they could change the diagnosis", list(&silent));
+        (!silent.is_empty()).then_some(note)
+    }
+
     /// Returns the caveats about the evidence for an incident that began at `at`.
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let mut notes = Vec::new();
@@ -235,13 +246,7 @@ impl History {
             ));
         }
 
-        let silent = self.silent();
-        if !silent.is_empty() {
-            let silent = list(&silent);
-            notes.push(format!(
-                "there are no records from {silent}: they could change the diagnosis"
-            ));
-        }
+        notes.extend(self.silence_note());
 
         if let Some((node, offset)) = self.offsets(at).largest()
             && offset.ahead.unsigned_abs() > 50_000_000
@@ -271,7 +276,7 @@ impl Explanation {
             group: history.group.clone(),
             from,
             until: context.and_then(|context| context.incident.until),
-            story: context.map(|context| context.story(true)).unwrap_or_default(),
+            story: context.map(IncidentContext::story).unwrap_or_default(),
             cause,
             trigger: None,
             is_leaderless: context.is_some_and(IncidentContext::is_change),
@@ -305,19 +310,14 @@ impl Explanation {
         lines.push(format!("  Do: {}", self.cause.advice()));
         lines.extend(self.trigger.iter().filter_map(|trigger| line("Also", trigger)));
         lines.extend(self.note_lines());
-        let election = self.election(&self.story, in_full, None);
+        let election = self.election(in_full, None);
         format!("{}{}\n\n{election}", gap.unwrap_or_default(), lines.join("\n"))
     }
 
     /// Formats the timeline and duration. With `in_full`, adds a bar per phase.
-    pub(crate) fn election(
-        &self,
-        story: &[(Moment, String)],
-        in_full: bool,
-        outage: Option<Outage>,
-    ) -> String {
+    pub(crate) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
         let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
-        for (when, what) in story {
+        for (when, what) in &self.story {
             if in_full {
                 let after = spoken(when.since(self.from));
                 let _ = writeln!(text, "  {}  +{after:<10} {what}.", when.clock());
@@ -339,14 +339,18 @@ impl Explanation {
         text + &self.duration(outage)
     }
 
-    pub(super) fn note_lines(&self) -> impl Iterator<Item = String> {
+    fn note_lines(&self) -> impl Iterator<Item = String> {
         self.notes.iter().map(|note| format!("Note: {note}."))
     }
 
     /// Returns a sentence on how long the incident lasted, and its phases.
     pub(crate) fn duration(&self, outage: Option<Outage>) -> String {
+        self.length(outage) + &self.describe_phases(outage) + "."
+    }
+
+    pub(super) fn length(&self, outage: Option<Outage>) -> String {
         let is_partial = self.phases.iter().any(|(phase, _)| *phase == "unobserved");
-        let mut text = match (outage, self.lasted()) {
+        match (outage, self.lasted()) {
             (Some(Outage { at_least, at_most, unobserved, has_beginning, is_over }), _) => {
                 let rest = match (has_beginning, is_over) {
                     (true, true) => "",
@@ -376,8 +380,11 @@ impl Explanation {
                 None | Some(Duration::ZERO) => "The evidence shows no recovery".to_owned(),
                 Some(lasted) => format!("Still ongoing after {}", spoken(lasted)),
             },
-        };
+        }
+    }
 
+    fn describe_phases(&self, outage: Option<Outage>) -> String {
+        let mut text = String::new();
         // The wait for the former lease comes after the outage.
         let (lease, leaderless): (Vec<_>, Vec<_>) =
             self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
@@ -395,7 +402,7 @@ impl Explanation {
         if let [(_, took)] = &*lease {
             let _ = write!(text, "; the former leader's lease ran for another {}", spoken(*took));
         }
-        text + "."
+        text
     }
 
     /// Returns the JSON representation.

@@ -39,6 +39,8 @@ struct Row {
     remedy: Option<String>,
     /// The lines below the row.
     details: Vec<Line>,
+    /// The short report omits it.
+    is_routine: bool,
 }
 
 impl Facts {
@@ -55,8 +57,7 @@ impl Facts {
     }
 
     pub(super) fn lines(&self, in_full: bool) -> Vec<Line> {
-        let tables = self.0.iter().filter(|table| !table.rows.is_empty());
-        tables.flat_map(|table| table.lines(in_full)).collect()
+        self.0.iter().flat_map(|table| table.lines(in_full)).collect()
     }
 
     pub(super) fn to_json(&self) -> Value {
@@ -71,11 +72,17 @@ impl Table {
     }
 
     fn lines(&self, in_full: bool) -> Vec<Line> {
-        let mut rows = &self.rows[..];
+        let shown = Vec::from_iter(self.rows.iter().filter(|row| in_full || !row.is_routine));
+        if shown.is_empty() {
+            return Vec::new();
+        }
+
+        let mut rows = &shown[..];
         let mut title = self.title.clone();
         if !in_full && rows.len() > ROWS_MAX && self.key != "voters" {
-            let first = self.first_shown.min(rows.len() - ROWS_MAX);
-            title += &format!(" ({ROWS_MAX} of {}; `hustings explain` has all)", rows.len());
+            let omitted = self.rows[..self.first_shown].iter().filter(|row| row.is_routine).count();
+            let first = (self.first_shown - omitted).min(rows.len() - ROWS_MAX);
+            title += &format!(" ({ROWS_MAX} of {}; `hustings explain` has all)", self.rows.len());
             rows = &rows[first..][..ROWS_MAX];
         }
 
@@ -98,7 +105,7 @@ impl Table {
 
 impl Row {
     fn new(cells: Vec<String>, json: Value) -> Row {
-        Row { cells, json, remedy: None, details: Vec::new() }
+        Row { cells, json, remedy: None, details: Vec::new(), is_routine: false }
     }
 }
 

@@ -60,8 +60,7 @@ impl Cause {
                  yourself: `hustings stats` suggests a value. Or reduce the latency between them."
             }
             Cause::SplitVote => {
-                "if this happens often, raise `timing.succession_slot` on all members to one round \
-                 trip plus one disk write."
+                "if this happens often, compare the round trips and the disk writes in `hustings stats`."
             }
             Cause::NoQuorum => "bring {} back: an election starts as soon as a quorum is running.",
             Cause::Unknown => {
@@ -110,7 +109,10 @@ impl Fault {
         match &self.remedy {
             Remedy::General => {
                 let check = self.doubts.first().and_then(Doubt::describe_check);
-                let check = check.map(|check| format!("to find the cause, {check}."));
+                let check = check.map(|check| match &*self.members {
+                    [] => format!("to find the cause, {check}."),
+                    _ => format!("to find out what happened to {members}, {check}."),
+                });
                 check.or_else(|| self.advice_for_next_time()).unwrap_or(general)
             }
             Remedy::AddVoter => ADD_VOTER.to_owned(),
@@ -167,6 +169,11 @@ impl Fault {
                  removed since."
             ),
         }
+    }
+
+    /// Whether its advice is only a way to find the cause.
+    pub(super) fn is_doubtful(&self) -> bool {
+        matches!(self.remedy, Remedy::General) && !self.doubts.is_empty()
     }
 
     /// Returns advice for a fault that is over, if the general advice only says how to end it.

@@ -39,8 +39,12 @@ pub struct Review {
     /// Other faults during the incident, within a minute of it, or ongoing at the last record.
     pub also: Vec<Finding>,
     pub(super) facts: Facts,
-    /// The timeline of the brief text.
-    brief_story: Vec<(Moment, String)>,
+    /// The answers in the election that was won.
+    winning_vote: Option<String>,
+    /// The voters without records, and the note on them.
+    silence: Option<(Vec<Name>, String)>,
+    /// A note that the text omits, because other notes say the same.
+    repeated_note: Option<String>,
     pub(super) verdict: Verdict,
     pub(super) around: Surroundings,
     pub(crate) gap: Option<Gap>,
@@ -172,7 +176,9 @@ impl<'h> Reviewer<'h> {
             outage: None,
             also: Vec::new(),
             facts: Facts::default(),
-            brief_story: Vec::new(),
+            winning_vote: None,
+            silence: history.silence_note().map(|note| (history.silent(), note)),
+            repeated_note: None,
             verdict: Verdict::default(),
             around: Surroundings::default(),
             gap: episode.and_then(|episode| episode.gap).cloned(),
@@ -216,9 +222,7 @@ impl Review {
             episode.from,
         );
         explanation.trigger = self.verdict.causes.get(1).map(Diagnosis::of);
-        // Failed campaigns are usual in a cold start.
-        let has_failures = explanation.cause.cause != Cause::ColdStart;
-        self.brief_story = context.as_ref().map(|it| it.story(has_failures)).unwrap_or_default();
+        self.winning_vote = context.as_ref().and_then(IncidentContext::winning_vote);
         if let Some(gap) = episode.gap {
             explanation.workless = if gap.job.is_none() { gap.recorded_downtime() } else { None };
             let is_series = asked.is_none() && gap.losses.len() > 1;
@@ -269,7 +273,7 @@ impl Review {
     }
 
     fn explain_as_unknown(&mut self, fault: Fault, story: Vec<(Moment, String)>) {
-        self.brief_story.clone_from(&story);
+        self.winning_vote = None;
         self.explanation = Some(Explanation {
             cluster: self.cluster.clone(),
             group: self.group.clone(),
@@ -293,6 +297,23 @@ impl Review {
     /// report prints them in the command for each of the other incidents.
     pub fn set_arguments(&mut self, arguments: &str) {
         self.period.arguments = printable(arguments).into_owned();
+    }
+
+    /// For the CLI, and not part of the API: adds a note for each member that sent no journal.
+    #[doc(hidden)]
+    pub fn note_missing_journals<'n>(
+        &mut self,
+        notes: impl Iterator<Item = (Option<&'n str>, String)>,
+    ) {
+        let Some(explanation) = &mut self.explanation else { return };
+        let (named, notes): (Vec<_>, Vec<_>) = notes.unzip();
+        explanation.notes.splice(..0, notes);
+
+        if let Some((silent, note)) = &self.silence
+            && silent.iter().all(|node| named.contains(&Some(&**node)))
+        {
+            self.repeated_note = Some(note.clone());
+        }
     }
 
     fn find_missing_evidence(&self, history: &History) -> Option<String> {
@@ -357,7 +378,7 @@ impl Review {
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// Returns a short report: the verdict, the gap, the facts, the causes and the election.
+    /// Returns a short report: the verdict, the gap, the facts, the causes and the winning vote.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
@@ -375,11 +396,18 @@ impl Review {
         }
         let Some(explanation) = &self.explanation else { return lines.join("\n") };
 
-        lines.extend(explanation.note_lines());
-        lines.extend(self.period.lines());
-        if !explanation.story.is_empty() {
-            let story = if in_full { &explanation.story } else { &self.brief_story };
-            lines.push(format!("\n{}", explanation.election(story, in_full, self.outage)));
+        let notes = explanation.notes.iter().filter(|it| Some(*it) != self.repeated_note.as_ref());
+        let notes = notes.map(|note| format!("Note: {note}."));
+        let has_story = !explanation.story.is_empty();
+        if in_full {
+            lines.extend(notes.chain(self.period.lines()));
+            lines.extend(
+                has_story.then(|| format!("\n{}", explanation.election(true, self.outage))),
+            );
+        } else {
+            lines.extend(self.winning_vote.iter().map(|vote| format!("Election: {vote}.")));
+            lines.extend(has_story.then(|| "`hustings explain` has the timeline.".to_owned()));
+            lines.extend(notes.chain(self.period.lines()));
         }
         lines.join("\n")
     }

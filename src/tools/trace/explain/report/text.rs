@@ -31,7 +31,13 @@ impl Review {
         }));
         if let Some(gap) = self.gap_line() {
             lines.push(Line::new(gap));
-            lines.extend(self.verdict.describe_blockers(in_full).map(Line::new));
+            // Members whose records are missing may be working.
+            if self.state.status != Status::Unknown {
+                lines.extend(self.verdict.describe_blockers(in_full).map(Line::new));
+            }
+        } else if let Some(it) = self.explanation.as_ref().filter(|it| it.is_leaderless && !in_full)
+        {
+            lines.push(Line::new(format!("{}.", it.length(self.outage))));
         }
         lines.extend(self.facts.lines(in_full));
         lines.extend(self.cause_lines());
@@ -40,6 +46,14 @@ impl Review {
             lines.extend(self.last_remedy().map(|remedy| Line::new("").with_remedy(remedy)));
         }
         remove_repeated_remedies(&mut lines);
+
+        // The short report has no line for an unknown cause, and so none for how to find it.
+        if !in_full {
+            let unknown =
+                self.verdict.all().filter(|it| !it.cause.is_finding() && it.is_doubtful());
+            let checks = Vec::from_iter(unknown.map(|fault| Some(Finding::of(fault).advice)));
+            lines.retain(|line| !line.text.is_empty() || !checks.contains(&line.remedy));
+        }
         self.without_outdated_remedies(lines)
     }
 
@@ -116,13 +130,14 @@ impl Review {
             lines.push(fact.with_remedy(pause_advice(pause) + "."));
         }
 
-        // A longer lease helps against no fault that lasts, and a stall has its measured advice.
-        let could_tolerate =
-            self.around.pause.is_none() && !self.verdict.causes.iter().any(Fault::is_lasting);
         for work in &self.around.dropped {
-            let remedy =
-                (could_tolerate || !work.has_lost_lease()).then(|| work.advice().to_owned());
-            lines.push(Line::new(work.to_string()).with_remedy(remedy));
+            // A lost lease has the remedy of its cause.
+            let remedy = (!work.has_lost_lease()).then(|| work.advice().to_owned());
+            let has_own_gap =
+                work.gap.as_ref().map(|it| it.from) != self.gap.as_ref().map(|it| it.from);
+            lines.push(
+                Line::new(work.describe(has_own_gap || self.gap.is_none())).with_remedy(remedy),
+            );
         }
         self.without_outdated_remedies(lines)
     }

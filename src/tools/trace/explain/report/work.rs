@@ -154,9 +154,7 @@ impl DroppedWork {
                 "set `drain_limit` above the longest job, and the platform's grace period above \
                  that; work that waits between jobs must stop waiting when it is asked to stop."
             }
-            false => {
-                "to keep work through pauses and brief network cuts, set `tolerate_pauses` above their length."
-            }
+            false => "remove the cause for which the lease was lost.",
         }
     }
 
@@ -171,19 +169,19 @@ impl DroppedWork {
             "advice": self.advice(),
         })
     }
-}
 
-impl fmt::Display for DroppedWork {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Work dropped at {}: {} ", self.at.clock(), self.node)?;
-        match self.cause == Reason::DrainLimit {
-            true => write!(f, "reached its drain limit of {}", spoken(self.drain_limit))?,
-            false => write!(f, "lost its lease")?,
-        }
-        match &self.gap {
-            Some(gap) if gap.failures.len() > 1 => write!(f, " in T{}.", self.term),
-            Some(gap) => write!(f, " in T{}; {}.", self.term, gap.length()),
-            None => write!(f, " in T{}; the evidence does not show when work resumed.", self.term),
-        }
+    /// `has_gap`: also say for how long no work ran.
+    pub(super) fn describe(&self, has_gap: bool) -> String {
+        let how = if self.cause == Reason::DrainLimit {
+            format!("reached its drain limit of {}", spoken(self.drain_limit))
+        } else {
+            "lost its lease".to_owned()
+        };
+        let gap = match &self.gap {
+            Some(gap) if !has_gap || gap.failures.len() > 1 => String::new(),
+            Some(gap) => format!("; {}", gap.length()),
+            None => "; the evidence does not show when work resumed".to_owned(),
+        };
+        format!("Work dropped at {}: {} {how} in T{}{gap}.", self.at.clock(), self.node, self.term)
     }
 }

@@ -30,6 +30,8 @@ struct Change {
     nodes: Vec<Name>,
     /// What those members did.
     what: String,
+    /// The same of several members, if it differs.
+    plural: Option<&'static str>,
     step: Step,
     /// How often they did it again at once, as a start that keeps failing does.
     repeats: usize,
@@ -39,6 +41,8 @@ struct Change {
 enum Step {
     Stop,
     Start,
+    /// A member's first recorded start, with nothing unusual about it.
+    FirstStart,
     Other,
 }
 
@@ -49,7 +53,10 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
         add_processes(&mut all, history, history.members.processes(node));
     }
     let maintenance = history.members.maintenance(Moment::default(), until);
-    all.extend(maintenance.iter().map(|(at, node, it)| Change::new(*at, node, it.describe())));
+    all.extend(maintenance.iter().map(|(at, node, it)| Change {
+        plural: Some(it.describe_several()),
+        ..Change::new(*at, node, it.describe())
+    }));
     all.extend(history.events.iter().filter_map(|event| Change::of_event(history, event)));
     all.extend(history.eras().iter().filter_map(Change::of_received_handover));
     all.retain(|change| change.at <= until);
@@ -63,13 +70,15 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     let row = |change: &Change| {
         let mut what = match change.nodes.as_slice() {
             [one] => format!("{one} {}", change.what),
-            several => format!("{} {}", list(several), in_plural(&change.what)),
+            several => format!("{} {}", list(several), change.plural.unwrap_or(&change.what)),
         };
         if change.repeats > 0 {
             what += &format!(" ({} times within a minute)", change.repeats + 1);
         }
         let json = json!({ "at": iso(change.at), "what": what });
-        Row::new(vec![when(history, change.at), what], json)
+        // The voters' table has the time of each start.
+        let is_routine = change.step == Step::FirstStart && change.at <= from.after(TOGETHER);
+        Row { is_routine, ..Row::new(vec![when(history, change.at), what], json) }
     };
     let title = match all.len() - listed.len() {
         0 => "Changes".to_owned(),
@@ -81,26 +90,20 @@ pub(super) fn table(history: &History, from: Moment, until: Moment) -> Table {
     }
 }
 
-fn in_plural(what: &str) -> String {
-    match what.strip_prefix("was ") {
-        Some(rest) => format!("were {rest}"),
-        None => what.replace("became a voter", "became voters"),
-    }
-}
-
 /// Adds the starts and the ends of one member's processes.
 fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Process]) {
     for (at, process) in processes.iter().enumerate() {
         if process.has_start {
             // A lost disk takes its records with it, and shows as a first start after an election.
             let is_late = !history.eras_until(process.first).is_empty();
-            let what = match processes[..at].last() {
-                Some(former) => format!("started{}", differences(former, process)),
-                None if is_late && process.incarnation == 1 => "started with an empty disk".into(),
-                None => "started".to_owned(),
+            let (step, what) = match processes[..at].last() {
+                Some(former) => (Step::Start, format!("started{}", differences(former, process))),
+                None if is_late && process.incarnation == 1 => {
+                    (Step::Start, "started with an empty disk".to_owned())
+                }
+                None => (Step::FirstStart, "started".to_owned()),
             };
-            let start = Change::new(process.first, &process.node, what);
-            changes.push(Change { step: Step::Start, ..start });
+            changes.push(Change { step, ..Change::new(process.first, &process.node, what) });
         }
 
         let next = processes.get(at + 1).map(|next| next.first).filter(|at| *at >= process.last);
@@ -127,7 +130,14 @@ fn differences(former: &Process, process: &Process) -> String {
 
 impl Change {
     fn new(at: Moment, node: &Name, what: impl Into<String>) -> Change {
-        Change { at, nodes: vec![node.clone()], what: what.into(), step: Step::Other, repeats: 0 }
+        Change {
+            at,
+            nodes: vec![node.clone()],
+            what: what.into(),
+            plural: None,
+            step: Step::Other,
+            repeats: 0,
+        }
     }
 
     fn of_event(history: &History, event: &Event) -> Option<Change> {
@@ -217,6 +227,10 @@ impl Process {
     /// `next` is the start of the process that replaced it.
     pub(super) fn describe_end(&self, next: Option<Moment>) -> String {
         let reason = self.stop.as_ref().map(|(reason, detail)| match detail {
+            // The detail is `signal 15, SIGTERM`.
+            Some(detail) if reason.code() == "signal" => {
+                format!(" ({})", printable(detail.rsplit(", ").next().unwrap_or(detail)))
+            }
             Some(detail) => format!(" ({}: {})", plain(reason.code()), printable(detail)),
             None => format!(" ({})", plain(reason.code())),
         });
@@ -242,6 +256,15 @@ impl Maintenance {
             Maintenance::Removed => "was removed",
             Maintenance::Drained => "was drained",
             Maintenance::Undrained => "was undrained",
+        }
+    }
+
+    fn describe_several(self) -> &'static str {
+        match self {
+            Maintenance::Added => "became voters",
+            Maintenance::Removed => "were removed",
+            Maintenance::Drained => "were drained",
+            Maintenance::Undrained => "were undrained",
         }
     }
 }

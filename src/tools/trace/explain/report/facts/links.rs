@@ -46,10 +46,10 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
         let (fact, by) = (&event.record.fact, event.node());
         let silent_for = match fact {
             // Followers send each other nothing, so their silence does not date a break.
-            Fact::PeerLost { peer, silent_for, .. } if led(history, event, [by, peer]) => {
-                silent_for.unwrap_or_default()
+            Fact::PeerLost { peer, silent_for, .. } => {
+                silent_for.unwrap_or_default().min(led_for(history, event, [by, peer]))
             }
-            Fact::PeerLost { .. } | Fact::Alive(_) => Duration::ZERO,
+            Fact::Alive(_) => Duration::ZERO,
             Fact::PeerError { peer, error } => {
                 open.get(&(by, peer)).into_iter().for_each(|at| all[*at].error = Some(error));
                 continue;
@@ -87,9 +87,11 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
     all
 }
 
-/// Whether one of `nodes` was the last leader by the time of `event`.
-fn led(history: &History, event: &Event, nodes: [&Name; 2]) -> bool {
-    history.eras_until(event.at).last().is_some_and(|era| nodes.contains(&&era.leader))
+/// Returns for how long only `nodes` had led by the time of `event`.
+fn led_for(history: &History, event: &Event, nodes: [&Name; 2]) -> Duration {
+    let eras = history.eras_until(event.at).iter().rev();
+    let first = eras.take_while(|era| nodes.contains(&&era.leader)).last();
+    first.map_or(Duration::ZERO, |era| event.at.since(era.since))
 }
 
 pub(super) fn table(history: &History, breaks: &[Break<'_>], from: Moment, until: Moment) -> Table {

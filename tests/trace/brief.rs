@@ -1,0 +1,52 @@
+//! The text of `hustings why`, for incidents of three members with the default settings.
+
+use hustings::trace::explain::{Review, Wanted, review};
+
+use super::incidents::{findings, history, records, whole};
+
+/// A terminal of 24 rows also shows the line `Trace` and the next prompt.
+const ROWS_MAX: usize = 22;
+
+/// Returns the review of what one member had recorded by the time of day `until`.
+fn seen_by(sample: &str, node: &str, until: &str) -> Review {
+    let mut records = records(sample);
+    let clock = |nanos| hustings::trace::explain::Moment(nanos).clock();
+    records.retain(|record| &*record.who.node == node && clock(record.wall).as_str() < until);
+    review(&history(records).expect("a group"), Wanted::Newest).expect("a review")
+}
+
+#[test]
+fn a_usual_incident_fits_one_screen_with_its_cause_and_each_vote() {
+    for (sample, cause) in [
+        ("default_deploy.journal", "planned"),
+        ("default_crash.journal", "crash n0"),
+        ("default_freeze.journal", "paused n0"),
+        ("default_partition.journal", "cut n0"),
+    ] {
+        let (_, review) = whole(sample);
+        let text = review.brief();
+
+        let rows: usize = text.lines().map(|line| line.len().div_ceil(80).max(1)).sum();
+        assert!(rows <= ROWS_MAX, "{rows} rows:\n{text}");
+        assert!(findings(&review)[0].starts_with(cause), "{text}");
+        assert!(text.contains("Election: n1 won T2: n2 granted, n0 "), "{text}");
+        assert!(text.contains("`hustings explain`") && !text.contains("signal 15"), "{text}");
+    }
+}
+
+#[test]
+fn an_unknown_cause_leaves_no_advice_without_a_subject() {
+    let review = seen_by("default_freeze.journal", "n1", "02:05:08");
+
+    assert!(!review.brief().contains("\nDo: "), "{}", review.brief());
+    assert!(review.to_string().contains("Do: to find out what happened to n0, "), "{review}");
+}
+
+#[test]
+fn a_minority_does_not_say_what_blocks_the_work() {
+    let review = seen_by("default_partition.journal", "n0", "02:05:13");
+
+    assert_eq!(review.to_json()["state"]["status"], "unknown");
+    assert!(review.brief().contains("\nGap: "), "{review}");
+    assert!(!review.brief().contains("Blocked by") && !review.to_string().contains("Blocked by"));
+}
