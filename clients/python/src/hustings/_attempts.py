@@ -7,12 +7,11 @@ import functools
 import inspect
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from typing import Optional
 
 from . import _django
 from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
-from ._execution import Execution
+from ._execution import Execution, keeping_failure
 from ._fence.limits import name_blocker
 from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
@@ -21,8 +20,8 @@ from ._lease import Attempt, Lease
 from ._protocol import Ending
 from ._tracing import traced
 
-# Runs a job's code. Its exception is returned, since a task that raises SystemExit ends the loop.
-Call = Callable[[Job, Attempt], Awaitable[Optional[BaseException]]]
+# Runs a job's code. It raises that code's exception, or stores it as the attempt's `failure`.
+Call = Callable[[Job, Attempt], Awaitable[None]]
 
 # This process's attempts, each with its endpoint's key. They can outlast the call that began them.
 _running: dict[Attempt, tuple[object, asyncio.Task[object]]] = {}
@@ -37,24 +36,17 @@ def overdue_attempt(endpoint: Endpoint) -> Attempt | None:
     return None
 
 
-async def call_in_task(job: Job, attempt: Attempt) -> BaseException | None:
-    pid = os.getpid()
-    try:
-        with traced(attempt):
-            result = job._work(Leadership(attempt))
-            if inspect.isawaitable(result):
-                await result
-            elif _is_left_undone(job, result):
-                raise TypeError(f"the work of job {job.name!r} {NEEDS_ASYNC}")
-            else:
-                # Its effects have happened, so a failure would only repeat them.
-                log.warning("%s has blocked the event loop. Its work %s", attempt, NEEDS_ASYNC)
-    except (Exception, SystemExit) as error:
-        if os.getpid() != pid:
-            raise
-        # Even `sys.exit(0)` is a failure: a signal handler may have called it in mid-run.
-        return error
-    return None
+async def call_in_task(job: Job, attempt: Attempt) -> None:
+    """Even `sys.exit(0)` is a failure here: a signal handler may have called it in mid-run."""
+    with traced(attempt):
+        result = job._work(Leadership(attempt))
+        if inspect.isawaitable(result):
+            await result
+        elif _is_left_undone(job, result):
+            raise TypeError(f"the work of job {job.name!r} {NEEDS_ASYNC}")
+        else:
+            # Its effects have happened, so a failure would only repeat them.
+            log.warning("%s has blocked the event loop. Its work %s", attempt, NEEDS_ASYNC)
 
 
 def _is_left_undone(job: Job, result: object) -> bool:
@@ -96,25 +88,24 @@ class JobRunner(Holder):
         if (lease.is_done or lease.is_lost) and not lease.attempts:
             self._release()
 
-    async def _run(self, attempt: Attempt) -> BaseException | None:
+    async def _run(self, attempt: Attempt) -> None:
         if self._endpoint.is_async:
             await _django.close_dead_connections_async()
         await Leadership(attempt).confirm()
-        error = await self._call(self._jobs[attempt.job], attempt)
+        await keeping_failure(attempt, self._call(self._jobs[attempt.job], attempt))
 
         # Report in this step of the event loop, before another job can block it. After a
         # cancellation, a thread of the attempt may still run.
         if not attempt.is_lost:
-            self._end(attempt, error)
-        return error
+            self._end(attempt, attempt.take_failure())
 
-    def _end_task(self, attempt: Attempt, task: asyncio.Task[BaseException | None]) -> None:
+    def _end_task(self, attempt: Attempt, task: asyncio.Task[None]) -> None:
         if attempt not in _running:
             return
-        if task.cancelled():
-            self._end(attempt, asyncio.CancelledError("it was cancelled"))
-        else:
-            self._end(attempt, task.exception() or task.result())
+
+        error = asyncio.CancelledError("it was cancelled") if task.cancelled() else task.exception()
+        failure = attempt.take_failure()
+        self._end(attempt, error if failure is None else failure)
 
     def _end(self, attempt: Attempt, error: BaseException | None) -> None:
         if isinstance(error, Exception):

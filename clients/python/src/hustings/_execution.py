@@ -10,12 +10,15 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
-from collections.abc import Callable
-from typing import Any
+import os
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
 
 from ._errors import REMINDER_INTERVAL, log
 from ._lease import Lease, now
 from ._task_state import AnyioCall, anyio_calls, executor_calls, is_cleaning_up, with_awaited
+
+T = TypeVar("T")
 
 # The seconds between the first cancellation and its first repetition.
 CLEANUP_MIN = 1.0
@@ -114,6 +117,28 @@ class Execution:
         self._calls.discard(ended)
         if not self._tasks and not self._calls:
             self._on_end()
+
+
+async def keeping_failure(lease: Lease, work: Awaitable[T], *, may_exit: bool = False) -> T | None:
+    """Awaits the work. Its exception goes to `lease.failure`, and not to the task.
+
+    With `may_exit`, SystemExit propagates, which ends the event loop.
+    """
+    pid = os.getpid()
+    try:
+        return await work
+    except asyncio.CancelledError:
+        pass
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:
+        if os.getpid() != pid or (may_exit and isinstance(error, SystemExit)):
+            raise
+        lease.failure = error
+        return None
+
+    # A task keeps the error that has cancelled it. Unlike the first, this one holds none of the work.
+    raise asyncio.CancelledError
 
 
 def _was_cancelled(task: asyncio.Task[Any]) -> bool:

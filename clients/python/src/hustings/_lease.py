@@ -85,6 +85,9 @@ class Lease:
         self._reported_sleep = SLEEP_UNREPORTED
         # Cancelled work can outlast its lease.
         self.has_work_ended = False
+        # The exception that has ended the work, until `take_failure`. Its traceback holds the work's
+        # locals and reaches its callers, so a task, future or variable that kept it would be a cycle.
+        self.failure: BaseException | None = None
         # It gets the cause, before any thread of the work can notice the loss.
         self.before_loss: Callable[[str], object] = lambda cause: None
         self.on_lost: Callable[[], object] = lambda: None
@@ -133,6 +136,10 @@ class Lease:
                 attempt.lose("cancelled")
         self.is_done |= answer.get("done", False)
         self.on_orders()
+
+    def take_failure(self) -> BaseException | None:
+        failure, self.failure = self.failure, None
+        return failure
 
     def take_progress(self) -> bool:
         # The member does not know that finishing work drains, and would apply the work timeout.

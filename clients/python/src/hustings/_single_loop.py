@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
-import os
 import threading
 import traceback
 from collections.abc import Awaitable, Callable
@@ -15,7 +14,7 @@ from typing import Generic, TypeVar
 from . import _django
 from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
-from ._execution import Execution
+from ._execution import Execution, keeping_failure
 from ._holder import Holder
 from ._leadership import Leadership
 from ._lease import Lease
@@ -28,10 +27,6 @@ T = TypeVar("T")
 _started_under: contextvars.ContextVar[Lease] = contextvars.ContextVar("hustings.lease")
 # These threads belong to this package, or stay idle in a pool after their calls.
 _HARMLESS_THREADS = ("hustings.", "asyncio_", "ThreadPoolExecutor-", "AnyIO worker")
-
-
-class WorkFailed(Exception):
-    """Carries its cause through a task, where SystemExit or the like would end the event loop."""
 
 
 class SingleLoop(Holder, Generic[T]):
@@ -50,23 +45,18 @@ class SingleLoop(Holder, Generic[T]):
         self.task = asyncio.create_task(self._run(work), name="hustings.work")
         self._execution = Execution(self.task, lease, self._end)
 
-    async def _run(self, work: Callable[[Leadership], Awaitable[T]]) -> T:
+    async def _run(self, work: Callable[[Leadership], Awaitable[T]]) -> T | None:
         if self._endpoint.is_async:
             await _django.close_dead_connections_async()
         lead = Leadership(self.lease)
         await lead.confirm()
 
-        pid = os.getpid()
         threads_before = set(threading.enumerate())
         _started_under.set(self.lease)
-        try:
-            # Blocking work is traced in its own thread.
-            with traced(self.lease) if self._endpoint.is_async else contextlib.nullcontext():
-                result = await work(lead)
-        except SystemExit as error:
-            if self._endpoint.is_background and os.getpid() == pid:
-                raise WorkFailed from error
-            raise
+        may_exit = not self._endpoint.is_background
+        result = await keeping_failure(self.lease, self._call(work, lead), may_exit=may_exit)
+        if self.lease.failure is not None:
+            return None
 
         self.has_finished = not self.lease.is_stopping and not self.lease.is_finishing
         is_result_used = result is not None and not self._endpoint.is_background
@@ -77,6 +67,11 @@ class SingleLoop(Holder, Generic[T]):
                 STAY_IN_WORK,
             )
         return result
+
+    async def _call(self, work: Callable[[Leadership], Awaitable[T]], lead: Leadership) -> T:
+        # Blocking work is traced in its own thread.
+        with traced(self.lease) if self._endpoint.is_async else contextlib.nullcontext():
+            return await work(lead)
 
     def _has_leftovers(self, threads_before: set[threading.Thread]) -> bool:
         threads = set(threading.enumerate()) - threads_before
@@ -99,16 +94,16 @@ class SingleLoop(Holder, Generic[T]):
 
     def _failure(self) -> str | None:
         """Logs and returns the failure of the work, if it has failed."""
-        if self.task.cancelled():
+        error = self.lease.take_failure()
+        if error is None and self.task.cancelled():
             # `asyncio.run` cancels all tasks at its end, and so stops the lease too.
             if self.lease.is_stopping:
                 return None
             log.error("%s was cancelled by other code", self._description)
             return "the work was cancelled"
 
-        error = self.task.exception()
-        if isinstance(error, WorkFailed):
-            error = error.__cause__
+        if error is None:
+            error = self.task.exception()
         if error is None or (self.lease.is_lost and isinstance(error, LeadershipLost)):
             return None
         log.error("%s failed", self._description, exc_info=error)

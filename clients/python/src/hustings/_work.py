@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from . import _connection
 from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
@@ -134,7 +134,7 @@ async def _lead_each_time(
                 single = SingleLoop(work, endpoint, link, lease)
                 await single.hold()
                 if single.has_finished:
-                    return single.task.result()
+                    return cast("T", single.task.result())
             else:
                 await JobRunner(endpoint, call, link, lease).hold()
 

@@ -25,13 +25,12 @@ import traceback
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from . import _connection, _django, _exit, _leadership, _lease, _who_leads, _work
 from ._blocking_leadership import Leadership
 from ._errors import HustingsError, log
 from ._job import NEEDS_BLOCKING, Job, jobs_of
-from ._single_loop import WorkFailed
 from ._tracing import preload, traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
@@ -155,8 +154,8 @@ class _Runner(Generic[T]):
         # The newest lease of plain work in the background.
         self._lease: _lease.Lease | None = None
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
-        # Each leadership for `serve` to work under, with a future for its outcome. None ends it.
-        self._turns: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
+        # Each leadership for `serve` to work under, with a future for its result. None ends it.
+        self._turns: SimpleQueue[tuple[Leadership, Future[T]] | None] = SimpleQueue()
         # Set once the first connection has succeeded or failed, and once `task` has ended.
         self._tried, self._ended = threading.Event(), threading.Event()
         self._is_connected = False
@@ -177,18 +176,21 @@ class _Runner(Generic[T]):
             assert callable(self._work), "jobs run in their own threads"
             lead, ended = turn
             _django.close_dead_connections()
-            outcome = _outcome_of(functools.partial(_call_work, self._work, lead))
+            lease = lead._lease
+            result = _keeping_failure(lease, functools.partial(_call_work, self._work, lead))
 
-            error = outcome.exception()
-            if error is not None and not isinstance(error, Exception):
-                if os.getpid() == self._pid and not _is_orderly_exit(error):
-                    ended.set_result(outcome)
+            if lease.failure is not None and not isinstance(lease.failure, Exception):
+                error = lease.failure
+                if os.getpid() != self._pid or _is_orderly_exit(error):
+                    lease.failure = None
+                else:
+                    ended.set_result(result)
                     # Wait for the release: the member counts no failure of a client that is leaving.
                     lead.sleep(math.inf)
                 raise error
             if os.getpid() != self._pid:
                 raise SystemExit("a forked child returned from the work: end it with os._exit")
-            ended.set_result(outcome)
+            ended.set_result(result)
 
     def stop(self, wait: bool) -> None:
         # A second cancellation would not wait for the work.
@@ -242,23 +244,25 @@ class _Runner(Generic[T]):
         assert callable(self._work)
         self._lease = lead._lease
         call = functools.partial(_call_work, self._work, Leadership(lead._lease))
-        return _result_of(await self._in_new_thread("hustings.work", call))
+        return await self._in_new_thread("hustings.work", lead._lease, call)
 
-    async def _call_in_thread(self, job: Job, attempt: _lease.Attempt) -> BaseException | None:
+    async def _call_in_thread(self, job: Job, attempt: _lease.Attempt) -> None:
         call = functools.partial(_call_job, job, attempt)
-        error = (await self._in_new_thread(f"hustings.job.{job.name}", call)).exception()
-        # As for a command, status 0 is a success: a script's `main` often ends that way.
-        return None if _is_exit_status_0(error) else error
+        await self._in_new_thread(f"hustings.job.{job.name}", attempt, call)
 
-    async def _in_new_thread(self, name: str, call: Callable[[], R]) -> Future[R]:
+        # As for a command, status 0 is a success: a script's `main` often ends that way.
+        if _is_exit_status_0(attempt.failure):
+            attempt.failure = None
+
+    async def _in_new_thread(self, name: str, lease: _lease.Lease, call: Callable[[], R]) -> R:
         """A new thread has no stale thread-local state, such as a dead database connection."""
-        ended: asyncio.Future[Future[R]] = self._loop.create_future()
+        ended: asyncio.Future[R] = self._loop.create_future()
 
         def run() -> None:
-            outcome = _outcome_of(call)
+            result = _keeping_failure(lease, call)
             if os.getpid() == self._pid:
                 _django.close_connections()
-                self._post(lambda: ended.set_result(outcome))
+                self._post(lambda: ended.set_result(result))
 
         thread = threading.Thread(target=run, name=name, daemon=True)
         self.work_threads.add(thread)
@@ -274,7 +278,7 @@ class _Runner(Generic[T]):
 
     async def _pass_on(self, lead: _leadership.Leadership) -> T:
         """Hands the leadership to the thread that runs `serve`, and waits for its work."""
-        turn: Future[Future[T]] = Future()
+        turn: Future[T] = Future()
         ended = asyncio.wrap_future(turn)
         self._turns.put((Leadership(lead._lease), turn))
         # Cancellation cannot end the thread's work, and leadership is not released before its end.
@@ -284,23 +288,16 @@ class _Runner(Generic[T]):
                 raise asyncio.CancelledError
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-        return _result_of(ended.result())
+        return ended.result()
 
 
-def _outcome_of(call: Callable[[], T]) -> Future[T]:
-    """Wraps the result or the exception, because an asyncio future cannot hold every exception."""
-    outcome: Future[T] = Future()
+def _keeping_failure(lease: _lease.Lease, call: Callable[[], T]) -> T:
+    """Calls the work. Its exception goes to `lease.failure`, and the result is then not used."""
     try:
-        outcome.set_result(call())
+        return call()
     except BaseException as error:  # noqa: BLE001 - the lease thread reports it
-        outcome.set_exception(error)
-    return outcome
-
-
-def _result_of(outcome: Future[T]) -> T:
-    if (error := outcome.exception()) is not None:
-        raise WorkFailed from error
-    return outcome.result()
+        lease.failure = error
+        return cast("T", None)
 
 
 def _is_orderly_exit(error: BaseException) -> bool:
