@@ -39,7 +39,7 @@ export function describe(error: unknown): string {
   let text = headline(error);
   let rootAt = 0;
   for (const cause of chainOf(error).slice(1)) {
-    const message = cause instanceof Error ? messageOf(cause) : cause;
+    const message = cause instanceof Error ? messageWithReason(cause) : cause;
     if (typeof message === "string" && message !== "" && text.includes(message)) {
       rootAt = text.lastIndexOf(message);
     } else {
@@ -112,10 +112,32 @@ function sqlstateOf(error: Error): string {
 }
 
 function headline(error: unknown): string {
-  if (error instanceof Error) return `${error.name}: ${messageOf(error)}`;
+  if (error instanceof Error) return `${error.name}: ${messageWithReason(error)}`;
 
   // Some HTTP clients reject with a plain object, whose nested ones hold the headers.
-  return withoutPasswords(inspect(error, { depth: 0 }));
+  const shown = withoutPasswords(inspect(error, { depth: 0 }));
+  const reason = reasonOf(error);
+  return reason === "" ? shown : `${reason} ${shown}`;
+}
+
+function messageWithReason(error: Error): string {
+  const message = messageOf(error);
+  const reason = reasonOf(error);
+  return message.includes(reason) ? message : `${message}: ${reason}`;
+}
+
+/** Returns the `error.message` in which the JSON answer of many APIs has its reason, or else "". */
+function reasonOf(answer: unknown): string {
+  const nested = ownValue(answer, "error");
+  if (nested instanceof Error) return messageOf(nested);
+
+  const message = ownValue(nested, "message");
+  return typeof message === "string" ? withoutPasswords(message) : "";
+}
+
+/** Like `inspect`, it calls no getter, which could throw. */
+function ownValue(object: unknown, name: string): unknown {
+  return Object.getOwnPropertyDescriptor(Object(object), name)?.value;
 }
 
 /** Returns the error and its causes, the root cause last. */

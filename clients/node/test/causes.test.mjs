@@ -57,3 +57,34 @@ for (const [name, error] of Object.entries(WITH_HEADERS)) {
     assert.doesNotMatch(text + describe(error), /made-up-key/);
   });
 }
+
+const answer = { error: { message: "quota exceeded at postgres://app:made-up-password@db", config }, config };
+const apiError = Object.assign(new Error("status 429"), answer);
+const WITH_REASON = {
+  answer,
+  wrapped: wrap(answer, "sync"),
+  deep: ["1", "2", "3", "4"].reduce(wrap, answer),
+  wrappedError: wrap(apiError, "sync"),
+  quotedError: wrap(apiError, "sync: status 429"),
+  repeated: Object.assign(new Error("429 quota exceeded"), { error: { message: "quota exceeded" } }),
+};
+
+for (const [name, error] of Object.entries(WITH_REASON)) {
+  test(`a failure keeps the reason in an API's answer, and no header or password: ${name}`, (t) => {
+    const logged = t.mock.method(globalThis.console, "error", () => undefined);
+
+    logFailure("the job", error);
+
+    for (const text of [format(...logged.mock.calls[0].arguments), describe(error)]) {
+      assert.equal(text.match(/quota exceeded/g)?.length, 1);
+      assert.doesNotMatch(text, /made-up/);
+    }
+  });
+}
+
+test("a failure is described whatever its property `error` is", () => {
+  const getter = Object.defineProperty({}, "error", { get: assert.fail });
+  for (const cause of [null, getter, { error: null }, { error: "text" }, { error: { message: config } }]) {
+    assert.doesNotMatch(describe(wrap(cause, "sync")), /made-up/);
+  }
+});
