@@ -68,6 +68,45 @@ test("after one join, a nested call on that pool joins at once, and shares a rol
   assert.equal(logged()[0].length, 1);
 });
 
+for (const [name, first] of Object.entries({ succeeds: add(1), fails: decline })) {
+  test(`after a call that outlasts a successful block and ${name}, no call joins at once`, async (t) => {
+    const { pool, fenced, committed, logged } = await database(t);
+    let call;
+    await fenced(pool, () => void (call = fenced(pool, first)));
+    await Promise.allSettled([call]);
+
+    // To the client, this block looks like one in which the process has paused.
+    await fenced(pool, () => fenced(pool, add(2), {}), {});
+    await assert.rejects(fenced(pool, () => decline((call = fenced(pool, add(3))))), RangeError);
+    await call;
+
+    assert.deepEqual((await committed()).slice(-2), [2, 3]);
+    assert.doesNotMatch(logged()[0][0], /later nested calls/);
+    assert.deepEqual(logged()[1], []);
+  });
+}
+
+const awaitedFailures = {
+  "its block": ({ pool, fenced }, nest) => fenced(pool, () => decline(nest())),
+  "a block further out": ({ pool, fenced }, nest) => fenced(pool, (client) => fenced(client, nest).then(decline)),
+};
+
+for (const [name, fail] of Object.entries(awaitedFailures)) {
+  test(`a call that outlasts the failure of ${name} does not keep later calls from joining at once`, async (t) => {
+    const db = await database(t);
+    const { pool, fenced, committed } = db;
+    let call;
+    await assert.rejects(fail(db, () => void (call = fenced(pool, add(1)))), RangeError);
+    await call;
+
+    await fenced(pool, () => fenced(pool, add(2), {}), {});
+    await assert.rejects(fenced(pool, () => decline((call = fenced(pool, add(3))))), RangeError);
+    await Promise.allSettled([call]);
+
+    assert.deepEqual(await committed(), [1, 2]);
+  });
+}
+
 test("a join on one pool leaves the calls on another as they were", async (t) => {
   const { pool, fenced, committed } = await database(t);
   const other = new pg.Pool(SERVER);

@@ -1,4 +1,4 @@
-"""Fenced programs of release 0.1.3 work with this release's packages."""
+"""Fenced programs of releases 0.1.3 and 0.1.4 work with this release's packages."""
 
 import os
 import subprocess
@@ -45,3 +45,11 @@ def test_an_awaited_helper_rolls_back_with_its_block(db):
     run(db, "node", "transfers.mjs")
 
     assert db.query("SELECT balance FROM accounts ORDER BY id") == [0, 100]
+
+
+def test_a_pause_costs_no_later_audit_that_its_block_does_not_await(db):
+    db.query("CREATE TABLE audit (id int)")
+
+    run(db, "node", "audits.mjs")
+
+    assert db.query("SELECT id FROM audit ORDER BY id") == list(range(10))

@@ -5,12 +5,16 @@ import { warningOnce } from "../warnings.js";
 import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
 import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
-/** Forgetting a resource only costs another wait. */
+/** Forgetting a resource only means that its next nested call decides again. */
 const RESOURCES_MAX = 10_000;
 
+type Resources = WeakMap<Pool, Set<string>>;
+
 const warn = warningOnce();
-/** The resources for which a call on each pool has had to join its block. Later calls join at once. */
-const joinedResources = new WeakMap<Pool, Set<string>>();
+/** The resources for which a call on each pool has had to join its block. */
+const joined: Resources = new WeakMap();
+/** Those for which a call has outlasted a block that succeeded, and so cannot have been awaited. */
+const unawaited: Resources = new WeakMap();
 /** For each outermost block, the decision whether nested calls on the pool join it. */
 const joinings = new WeakMap<Session, Promise<boolean>>();
 /** The blocks that have held their resource while a nested call waited in vain. */
@@ -39,10 +43,12 @@ async function withPool<T>(pool: ObservablePool, request: Request, use: (session
 
   // On another connection, the call would wait for this block's lock.
   const block = openBlocks().find((block) => block.pool === pool && block.resource === resource);
-  const holder = block?.outermost;
-  if (holder !== undefined) {
-    const joins = joinedResources.get(pool)?.has(resource) === true || (await mustJoin(holder, pool, resource));
+  if (block !== undefined) {
+    const holder = block.outermost;
+    const joins = joinsAtOnce(pool, resource) || (await mustJoin(holder, pool, resource));
     if (joins && holder.isInBlock) return withClient(holder.client, resource, use, { isExplicit: false });
+
+    void recordIfUnawaited(block, pool);
   }
 
   warnIfNested(resource);
@@ -77,6 +83,22 @@ async function withClient<T>(
   return result;
 }
 
+/** A pause of the process looks like an awaited call, so a join counts only without proof against it. */
+function joinsAtOnce(pool: Pool, resource: string): boolean {
+  return joined.get(pool)?.has(resource) === true && unawaited.get(pool)?.has(resource) !== true;
+}
+
+/** Call it for a nested call that has outlasted `block`. */
+async function recordIfUnawaited(block: Session, pool: Pool): Promise<void> {
+  if (await hasSucceeded(block)) record(unawaited, pool, block.resource);
+}
+
+function record(all: Resources, pool: Pool, resource: string): void {
+  const resources = all.get(pool) ?? new Set();
+  if (resources.size >= RESOURCES_MAX && !resources.has(resource)) resources.clear();
+  all.set(pool, resources.add(resource));
+}
+
 /**
  * Resolves to whether nested calls on the pool must join this block. It is false once the block has
  * ended. Only time shows that the block awaits such a call, which would deadlock.
@@ -85,12 +107,9 @@ function mustJoin(holder: Session, pool: Pool, resource: string): Promise<boolea
   async function decide(): Promise<boolean> {
     if (!(await holder.activity?.outlastsWait())) return false;
 
-    const resources = joinedResources.get(pool) ?? new Set();
-    if (resources.size >= RESOURCES_MAX) resources.clear();
-    joinedResources.set(pool, resources.add(resource));
-
+    record(joined, pool, resource);
     delayedBlocks += 1;
-    warnOfJoin(resource);
+    warnOfJoin(pool, resource);
     return true;
   }
 
@@ -103,26 +122,28 @@ export function countDelayedBlocks(): number {
   return delayedBlocks;
 }
 
-function warnOfJoin(resource: string): void {
+function warnOfJoin(pool: Pool, resource: string): void {
+  const later = joinsAtOnce(pool, resource) ? ", and so will later nested calls for this resource" : "";
   console.warn(
     `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(resource)} ` +
-      "around it. It now joins that block and shares its rollback, and so will later nested calls for " +
-      "this resource. To say so, pass the block's client: transaction(client, …). To commit alone, " +
-      "start the call after the block",
+      `around it. It now joins that block and shares its rollback${later}. To say so, pass the ` +
+      "block's client: transaction(client, …). To commit alone, start the call after the block",
   );
 }
 
 /** The block may have awaited the call, as in `Promise.all`, and failed before the call could join. */
 async function warnIfFailed(block: Session): Promise<void> {
-  for (let around: Session | undefined = block; around; around = around.outer) {
-    if (await around.hasSucceeded) continue;
+  if (await hasSucceeded(block)) return;
 
-    warn(
-      `a call on the pool has committed alone, after the fenced block of ${inspect(block.resource)} around ` +
-        "it had failed. If it must roll back with that block, pass the block's client: transaction(client, …)",
-    );
-    return;
-  }
+  warn(
+    `a call on the pool has committed alone, after the fenced block of ${inspect(block.resource)} around ` +
+      "it had failed. If it must roll back with that block, pass the block's client: transaction(client, …)",
+  );
+}
+
+/** Resolves to whether the block has succeeded, and so have all those that it has joined. */
+async function hasSucceeded(block: Session): Promise<boolean> {
+  return (await block.hasSucceeded) && (block.outer === undefined || hasSucceeded(block.outer));
 }
 
 /** Refusing it would be wrong if the connections lead to different databases. */
