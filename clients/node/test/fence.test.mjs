@@ -431,7 +431,7 @@ print(json.dumps([statements, [str(identity.group_key("planner", it)) for it in 
   assert.deepEqual(groups.map((group) => groupKey("planner", group)), keys);
   assert.deepEqual({ ...templates }, python);
 
-  for (const name of ["prepare", "open", "blocker"]) {
+  for (const name of ["prepare", "open", "off_path", "blocker"]) {
     const original = readFileSync(`${ROOT}src/member/elector/fence/postgres/${name}.sql`, "utf8");
     assert.equal(templates[name.toUpperCase()], original.replace(/^ *--.*\n/gm, "").trim());
   }

@@ -100,7 +100,7 @@ class Store:
             self.place = request.getfixturevalue("folder") / "orders.db"
         else:
             self.place = request.getfixturevalue("postgres")
-            self.run("DROP SCHEMA IF EXISTS app, public CASCADE; CREATE SCHEMA public")
+            self.run("DROP SCHEMA IF EXISTS app, other, public CASCADE; CREATE SCHEMA public")
             self.set_isolation("read committed")
         self.run("CREATE TABLE orders (number BIGINT)")
 

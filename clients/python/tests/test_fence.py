@@ -11,13 +11,15 @@ import subprocess
 import sys
 import threading
 from datetime import datetime, timezone
+from unittest import mock
 
 import pytest
-from databases import Store, each_driver, each_postgres_driver, in_loop, leader
+from databases import Store, each_driver, each_postgres_driver, in_loop, leader, with_drivers
 from support import PATIENCE, ROOT, copy_blocks
 
 import hustings
 from hustings import fence
+from hustings._fence import claim
 from hustings.testing import FakeMember
 
 # `Fence::group_key` of the cluster "planner" and the group "main".
@@ -83,6 +85,32 @@ async def test_a_block_commits_under_another_search_path(store, db):
             await db.run("SET LOCAL search_path = ''")
 
     assert store.committed() == [1, 1]
+
+
+# The sessions of these tests get a new connection for each transaction.
+@with_drivers(lambda driver: not any(it in driver for it in ("sqlite", "session", "scoped")))
+async def test_a_fallback_to_a_tenant_s_fence_is_warned_of_once(store, db):
+    store.run("CREATE SCHEMA app; CREATE TABLE app.orders (number BIGINT)")
+    store.run("DROP TABLE raft_fence, raft_fence_group; CREATE SCHEMA other")
+    lead = leader(2)
+
+    async def select(tenant):
+        async with db.begin():
+            await db.run(f"SET search_path = {tenant}")
+
+    # A pooled connection has kept the path of the last request.
+    await select("other")
+    await db.enter(lead)
+
+    await select("app")
+    first_time = mock.patch.object(claim, "_off_path_warning", threading.Lock())
+    with first_time, mock.patch.object(claim.log, "warning") as warning:
+        for number, shared in enumerate([False, True, True]):
+            async with db.fenced(lead, shared=shared):
+                await db.add(number)
+
+    assert store.committed("SELECT number FROM app.orders ORDER BY 1") == [0, 1, 2]
+    assert [call.args[1:] for call in warning.call_args_list] == [("orders", "other")]
 
 
 def load_tables(store, fixture):

@@ -13,15 +13,17 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from database import PATIENCE, start_database
+from database import PATIENCE, PROXIED, Proxy, start_database
 from test_cases import PATIENT, TOKENS, each_mode, entered, results
-from writer import HERE, RUST
+from writer import HERE, RUST, Writer
 
 TABLES = "SELECT schemaname || '.' || tablename FROM pg_tables WHERE tablename LIKE 'raft_fence%'"
 BOTH = ["public.raft_fence", "public.raft_fence_group"]
 # Parts of the log line about new tables, and of the warning that they may have been dropped.
 CREATED = "have been created for"
 WARNED = "If a migration dropped them"
+# A part of the warning about a fallback to a fence that other replicas may not use.
+DOUBTED = "outside the session's default search path"
 IN_TENANT = "SET LOCAL search_path = tenant"
 REQUIRE_TENANT = "DO $$ BEGIN ASSERT current_setting('search_path') = 'tenant'; END $$"
 # A stand-in for Alembic's `context`. With no models, `changes` has each table that it would drop.
@@ -171,6 +173,86 @@ def test_a_path_without_a_fence_uses_the_one_that_its_resource_entered(db, start
     assert old.enter(**tenant).result() == new.enter(**tenant).result() == "done"
 
     assert old.write(resource="tenant", before="SET LOCAL search_path = ''").result() == "refused"
+
+
+@each_mode
+@each_way
+def test_a_fallback_to_a_fence_off_the_default_path_is_warned_of_once(
+    db, start, driver, shared, way
+):
+    add_tenant(db)
+    db.query('CREATE SCHEMA "Other" AUTHORIZATION app', "admin")
+    in_other = db.url() + "&options=-csearch_path%3D%22Other%22"
+    writer = start(driver, 1)
+
+    for _ in range(2):
+        assert writer.enter(url=in_other).result() == "done"
+        assert results(writer.write(shared=shared, **way(db)) for _ in range(3)) == {"done"}
+        writer.retry()
+
+    (warning,) = [line for line in writer.log().splitlines() if DOUBTED in line]
+    assert '"Other".raft_fence' in warning and "search_path = tenant, public" in warning
+
+
+@each_mode
+@pytest.mark.parametrize(
+    ("default_path", "home", "path"),
+    [
+        ("DEFAULT", "public", "tenant, public"),
+        ("DEFAULT", "public", "tenant"),
+        ("DEFAULT", "app", "tenant"),
+        ('missing, "Other"', '"Other"', "tenant"),
+    ],
+)
+def test_a_fence_on_the_used_or_the_default_path_is_not_warned_of(
+    db, start, driver, shared, default_path, home, path
+):
+    add_tenant(db)
+    db.query(f"CREATE SCHEMA IF NOT EXISTS {home} AUTHORIZATION app", "admin")
+    db.query(f"ALTER ROLE app SET search_path = {default_path}", "admin")
+    writer = entered(start(driver, 1))
+
+    assert writer.write(shared=shared, before=f"SET LOCAL search_path = {path}").result() == "done"
+    assert db.query(f"SELECT newest FROM {home}.raft_fence") == [1]
+    assert DOUBTED not in writer.log()
+
+
+@each_mode
+def test_a_path_without_a_fence_leaves_at_most_one_error_in_the_server_s_log(
+    db, start, driver, shared
+):
+    def errors():
+        return (db.folder / "postgres.log").read_text().count("ERROR:")
+
+    add_tenant(db)
+    writer = entered(start(driver, 1))
+    before = errors()
+
+    # Blocks on the default path come in between.
+    for options in 5 * [by_connection(db), {}]:
+        assert writer.write(shared=shared, **options).result() == "done"
+    assert errors() - before <= 1
+
+
+def test_a_fallback_adds_no_round_trip_to_exclusive_blocks_on_the_default_path(db, driver):
+    def count(**options):
+        before = proxy.round_trips
+        assert writer.write(**options).result() == "done"
+        return proxy.round_trips - before
+
+    add_tenant(db)
+    with (
+        contextlib.closing(Proxy(db, delay=0.02)) as proxy,
+        contextlib.closing(Writer(driver, db.url(PROXIED), 1)) as writer,
+    ):
+        entered(writer)
+        for shared in (False, True):
+            assert writer.write(shared=shared, **by_connection(db)).result() == "done"
+
+        unfenced = count(resource=None)
+        assert count(shared=False) - unfenced <= {"pg": 3, "psycopg": 4, "asyncpg": 4}.get(
+            driver, 2
+        )
 
 
 def test_each_tenant_s_schema_can_have_its_own_fence(db, start, driver):

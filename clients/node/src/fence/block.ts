@@ -32,13 +32,13 @@ export async function transaction<T>(session: Session, claim: Claim, body: Body<
   if (await session.isInCallersTransaction()) return join(session, claim, body);
 
   return committing(session, async () => {
-    // Early tries fail if their snapshot misses a block that they have waited for. A busy job could
-    // outdate each new snapshot, so later tries accept an older one.
-    await retrying(session, claim, (isEarly) => claim.begin(session, isEarly));
-
     // A shared block's last statement notices a lost fence without a savepoint.
     const hasMark = !claim.isShared;
-    if (hasMark) await session.run(sql.MARK);
+
+    // Early tries fail if their snapshot misses a block that they have waited for. A busy job could
+    // outdate each new snapshot, so later tries accept an older one.
+    await retrying(session, claim, (isEarly) => claim.begin(session, isEarly, hasMark ? [sql.MARK] : []));
+
     const result = await session.lend(body, claim.idleMax);
     await verify(session, claim, hasMark);
     return result;

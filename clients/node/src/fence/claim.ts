@@ -37,6 +37,15 @@ const REFUSALS: Record<string, string | undefined> = {
 
 /** The jobs that have been warned of their row locks. Undefined stands for plain work. */
 const warnedOfRowLocks = new Set<string | undefined>();
+let hasWarnedOfPath = false;
+
+/** The options of the statement `OPEN`, and the statements that follow it in the same query. */
+interface Opening {
+  rewrites?: boolean;
+  mayCreate?: boolean;
+  needsRow?: string;
+  after?: string[];
+}
 
 /**
  * The fence's tables are missing, or are not those that this attempt has entered. The caller tries
@@ -104,36 +113,26 @@ export class Claim {
   }
 
   /**
-   * Begins a transaction, and takes the fence. With `rewrites`, it fails to serialize (SQLSTATE
-   * 40001) if its snapshot misses a block that it has waited for.
+   * Begins a transaction, takes the fence, and runs the statements `after`. With `rewrites`, it fails
+   * to serialize (SQLSTATE 40001) if its snapshot misses a block that it has waited for.
    */
-  async begin(session: Session, rewrites: boolean): Promise<void> {
-    if (this.#missesTables) {
-      await session.run("BEGIN");
-      await this.join(session, rewrites);
+  async begin(session: Session, rewrites: boolean, after: string[]): Promise<void> {
+    const entries = entriesOf(this.#identity.lease);
+    if (this.#missesTables || entries.hasMissedPath) {
+      const facts = await this.#prepare(session, ["BEGIN"]);
+      await this.#openWithFacts(session, facts, { rewrites, after });
     } else {
-      const needsRow = entriesOf(this.#identity.lease).databases.isUnknownTableSql();
-      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites, needsRow });
+      const needsRow = entries.databases.isUnknownTableSql();
+      await this.#open(session, ["BEGIN", this.#fill(postgres.PREPARE)], { rewrites, needsRow, after });
     }
   }
 
   /** Takes the fence in a transaction that is already open. */
-  async join(session: Session, rewrites = false): Promise<void> {
+  async join(session: Session): Promise<void> {
     const facts = await this.#prepare(session);
     if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks();
 
-    const entries = this.#entries(facts);
-    const mayCreate = !facts.has_tables && entries.length === 0;
-    if (!facts.has_tables && !mayCreate) {
-      const { databases } = entriesOf(this.#identity.lease);
-      this.#enteredTable = databases.enteredTable(facts, this.#earlierEntries, this.resource);
-      if (this.#enteredTable === 0) throw this.#refusal(NO_TABLES);
-    }
-
-    const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
-    const isReplaced = tables.length > 0 && !tables.includes(facts.table);
-    await this.#open(session, [], { rewrites, mayCreate, needsRow: String(isReplaced) });
-    if (mayCreate) logCreation(this.resource, { isExpected: false });
+    await this.#openWithFacts(session, facts, {});
   }
 
   /** Checks a shared block's token again, and holds it until the commit. */
@@ -170,8 +169,37 @@ export class Claim {
     }
   }
 
-  async #prepare(session: Session): Promise<Facts> {
-    return JSON.parse((await session.fetch(this.#fill(postgres.PREPARE))) ?? "") as Facts;
+  async #prepare(session: Session, before: string[] = []): Promise<Facts> {
+    const statements = [...before, this.#fill(postgres.PREPARE)];
+    return JSON.parse((await session.fetch(statements.join("; "))) ?? "") as Facts;
+  }
+
+  /** Uses the tables on the search path. If it has none, this creates them or falls back. */
+  async #openWithFacts(session: Session, facts: Facts, options: Opening): Promise<void> {
+    const entries = this.#entries(facts);
+    const mayCreate = !facts.has_tables && entries.length === 0;
+    if (!facts.has_tables && !mayCreate) await this.#fallBack(session, facts);
+
+    const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
+    const isReplaced = tables.length > 0 && !tables.includes(facts.table);
+    await this.#open(session, [], { ...options, mayCreate, needsRow: String(isReplaced) });
+    if (mayCreate) logCreation(this.resource, { isExpected: false });
+  }
+
+  /** Chooses the tables that the attempt has entered, or refuses the call. */
+  async #fallBack(session: Session, facts: Facts): Promise<void> {
+    const entries = entriesOf(this.#identity.lease);
+    this.#enteredTable = entries.databases.enteredTable(facts, this.#earlierEntries, this.resource);
+    if (this.#enteredTable === 0) throw this.#refusal(NO_TABLES);
+    entries.hasMissedPath ||= this.#missesTables;
+
+    // A fence outside the default search path may be a tenant's, and another replica's may differ.
+    const table = `${this.#enteredTable} ${facts.database}`;
+    if (hasWarnedOfPath || entries.onDefaultPath.has(table)) return;
+
+    const schema = await session.fetch(this.#fill(postgres.OFF_PATH, { entered_table: String(this.#enteredTable) }));
+    if (schema === undefined) entries.onDefaultPath.add(table);
+    else warnOfPath(this.resource, schema);
   }
 
   /** Returns the attempt's earlier calls of `enter` in this database. */
@@ -195,7 +223,7 @@ export class Claim {
   async #open(
     session: Session,
     before: string[],
-    { rewrites = false, mayCreate = false, needsRow = "false" },
+    { rewrites = false, mayCreate = false, needsRow = "false", after = [] }: Opening,
   ): Promise<Facts | undefined> {
     const entries = entriesOf(this.#identity.lease);
     let facts: string | undefined;
@@ -215,7 +243,7 @@ export class Claim {
       });
 
       try {
-        facts = await session.fetch([...before, open].join("; "));
+        facts = await session.fetch([...before, open, ...after].join("; "));
       } catch (error) {
         throw this.#convert(error, { mayRetry: before.length > 0 });
       }
@@ -282,6 +310,18 @@ export class Claim {
     const refused = `fence ${this.#identity.token} was refused for ${inspect(this.resource)}`;
     return new HustingsError("FENCE_REFUSED", `${refused}: ${cause}`);
   }
+}
+
+function warnOfPath(resource: string, schema: string): void {
+  if (hasWarnedOfPath) return;
+
+  hasWarnedOfPath = true;
+  console.warn(
+    `hustings: a transaction on ${inspect(resource)} has no fence on its search path, and falls back to ` +
+      `${schema}.raft_fence, which is outside the session's default search path. If another replica has ` +
+      "entered another schema, a former leader can write. Keep the fence in one schema, and put that on " +
+      "every path, as in SET LOCAL search_path = tenant, public",
+  );
 }
 
 function savepointError(): Error {

@@ -65,7 +65,8 @@ def enter(
     drops them, those transactions are refused.
 
     Call it once for each attempt and resource: a second call would create dropped tables again,
-    without their tokens. For a fence in each tenant's schema, call it with that search path.
+    without their tokens. Call it with the same search path in every attempt. A tenant that has
+    fence tables of its own needs its own call, with its path.
 
     Raises:
         FenceRefused: Nothing was written, and the work must end.

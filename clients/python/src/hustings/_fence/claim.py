@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import threading
 from collections.abc import Iterator
 
 from .._errors import HustingsError, explain, log
@@ -47,6 +48,8 @@ _CREATION_ADVICE = (
 )
 # The jobs that have been warned of their row locks. None stands for plain work.
 _warned_of_row_locks: set[str | None] = set()
+# The first fallback outside the default search path acquires it for good, and logs the warning.
+_off_path_warning = threading.Lock()
 
 
 class _DefaultWait(float):
@@ -150,8 +153,9 @@ class Claim:
         creates = False
         if not is_new or self._misses_tables:
             creates = await self._prepare(driver)
-        elif not self.is_shared:
-            await driver.execute(self._fill(postgres.PREPARE))
+        elif not self.is_shared or self._entries.has_missed_path:
+            if not await self._prepare_at_once(driver):
+                creates = await self._prepare(driver)
         elif await self._share_at_once(driver):
             self.refuse_ended_attempt()
             return
@@ -221,6 +225,9 @@ class Claim:
             )
             if not self._entered_table:
                 raise self._refusal(_REFUSALS["no_tables"])
+
+            self._entries.has_missed_path |= self._misses_tables
+            await self._warn_if_off_default_path(driver, facts)
             return False
 
         # The user's `enter` may always create them. That of a LangGraph saver, which is shared, may
@@ -228,6 +235,34 @@ class Claim:
         if self.is_shared and facts.schema in schemas:
             raise self._refusal(_REFUSALS["no_tables"])
         return True
+
+    async def _prepare_at_once(self, driver: Driver) -> bool:
+        """Prepares without fetching the facts. Returns whether the search path has the tables."""
+        if await driver.execute(f"{self._fill(postgres.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
+            return True
+
+        self._has_missed_share = self.is_shared
+        return False
+
+    async def _warn_if_off_default_path(self, driver: Driver, facts: Facts) -> None:
+        """A fence outside the default search path may be a tenant's, and another replica's may differ."""
+        table = (facts.database, self._entered_table)
+        if _off_path_warning.locked() or table in self._entries.on_default_path:
+            return
+
+        find = self._fill(postgres.OFF_PATH, entered_table=self._entered_table)
+        schema = await driver.fetch(find)
+        if schema is None:
+            self._entries.on_default_path.add(table)
+        elif _off_path_warning.acquire(blocking=False):
+            log.warning(
+                "a transaction on %r has no fence on its search path, and falls back to "
+                "%s.raft_fence, which is outside the session's default search path. If another "
+                "replica has entered another schema, a former leader can write. Keep the fence in "
+                "one schema, and put that on every path, as in SET LOCAL search_path = tenant, public",
+                self.resource,
+                schema,
+            )
 
     def _entered_schemas(self, facts: Facts) -> set[str]:
         return {it.schema for it in self._entries.databases.entries(facts, self._earlier_entries)}

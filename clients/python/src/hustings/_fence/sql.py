@@ -25,6 +25,7 @@ WHERE raft_fence_group.group_key = excluded.group_key
 COUNT_TABLES_POSTGRES = (
     "SELECT num_nonnulls(to_regclass('raft_fence'), to_regclass('raft_fence_group'))"
 )
+HAS_TABLES = "to_regclass('raft_fence') IS NOT NULL AND to_regclass('raft_fence_group') IS NOT NULL"
 COUNT_TABLES_SQLITE = (
     "SELECT count(*) FROM sqlite_master WHERE name IN ('raft_fence', 'raft_fence_group')"
 )
