@@ -77,7 +77,7 @@ async fn a_leader_of_several_groups_logs_a_lost_follower_and_its_return_once() {
     for (cut, expected) in [(SECOND, [0, 0]), (SECOND * 75, [1, 1]), (SECOND * 10, [2, 2])] {
         network.isolate(&node(2), &all);
         sleep(cut).await;
-        network.heal();
+        network.heal_all();
         sleep(SECOND * 5).await;
         assert_eq!(counts(), expected, "{}", log::all());
     }
