@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::raft::codes::codes;
 use crate::raft::config::{Config, Timing};
 use crate::raft::record::{HardState, Record, RecordId};
-use crate::raft::types::error_marker::Marker;
+use crate::raft::types::error_marker::{Marked, Marker};
 use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
@@ -546,12 +546,11 @@ impl std::fmt::Display for CallError {
 impl std::error::Error for CallError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         Some(match self {
-            CallError::Timeout => &Marker::CallFailed("timeout"),
-            CallError::Refused => &Marker::CallFailed("connection_refused"),
-            CallError::Closed => &Marker::CallFailed("connection_closed"),
-            CallError::Unreachable(_) => &Marker::CallFailed("unreachable"),
-            CallError::Tls(_) => &Marker::CallFailed("tls"),
-            CallError::Malformed(_) => &Marker::CallFailed("malformed_reply"),
+            CallError::Timeout => &Marked(Marker::CallFailed, "no answer within the deadline"),
+            CallError::Refused => &Marked(Marker::CallFailed, "connection refused"),
+            CallError::Closed => &Marked(Marker::CallFailed, "connection closed"),
+            // A marker could not repeat their text.
+            CallError::Unreachable(_) | CallError::Tls(_) | CallError::Malformed(_) => return None,
         })
     }
 }

@@ -4,7 +4,10 @@
 
 use std::fmt;
 
+use hustings::elector::{LossCause, OutdatedFence};
+use hustings::event::LeadershipEnd;
 use hustings::jobs::{Job, Jobs};
+use hustings::message::CallError;
 use hustings::testing::TestCluster;
 use hustings::{BoxError, GiveUp, LeadError, Leadership};
 use tokio::time::sleep;
@@ -67,6 +70,66 @@ async fn each_cause_is_shown_once() {
     // This is what a `main` that returns the error prints.
     let returned = format!("{:?}", LeadError::Work(db_error()));
     assert_eq!(returned, format!("the work failed: {expected}"));
+}
+
+/// Returns the root cause that `anyhow` and `eyre` both print.
+fn root_cause<E: std::error::Error + Send + Sync + 'static>(error: impl Fn() -> E) -> String {
+    let root = anyhow::Error::from(error()).context("outer").root_cause().to_string();
+    assert_eq!(eyre::Report::from(error()).root_cause().to_string(), root);
+    root
+}
+
+#[test]
+fn the_root_cause_has_the_original_text() {
+    assert_eq!(root_cause(|| GiveUp::new(ROOT)), ROOT);
+    assert_eq!(root_cause(|| GiveUp::new(db_error())), ROOT);
+    assert_eq!(root_cause(|| GiveUp::new(GiveUp::new(ROOT))), ROOT);
+    assert_eq!(root_cause(|| GiveUp::new(anyhow::anyhow!(ROOT))), ROOT);
+
+    let ends = LeadershipEnd::ALL.iter().copied().map(LossCause::Ended);
+    for cause in ends.chain([
+        LossCause::LeaseLapsed,
+        LossCause::Resigning,
+        LossCause::Transferring,
+        LossCause::ShuttingDown,
+        LossCause::WorkEnded,
+        LossCause::WorkStalled,
+        LossCause::Stopped,
+        LossCause::DrainLimit,
+    ]) {
+        assert_eq!(root_cause(|| cause), cause.to_string());
+    }
+
+    let with_text = [CallError::Unreachable, CallError::Tls, CallError::Malformed];
+    let with_text = with_text.map(|variant| variant(ROOT.to_owned()));
+    for error in
+        [CallError::Timeout, CallError::Refused, CallError::Closed].iter().chain(&with_text)
+    {
+        assert_eq!(root_cause(|| error.clone()), error.to_string());
+    }
+
+    #[cfg(feature = "agent")]
+    {
+        let refused = hustings::agent::StepError::FenceRefused;
+        assert_eq!(root_cause(|| refused), refused.to_string());
+    }
+}
+
+#[test]
+fn the_root_cause_of_a_refused_token_has_the_reason() {
+    for (fence, reason) in [(1, "is outdated"), (3, "another cluster"), (u64::MAX, "implausible")] {
+        let root = root_cause(|| OutdatedFence { fence, newest: 2 });
+        assert!(root.contains(reason), "{root}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_root_cause_that_anyhow_repeats_is_reported_once() {
+    let work = |lead: Leadership| {
+        lead.fail(anyhow::Error::from(GiveUp::new("key: expired")).context("load"));
+        "a later error".into()
+    };
+    assert_eq!(failure_of(work).await, "load: key: expired");
 }
 
 #[tokio::test(start_paused = true)]

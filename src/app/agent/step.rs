@@ -18,7 +18,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::member::elector::work::{catch_panic, panic_message};
 use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 use crate::observe::observer::WorkFailure;
-use crate::raft::types::error_marker::Marker;
+use crate::raft::types::error_marker::{Marked, Marker};
 
 /// A step that runs this long is logged.
 const SLOW_STEP: Duration = Duration::from_secs(600);
@@ -46,6 +46,9 @@ pub enum StepError {
     FenceRefused,
 }
 
+const FENCE_REFUSED: &str =
+    "the fence was refused: a newer leader, or another cluster, has written there";
+
 impl std::fmt::Display for StepError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -56,9 +59,7 @@ impl std::fmt::Display for StepError {
                 f,
                 "the step was dropped because the lease ended, and is left to the next leader: {cause}"
             ),
-            StepError::FenceRefused => f.write_str(
-                "the fence was refused: a newer leader, or another cluster, has written there",
-            ),
+            StepError::FenceRefused => f.write_str(FENCE_REFUSED),
         }
     }
 }
@@ -67,7 +68,7 @@ impl std::error::Error for StepError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             StepError::NotStarted(cause) | StepError::LeaseLost(cause) => Some(cause),
-            StepError::FenceRefused => Some(&Marker::FenceRefused),
+            StepError::FenceRefused => Some(&Marked(Marker::FenceRefused, FENCE_REFUSED)),
         }
     }
 }

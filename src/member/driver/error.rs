@@ -1,5 +1,7 @@
 //! The errors of the elector's API: one enum for each operation.
 
+use std::sync::LazyLock;
+
 use crate::host::storage::StorageError;
 use crate::net::transport::TransportError;
 use crate::observe::observer::PeerState;
@@ -8,7 +10,7 @@ use crate::raft::codes::codes;
 use crate::raft::config::ConfigError;
 use crate::raft::event::{LeadershipEnd, Revocation};
 use crate::raft::node::{MembershipRefused, TransferRefused};
-use crate::raft::types::error_marker::{GivenUp, Marker};
+use crate::raft::types::error_marker::{GivenUp, Marked, Marker};
 use crate::raft::types::{GroupId, NameError, NodeId, error_text};
 
 /// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
@@ -239,6 +241,17 @@ codes! {
 }
 
 impl LossCause {
+    const WITHOUT_FIELDS: [LossCause; 8] = [
+        LossCause::LeaseLapsed,
+        LossCause::Resigning,
+        LossCause::Transferring,
+        LossCause::ShuttingDown,
+        LossCause::WorkEnded,
+        LossCause::WorkStalled,
+        LossCause::Stopped,
+        LossCause::DrainLimit,
+    ];
+
     pub(super) fn of(revocation: Revocation) -> LossCause {
         match revocation {
             Revocation::WorkEnded => LossCause::WorkEnded,
@@ -275,7 +288,16 @@ impl std::fmt::Display for LossCause {
 
 impl std::error::Error for LossCause {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(&Marker::LeadershipEnded)
+        static MARKERS: LazyLock<Vec<Marked>> = LazyLock::new(|| {
+            let ends = LeadershipEnd::ALL.iter().copied().map(LossCause::Ended);
+            let causes = ends.chain(LossCause::WITHOUT_FIELDS);
+            causes.map(|cause| Marked(Marker::LeadershipEnded, cause.code())).collect()
+        });
+
+        match MARKERS.iter().find(|Marked(_, text)| *text == self.code()) {
+            Some(marked) => Some(marked),
+            None => Some(&Marker::LeadershipEnded),
+        }
     }
 }
 

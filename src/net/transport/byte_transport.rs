@@ -256,15 +256,22 @@ fn classify(error: &(dyn Error + 'static)) -> CallError {
     CallError::Unreachable(error_text::shortened(&text, ERROR_LEN_MAX))
 }
 
-/// Rebuilds a `CallError` from its marker and its message, since a wrapper may hide its type.
+/// Rebuilds a `CallError` from its message, since a wrapper may hide its type. The variants that
+/// are evidence of the peer's state need their marker too: a proxy may use the same words.
 fn as_call_error(error: &(dyn Error + 'static)) -> Option<CallError> {
     use CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
 
-    let Marker::CallFailed(code) = error.source()?.downcast_ref()? else { return None };
     let message = error.to_string();
     let text = || message.split_once(": ").map_or("", |(_, text)| text).to_owned();
-    let all = [Timeout, Refused, Closed, Unreachable(text()), Tls(text()), Malformed(text())];
-    all.into_iter().find(|candidate| candidate.code() == *code)
+    let candidates = match error.source() {
+        None => [Unreachable(text()), Tls(text()), Malformed(text())],
+        Some(source) if Marker::of(source) == Some(Marker::CallFailed) => {
+            [Timeout, Refused, Closed]
+        }
+        Some(_) => return None,
+    };
+
+    candidates.into_iter().find(|candidate| candidate.to_string() == message)
 }
 
 /// Also recognizes an error of the operating system whose type is hidden, by its exact message.
@@ -290,7 +297,10 @@ mod tests {
 
     #[test]
     fn an_error_keeps_its_meaning_inside_anyhow() {
-        for error in [CallError::Refused, CallError::Timeout, CallError::Tls("a: b".to_owned())] {
+        use CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
+
+        let with_text = [Unreachable, Tls, Malformed].map(|variant| variant("a: b".to_owned()));
+        for error in [Refused, Timeout, Closed].into_iter().chain(with_text) {
             assert_eq!(through_anyhow(error.clone()), error);
         }
 
@@ -301,5 +311,6 @@ mod tests {
         let quoted = io::Error::other(format!("the proxy said: {refused}"));
         assert_eq!(through_anyhow(refused), CallError::Refused);
         assert!(matches!(through_anyhow(quoted), CallError::Unreachable(_)));
+        assert!(matches!(through_anyhow(io::Error::other(Refused.to_string())), Unreachable(_)));
     }
 }

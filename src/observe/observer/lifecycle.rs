@@ -102,7 +102,7 @@ impl WorkFailure {
 
     /// Records a message, in full for the log. For an `Error`, use `with_causes`.
     pub(crate) fn of_error(error: impl fmt::Display) -> WorkFailure {
-        let text = without_passwords(&error.to_string());
+        let text = without_passwords(error_text::without_repeated_root(&error.to_string()));
         WorkFailure::Error(error_text::without_middle(&text, LOGGED_LEN_MAX).into())
     }
 

@@ -2,29 +2,40 @@
 //!
 //! `anyhow`, `eyre` and a transparent `thiserror` variant cannot be downcast to the error that they
 //! hold, but they pass its `source` on. So each error that decides something has a marker as its source.
+//!
+//! The marker is then the root cause, which applications print. So it repeats its error's text.
 
 use std::error::Error;
 use std::iter::successors;
 
-/// The meaning of the error whose source this is.
+/// The meaning of an error. As a source, it prints only a general reason: prefer [`Marked`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Marker {
     #[error("the leadership is over or ending")]
     LeadershipEnded,
-    #[error("the work must end")]
+    #[error("the fence was refused")]
     FenceRefused,
-    /// Holds the code of a `CallError`.
     #[error("the call got no reply")]
-    CallFailed(&'static str),
+    CallFailed,
 }
+
+/// A marker with its error's text. That is a constant, because `source` can only lend a value.
+#[derive(Debug, thiserror::Error)]
+#[error("{1}")]
+pub(crate) struct Marked(pub(crate) Marker, pub(crate) &'static str);
 
 /// The marker of `GiveUp`, which holds the user's error and passes on its sources.
 #[derive(Debug)]
 pub(crate) struct GivenUp(pub(crate) Box<dyn Error + Send + Sync>);
 
 impl Marker {
+    pub(crate) fn of(error: &(dyn Error + 'static)) -> Option<Marker> {
+        let marked = error.downcast_ref().map(|Marked(marker, _)| marker);
+        marked.or_else(|| error.downcast_ref()).copied()
+    }
+
     pub(crate) fn is_in(self, error: &(dyn Error + 'static)) -> bool {
-        chain(error).any(|error| error.downcast_ref() == Some(&self))
+        chain(error).any(|error| Marker::of(error) == Some(self))
     }
 }
 
@@ -36,12 +47,16 @@ pub(crate) fn chain<'a>(
 }
 
 pub(crate) fn is_marker(error: &(dyn Error + 'static)) -> bool {
-    error.is::<Marker>() || error.is::<GivenUp>()
+    Marker::of(error).is_some() || error.is::<GivenUp>()
 }
 
 impl std::fmt::Display for GivenUp {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the work gives up")
+        // `GiveUp` has printed the user's error already. Only a root cause must repeat it.
+        match self.0.source() {
+            Some(_) => f.write_str("the work gives up"),
+            None => self.0.fmt(f),
+        }
     }
 }
 

@@ -24,6 +24,14 @@ pub(crate) fn with_causes(error: &(dyn Error + 'static)) -> String {
     without_passwords(&text)
 }
 
+/// Removes the repetition from `outer: root: root`, which `anyhow` prints for an error with a marker.
+pub(crate) fn without_repeated_root(text: &str) -> &str {
+    let mut splits = text.match_indices(SEPARATOR).map(|(at, _)| text.split_at(at));
+    let repeated =
+        splits.find(|(head, tail)| head.ends_with(tail) || *head == &tail[SEPARATOR.len()..]);
+    repeated.map_or(text, |(head, _)| head)
+}
+
 /// Shortens a chain of messages to `len_max` bytes. The longest messages lose their middle first,
 /// so that a quoted query or response displaces no other cause. Then the chain loses its middle.
 pub(crate) fn shortened(text: &str, len_max: usize) -> String {

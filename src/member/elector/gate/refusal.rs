@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use crate::member::elector::FENCE_JUMP_MAX;
-use crate::raft::types::error_marker::Marker;
+use crate::raft::types::error_marker::{Marked, Marker};
 
 /// The error of a [`FenceGate`](super::FenceGate) that refused a fencing token, and gave no access.
 ///
@@ -89,6 +89,17 @@ impl fmt::Display for OutdatedFence {
 
 impl std::error::Error for OutdatedFence {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if self.is_retryable() { None } else { Some(&Marker::FenceRefused) }
+        Some(match self.kind() {
+            FenceRefusal::Busy => return None,
+            FenceRefusal::Outdated => {
+                &Marked(Marker::FenceRefused, "the fencing token is outdated")
+            }
+            FenceRefusal::Implausible => {
+                &Marked(Marker::FenceRefused, "the fencing token is implausible")
+            }
+            _ => {
+                &Marked(Marker::FenceRefused, "the fencing token is from another cluster or group")
+            }
+        })
     }
 }
