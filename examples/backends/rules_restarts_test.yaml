@@ -270,3 +270,19 @@ tests:
       - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing", severity="page"}[1h]))
         eval_time: 310s
         exp_samples: [{labels: '{alertname="RaftJobOverdue"}', value: 1}]
+
+  # A member with many groups exports these counters only from their first increase.
+  - interval: 10s
+    input_series:
+      - series: 'raft_alarms_total{job="j", instance="a", raft_cluster_id="p", raft_group_id="t40", raft_node_id="a", raft_alarm="wrong_cluster"}'
+        values: '_x90 1x30'
+      - series: 'raft_elections_total{job="j", instance="a", raft_cluster_id="p", raft_group_id="t40", raft_node_id="a", raft_election_outcome="quorum_unreachable", raft_election_trigger="election_timeout"}'
+        values: '_x90 2+2x30'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - labels: '{alertname="RaftAlarm"}'
+            value: 1
+          - labels: '{alertname="RaftElectionsFail"}'
+            value: 1

@@ -11,11 +11,14 @@ use crate::observe::observer::{DriverGauges, Gauges, Notice, Observer, ReportKin
 use crate::raft::event::Event;
 use crate::raft::types::GroupId;
 
+mod cardinality;
 mod fold;
 mod instruments;
 mod observed;
 mod stopwatch;
 
+#[cfg(feature = "otlp")]
+pub(super) use cardinality::view;
 use fold::Fold;
 use instruments::Instruments;
 pub(crate) use instruments::Provider;
@@ -124,6 +127,9 @@ impl Metrics {
 
     /// Starts exporting the gauges that a driver updates.
     fn attach(&self, gauges: &Arc<Gauges>) {
+        let driver = gauges.driver_gauges();
+        cardinality::make_room(driver.groups());
+
         let provider = self.provider();
         let mut groups = self.shared.groups.lock();
         let group = self.group(&mut groups, &gauges.who().group);
@@ -133,8 +139,19 @@ impl Metrics {
         group.fold.set_identity(gauges.who());
         if let Some(instruments) = group.instruments(provider)
             && self.shared.is_scraped
+            && cardinality::has_room_for_zeros(gauges)
         {
             group.fold.init_votes(&instruments);
+        }
+
+        // Warn at the last group. By then `Spans` has registered its check for a tracer provider.
+        let is_last = groups.len() == driver.groups();
+        drop(groups);
+        if is_last
+            && !self.shared.is_scraped
+            && !(self.lacks_provider() && driver.lacks_tracer_provider())
+        {
+            cardinality::warn_beyond_limit(driver.groups());
         }
     }
 
@@ -232,8 +249,13 @@ impl GroupMetrics {
             drops: Arc::clone(&self.drops),
             leaderless: Arc::clone(self.fold.leaderless()),
             conditions: Arc::default(),
+            work_states: Arc::default(),
         });
+
         self.fold.init_counters(&instruments);
+        if cardinality::has_room_for_zeros(gauges) {
+            self.fold.init_closed_sets(&instruments);
+        }
         self.cached = Some((provider, Arc::clone(&instruments)));
         Some(instruments)
     }

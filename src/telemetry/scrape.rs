@@ -73,7 +73,9 @@ impl Source {
             .scope_info_enabled(false)
             .without_target_info()
             .build()?;
-        Ok(Source { registry, provider: SdkMeterProvider::builder().with_reader(reader).build() })
+        let provider =
+            SdkMeterProvider::builder().with_reader(reader).with_view(super::metrics::view);
+        Ok(Source { registry, provider: provider.build() })
     }
 }
 

@@ -53,6 +53,8 @@ debug_in_one_line!(Gauges, |it| group: it.who.group.as_str(), node: it.who.node.
 #[derive(Default)]
 pub struct DriverGauges {
     traffic: Arc<Traffic>,
+    /// The number of groups with which the driver started.
+    groups: AtomicUsize,
     busy_ns: AtomicU64,
     lag: Lag,
     observers: ObserverBacklog,
@@ -300,6 +302,15 @@ fn load_time(at: &AtomicU64) -> Option<Time> {
 impl DriverGauges {
     pub(crate) fn new(traffic: Arc<Traffic>) -> DriverGauges {
         DriverGauges { traffic, ..DriverGauges::default() }
+    }
+
+    pub(crate) fn set_groups(&self, groups: usize) {
+        self.groups.store(groups, Ordering::Relaxed);
+    }
+
+    #[cfg(feature = "telemetry")]
+    pub(crate) fn groups(&self) -> usize {
+        self.groups.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_custom_transport(&self, is_custom: bool) {

@@ -45,11 +45,19 @@ impl Fold {
         self.attributes = group_attributes(who);
     }
 
-    /// Adds 0 to each counter with a closed attribute set. Otherwise a backend that compares
-    /// samples misses the first increase.
+    /// Adds 0 to the series whose first value an alert needs, however many groups there are: a
+    /// member that has known no leader, and the handovers that do not count as flapping.
     pub(super) fn init_counters(&mut self, to: &Instruments) {
         self.is_discarded = to.are_noop;
         to.leader_changes.add(0, &self.attributes);
+        for trigger in [Trigger::Transfer, Trigger::LeaderResigned] {
+            to.elections.add(0, &self.election_attributes(Outcome::Won, trigger));
+        }
+    }
+
+    /// Adds 0 to each counter with a closed attribute set. Otherwise a backend that compares
+    /// samples misses the first increase.
+    pub(super) fn init_closed_sets(&self, to: &Instruments) {
         for outcome in Outcome::ALL {
             for trigger in Trigger::ALL {
                 to.elections.add(0, &self.election_attributes(*outcome, *trigger));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
+use super::cardinality::has_room_for_zeros;
 use super::stopwatch::Stopwatch;
 use crate::host::clock;
 use crate::host::sync::{Arc, Mutex};
@@ -44,6 +45,8 @@ pub(super) struct WatchedNode {
     pub(super) drops: Arc<Drops>,
     pub(super) leaderless: Arc<Stopwatch>,
     pub(super) conditions: Arc<conditions::ExportedConditions>,
+    /// The work states that have been exported as current.
+    pub(super) work_states: Arc<Mutex<BTreeSet<&'static str>>>,
 }
 
 /// The nodes that one meter provider reports on. Each callback holds a clone.
@@ -240,7 +243,10 @@ fn observe_heartbeats(register: &Registrar<'_>) {
     register.counter("raft.heartbeats", |WatchedNode { gauges, .. }, heartbeats| {
         heartbeats.put_with(gauges.heartbeats_sent(), &[direction("transmit")]);
         heartbeats.put_with(gauges.heartbeats_received(), &[direction("receive")]);
-        for (code, count) in gauges.heartbeats_failed() {
+
+        let has_zeros = has_room_for_zeros(gauges);
+        for (code, count) in gauges.heartbeats_failed().filter(|(_, count)| has_zeros || *count > 0)
+        {
             let failed = [direction("transmit"), keys::code(keys::ERROR_TYPE, code)];
             heartbeats.put_with(count, &failed);
         }
@@ -316,7 +322,12 @@ fn observe_work(register: &Registrar<'_>) {
 
     register.gauge("raft.work.status", |node, status| {
         let current = node.gauges.running_work().summary().state.code();
-        for state in WorkState::CODES {
+        let mut exported = node.work_states.lock();
+        exported.insert(current);
+
+        // A former state needs its 0, because a backend keeps showing the last pushed value.
+        let has_zeros = has_room_for_zeros(&node.gauges);
+        for state in WorkState::CODES.iter().filter(|it| has_zeros || exported.contains(*it)) {
             let value = f64::from(u8::from(*state == current));
             status.put_with(value, &[keys::code("raft.work.state", state)]);
         }

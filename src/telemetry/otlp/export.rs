@@ -19,6 +19,7 @@ mod queue;
 mod reporter;
 mod response;
 mod spans;
+mod split;
 #[cfg_attr(not(feature = "otlp-tls-no-provider"), path = "export/no_tls.rs")]
 mod tls;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hustings::telemetry::{Exporter, init};
-use opentelemetry::global;
 use opentelemetry::metrics::Counter;
+use opentelemetry::{KeyValue, global};
 
 use super::receiver::{Mode, Receiver};
 use super::{By, to};
@@ -45,6 +45,21 @@ fn deltas_arrive_after_an_outage() {
         receiver.set(Mode::Up);
         assert!(exporter.shutdown(), "{}", log::all());
         assert_eq!((receiver.sum("tasks"), receiver.sum(DROPPED)), (3, 0));
+    });
+}
+
+#[test]
+fn a_large_export_arrives_once_although_a_part_is_retried() {
+    by_both("delta", Mode::Busy, |receiver, exporter, _| {
+        let attributes = |at| [KeyValue::new("text", format!("{at:050000}"))];
+        global::meter("test")
+            .u64_observable_counter("large")
+            .with_callback(move |it| (0..100).for_each(|at| it.observe(1, &attributes(at))))
+            .build();
+
+        wait_for("all parts", || receiver.sum("large") >= 100);
+        exporter.shutdown();
+        assert_eq!(receiver.sum("large"), 100);
     });
 }
 

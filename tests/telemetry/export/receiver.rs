@@ -56,6 +56,8 @@ pub(crate) enum Mode {
     Rejecting(i64),
     /// Refuses span requests larger than this many bytes.
     Limited(usize),
+    /// Asks for a retry of every second request, and has the default size limit of gRPC.
+    Busy,
     /// Refuses every request with a non-retryable error and a reason.
     Invalid,
 }
@@ -254,10 +256,10 @@ async fn handle_export(
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 
-    let mode = {
+    let (mode, number) = {
         let mut state = lock(&store);
         state.posts.push(post);
-        state.mode
+        (state.mode, state.posts.len())
     };
     match mode {
         Mode::Hanging => std::future::pending().await,
@@ -266,6 +268,8 @@ async fn handle_export(
             let status = Status::resource_exhausted("grpc: received message larger than max");
             return Ok(failure(grpc, &status, Response::builder().status(413)));
         }
+        Mode::Busy if grpc && message.len() > 4 << 20 => return Ok(invalid(grpc)),
+        Mode::Busy if number % 2 == 0 => return Ok(unavailable(grpc, 0)),
         Mode::Invalid => return Ok(invalid(grpc)),
         _ => {}
     }

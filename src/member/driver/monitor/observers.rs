@@ -195,6 +195,7 @@ impl Observers {
         let reserver = propagator.as_mut().and_then(|propagator| propagator.reserver());
         let elections = vec![ReservedIds::default(); groups.len()];
         let routine = vec![RoutineSteps::default(); groups.len()];
+        driver_gauges.set_groups(groups.len());
 
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };

@@ -9,6 +9,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, Request, Response, Uri};
 use opentelemetry_http::{Bytes, HttpClient, HttpError};
 use opentelemetry_otlp::{Compression, RetryPolicy, WithExportConfig, WithHttpConfig};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
@@ -23,6 +24,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 
 use super::response::{self, Accepted, ExportResult, Failure, FailureKind};
+use super::split::split;
 use super::{Destination, tls};
 use crate::host::sync::{Arc, Mutex};
 use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
@@ -57,6 +59,23 @@ impl Transport {
         }
         let client = tls::http(client, route)?.build().map_err(|error| invalid(&error))?;
         Ok(Transport::Http(Secret(client)))
+    }
+}
+
+/// The accepted requests of one export of metrics. A retry skips them, or deltas would count twice.
+#[derive(Debug, Default)]
+pub(super) struct Delivered {
+    requests: usize,
+    accepted: Accepted,
+}
+
+impl Delivered {
+    fn add(&mut self, Accepted { rejected, message }: Accepted) {
+        self.requests += 1;
+        self.accepted.rejected = self.accepted.rejected.saturating_add(rejected);
+        if !message.is_empty() {
+            self.accepted.message = message;
+        }
     }
 }
 
@@ -100,28 +119,42 @@ impl Client {
         .await
     }
 
-    pub(super) async fn metrics(&self, metrics: &ResourceMetrics) -> ExportResult {
-        self.attempt(async {
-            match &self.to.transport {
-                Transport::Grpc(endpoint) => {
-                    let mut client = MetricsServiceClient::new(self.channel(&endpoint.0));
-                    if self.to.route.gzip {
-                        client = client.send_compressed(Gzip).accept_compressed(Gzip);
-                    }
-                    let request = self.request(metrics.into());
-                    let response =
-                        client.export(request).await.map_err(|e| response::of_grpc(&e))?;
-                    let partial = response.into_inner().partial_success.unwrap_or_default();
-                    Ok(Accepted::partly(partial.rejected_data_points, partial.error_message))
+    /// Sends the part of `metrics` that earlier attempts have not `delivered`.
+    pub(super) async fn metrics(
+        &self,
+        metrics: &ResourceMetrics,
+        delivered: &mut Delivered,
+    ) -> ExportResult {
+        match &self.to.transport {
+            Transport::Grpc(endpoint) => {
+                for request in split(metrics.into()).into_iter().skip(delivered.requests) {
+                    delivered.add(self.attempt(self.metrics_by_grpc(&endpoint.0, request)).await?);
                 }
-                Transport::Http(client) => {
-                    let builder = opentelemetry_otlp::MetricExporter::builder().with_http();
-                    let (builder, post) = Post::install(builder, client, &self.to.route);
-                    post.result(builder.build().map_err(permanent)?.export(metrics).await)
-                }
+                Ok(std::mem::take(&mut delivered.accepted))
             }
-        })
-        .await
+            Transport::Http(client) => {
+                let builder = opentelemetry_otlp::MetricExporter::builder().with_http();
+                let (builder, post) = Post::install(builder, client, &self.to.route);
+                let exporter = builder.build().map_err(permanent)?;
+                self.attempt(async { post.result(exporter.export(metrics).await) }).await
+            }
+        }
+    }
+
+    async fn metrics_by_grpc(
+        &self,
+        endpoint: &Endpoint,
+        request: ExportMetricsServiceRequest,
+    ) -> ExportResult {
+        let mut client = MetricsServiceClient::new(self.channel(endpoint));
+        if self.to.route.gzip {
+            client = client.send_compressed(Gzip).accept_compressed(Gzip);
+        }
+
+        let response =
+            client.export(self.request(request)).await.map_err(|e| response::of_grpc(&e))?;
+        let partial = response.into_inner().partial_success.unwrap_or_default();
+        Ok(Accepted::partly(partial.rejected_data_points, partial.error_message))
     }
 
     /// Runs `export` within the route's timeout. After a timeout, the next gRPC export reconnects.

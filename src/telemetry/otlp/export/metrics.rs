@@ -17,10 +17,11 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use tokio::runtime::Handle;
 
-use super::client::Client;
+use super::client::{Client, Delivered};
 use super::response::{ExportResult, Failure, FailureKind, backoff};
 use super::{Destination, ExportRuntime, OWN_SCOPE};
 use crate::host::sync::{Arc, Mutex, PoisonError, RwLock};
+use crate::telemetry::metrics::view;
 use crate::telemetry::otlp::settings::Resolved;
 
 const RETRIES: u32 = 3;
@@ -42,7 +43,8 @@ impl ExportRuntime {
             throttle: Mutex::default(),
         };
         let reader = PeriodicReader::builder(exporter).with_interval(settings.metrics_every());
-        SdkMeterProvider::builder().with_resource(resource).with_reader(reader.build()).build()
+        let provider = SdkMeterProvider::builder().with_resource(resource).with_view(view);
+        provider.with_reader(reader.build()).build()
     }
 }
 
@@ -67,6 +69,7 @@ impl MetricsExporter {
     async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> ExportResult {
         let (to, began) = (&self.client.to, Instant::now());
         let mut failures = 0_u32;
+        let mut delivered = Delivered::default();
         loop {
             // Send nothing during the delay that the collector asked for (its throttle).
             if let Some((_, failure)) =
@@ -75,7 +78,7 @@ impl MetricsExporter {
                 return Err(failure);
             }
 
-            let (throttle, failure) = match self.client.metrics(metrics).await {
+            let (throttle, failure) = match self.client.metrics(metrics, &mut delivered).await {
                 Err(failure @ Failure { kind: FailureKind::Retryable(throttle), .. }) => {
                     (throttle, failure)
                 }
