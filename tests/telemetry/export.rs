@@ -5,6 +5,7 @@
 mod agent_metrics;
 mod certificates;
 mod failing;
+mod groups;
 mod jaeger;
 mod measure;
 mod members;

@@ -16,7 +16,7 @@ const RESENDS_MAX: u32 = 3;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     /// By priority. `Routine` spans are not kept, since each would be copied before its export.
-    spans: [VecDeque<SpanData>; 3],
+    spans: [VecDeque<SpanData>; Priority::Routine as usize],
     /// How often in a row sending the first batch has failed.
     failures: u32,
 }

@@ -44,7 +44,7 @@ struct Queue {
 #[derive(Debug, Default)]
 struct State {
     /// By priority, each span with its number in order of arrival.
-    spans: [VecDeque<(u64, SpanData)>; 4],
+    spans: [VecDeque<(u64, SpanData)>; Priority::Routine as usize + 1],
     arrived: u64,
     /// The lowest number among the spans that are being exported.
     in_flight: Option<u64>,

@@ -15,7 +15,11 @@ pub(in crate::telemetry) const ROUTINE_DELAY: Duration = Duration::from_secs(5);
 /// Spans are sent in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::telemetry) enum Priority {
+    /// The spans of an election's trace.
     Election,
+    /// The other spans that `hustings why` reads, such as handovers, conditions and lost runs. With
+    /// many groups, they fill the queue just when the elections do.
+    Evidence,
     /// `raft.alive` and `raft.job`. They never stop, so in a long outage they would displace every
     /// election, and the reports of failed and lost runs.
     Periodic,
@@ -31,7 +35,8 @@ impl Priority {
             name if name == Alive::DECLARATION.span => Priority::Periodic,
             "raft.job" => Priority::Periodic,
             name if name.starts_with(span::HEARTBEAT) => Priority::Routine,
-            name if name.starts_with("raft.") => Priority::Election,
+            name if name.starts_with("raft.") && is_of_election(name) => Priority::Election,
+            name if name.starts_with("raft.") => Priority::Evidence,
             name if name.starts_with("task.") || name.starts_with("agent.state") => Priority::Agent,
             _ if has_usage(&span.attributes) => Priority::Agent,
             _ => Priority::Routine,
@@ -43,6 +48,18 @@ impl Priority {
     pub(in crate::telemetry) fn is_urgent(self, span: &SpanData) -> bool {
         self != Priority::Routine || span.name.starts_with(span::HEARTBEAT)
     }
+}
+
+fn is_of_election(name: &str) -> bool {
+    const PREFIXES: [&str; 6] = [
+        span::ELECTION,
+        span::PRE_VOTE,
+        span::VOTE,
+        span::ESTABLISH,
+        "raft.append_entries",
+        span::PERSIST,
+    ];
+    PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 pub(in crate::telemetry) fn has_usage(attributes: &[KeyValue]) -> bool {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use hustings::elector::ElectorBuilder;
 use hustings::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, mpsc};
 
@@ -43,6 +43,22 @@ pub(crate) fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> 
     let seed = STARTS.replace(STARTS.get() + 1);
     let sockets = Arc::new(MemorySockets);
     Machine { seed, clock_ppm: 0, disk_takes, sockets }.carry(builder)
+}
+
+/// Returns a member's whole response to an HTTP `GET`. The clock stands still meanwhile, so that a
+/// real thread has time to answer.
+pub(crate) async fn get(address: &str, path: &str) -> String {
+    let (_running, ended) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || ended.recv());
+
+    let address = address.parse().expect("an address");
+    let mut connection = MemorySockets.connect(address).await.expect("it listens");
+    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
+    connection.write_all(request.as_bytes()).await.expect("it reads");
+
+    let mut response = String::new();
+    connection.read_to_string(&mut response).await.expect("it answers");
+    response
 }
 
 /// Connects the members of this thread's test. It resolves no names.

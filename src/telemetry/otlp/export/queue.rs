@@ -168,14 +168,22 @@ mod tests {
     }
 
     #[test]
-    fn routine_spans_are_evicted_first_then_liveness_then_the_oldest_elections() {
+    fn routine_spans_are_evicted_first_then_liveness_then_other_evidence_then_the_oldest_elections()
+    {
         let mut queue = Queue::default();
-        let first = ["raft.vote", "raft.alive", "raft.heartbeat.request", "task"];
-        let names = first.into_iter().chain(["raft.transition"; 8]).chain(["late task"]);
+        let first = ["raft.vote", "raft.handover", "raft.alive", "raft.heartbeat.request", "task"];
+        let names = first.into_iter().chain(["raft.establish"; 8]).chain(["late task"]);
         let lost: Vec<_> = names.flat_map(|name| queue.push(0, large(name))).collect();
         assert_eq!(
             lost.iter().map(|(_, span)| &*span.name).collect::<Vec<_>>(),
-            ["raft.heartbeat.request", "task", "raft.alive", "raft.vote", "late task"]
+            [
+                "raft.heartbeat.request",
+                "task",
+                "raft.alive",
+                "raft.handover",
+                "raft.vote",
+                "late task"
+            ]
         );
         assert!(queue.bytes <= QUEUE_BYTES_MAX && queue.len() == 8);
     }
