@@ -35,8 +35,13 @@ impl Priority {
             name if name == Alive::DECLARATION.span => Priority::Periodic,
             "raft.job" => Priority::Periodic,
             name if name.starts_with(span::HEARTBEAT) => Priority::Routine,
-            name if name.starts_with("raft.") && is_of_election(name) => Priority::Election,
-            name if name.starts_with("raft.") => Priority::Evidence,
+            name if name.starts_with("raft.") => {
+                if is_of_election(name) {
+                    Priority::Election
+                } else {
+                    Priority::Evidence
+                }
+            }
             name if name.starts_with("task.") || name.starts_with("agent.state") => Priority::Agent,
             _ if has_usage(&span.attributes) => Priority::Agent,
             _ => Priority::Routine,
