@@ -58,6 +58,8 @@ async fn a_refusal_has_its_reason_and_costs_a_step_no_retry() {
             matches!(error, FenceError::Refused { reason, .. } if reason == expected),
             "{error}"
         );
+        let root = std::error::Error::source(&error).expect("a root cause").to_string();
+        assert!(error.to_string().ends_with(&format!(": {root}")), "{root}");
     }
     assert_eq!(count_orders(&db), 1);
 }

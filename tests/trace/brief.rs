@@ -11,7 +11,8 @@ const ROWS_MAX: usize = 22;
 fn seen_by(sample: &str, node: &str, until: &str) -> Review {
     let mut records = records(sample);
     let clock = |nanos| hustings::trace::explain::Moment(nanos).clock();
-    records.retain(|record| &*record.who.node == node && clock(record.wall).as_str() < until);
+    let is_early = |wall: Option<u64>| wall.is_none_or(|wall| clock(wall).as_str() < until);
+    records.retain(|record| &*record.who.node == node && is_early(record.wall));
     review(&history(records).expect("a group"), Wanted::Newest).expect("a review")
 }
 

@@ -2,7 +2,7 @@
 
 use super::Fence;
 use crate::member::elector::{BoxError, FenceRefusal, LossCause};
-use crate::raft::types::error_marker::Marker;
+use crate::raft::types::error_marker::{Marked, Marker};
 
 pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(
     "no transaction is open, so the fence would protect nothing. Pass a transaction, and run the \
@@ -42,7 +42,7 @@ impl std::fmt::Display for FenceError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             FenceError::Refused { resource, fence, reason } => {
-                write!(f, "fence {fence} was refused for {resource:?}: {}", explain(*reason))
+                write!(f, "fence {fence} was refused for {resource:?}: {}", explained(*reason))
             }
             FenceError::Ended(_) => f.write_str(
                 "the fence was refused, because its attempt or its leadership has ended",
@@ -56,7 +56,7 @@ impl std::fmt::Display for FenceError {
 impl std::error::Error for FenceError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
-            FenceError::Refused { .. } => Some(&Marker::FenceRefused),
+            FenceError::Refused { reason, .. } => Some(explained(*reason)),
             FenceError::Ended(cause) => Some(cause),
             FenceError::Database(error) => Some(&**error),
             FenceError::Misuse(_) => None,
@@ -64,24 +64,31 @@ impl std::error::Error for FenceError {
     }
 }
 
-fn explain(reason: FenceRefusal) -> &'static str {
+/// Returns the reason and its remedy, as the error's root cause.
+fn explained(reason: FenceRefusal) -> &'static Marked {
     match reason {
-        FenceRefusal::WrongGroup => {
+        FenceRefusal::WrongGroup => &Marked(
+            Marker::FenceRefused,
             "it belongs to another cluster or group. Use another resource name, or after a \
-             renaming delete its row in the table raft_fence_group"
-        }
-        FenceRefusal::OtherCluster => {
+             renaming delete its row in the table raft_fence_group",
+        ),
+        FenceRefusal::OtherCluster => &Marked(
+            Marker::FenceRefused,
             "another cluster of the same name has written with the same token, as in a blue/green \
-             deploy. Stop one of the two. If the data directories were wiped, reset the table raft_fence"
-        }
-        FenceRefusal::TablesMissing => {
+             deploy. Stop one of the two. If the data directories were wiped, reset the table raft_fence",
+        ),
+        FenceRefusal::TablesMissing => &Marked(
+            Marker::FenceRefused,
             "the table raft_fence or raft_fence_group is missing or was replaced since this attempt \
-             entered this database. Keep migrations away from both, and on the search path"
+             entered this database. Keep migrations away from both, and on the search path",
+        ),
+        FenceRefusal::Implausible => {
+            &Marked(Marker::FenceRefused, "it is too far above the token in the table raft_fence")
         }
-        FenceRefusal::Implausible => "it is too far above the token in the table raft_fence",
-        FenceRefusal::Outdated | FenceRefusal::Busy => {
-            "a newer leader has written. If this cluster is new, reset the table raft_fence"
-        }
+        FenceRefusal::Outdated | FenceRefusal::Busy => &Marked(
+            Marker::FenceRefused,
+            "a newer leader has written. If this cluster is new, reset the table raft_fence",
+        ),
     }
 }
 
