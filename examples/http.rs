@@ -63,7 +63,7 @@ async fn until_lost(lead: Leadership) -> Result<(), BoxError> {
 
 /// Handles `GET /count`: counts on the leader, redirects on a follower, and returns 503 while no
 /// leader works.
-async fn count(elector: Elector, counter: Arc<AtomicU64>) -> Response {
+pub(crate) async fn count(elector: Elector, counter: Arc<AtomicU64>) -> Response {
     if let Some(lead) = elector.leadership() {
         // Abandon the request if leadership ends while it runs.
         return tokio::select! {

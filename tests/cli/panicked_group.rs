@@ -27,7 +27,8 @@ async fn a_group_that_a_panic_has_ended_fails_the_status_and_no_probe() {
 
     // The last member has no quorum to lead with, so the test stops it.
     let mut tasks = tokio::task::JoinSet::new();
-    for elector in search[..2].iter().cloned() {
+    for elector in &search[..2] {
+        let elector = elector.clone();
         let work = |_| async { panic!("the tenant's data is bad") };
         tasks.spawn(async move { elector.while_leader_until(pending::<()>(), work).await });
     }

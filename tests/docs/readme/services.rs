@@ -186,3 +186,28 @@ fn each_replica_directs_clients_to_the_leader() {
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
     wait_for("the others lead to a new one", || agreed_leader(&others));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_stopping_does_not_redirect_to_itself() {
+    let step = Duration::from_secs(8);
+    let finish_step = move |lead: hustings::Leadership| async move {
+        lead.lost().await;
+        tokio::time::sleep(step).await;
+        Ok(())
+    };
+    let cluster = hustings::testing::TestCluster::builder(3)
+        .configure(|node, builder| builder.advertise(format!("http://{node}")));
+    let cluster = cluster.start(finish_step).await.expect("it starts");
+    let leader = cluster.leader().await;
+    let elector = cluster.elector(&leader);
+    let ask = async || examples::http::count(elector.clone(), Default::default()).await.status();
+    assert_eq!(ask().await, 200);
+
+    let (stopped, status) = tokio::join!(cluster.stop(&leader), async {
+        tokio::time::sleep(step / 2).await;
+        assert_eq!(elector.view().role, hustings::event::Role::Leader);
+        ask().await
+    });
+    stopped.expect("it stops");
+    assert_eq!(status, 503);
+}

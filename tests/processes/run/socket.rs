@@ -72,7 +72,9 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
     assert_eq!(cluster.get("a", "/status").1["work"]["state"], "idle");
     wait_for("the note of missing standbys", || {
         b.ask("renew");
-        cluster.status("b").contains("No other member waits to run the work")
+        let status = cluster.status("b");
+        let mut lines = status.lines().skip_while(|line| !line.starts_with("Voters"));
+        lines.nth(1).is_some_and(|line| line.contains("No other member waits to run the work"))
     });
 
     let mut sibling = Client::of(&cluster.path("b.sock"));
