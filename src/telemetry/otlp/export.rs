@@ -12,10 +12,12 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{InvalidSetting, Route};
+use crate::host::sync::Mutex;
 
 mod client;
 mod metrics;
 mod queue;
+mod refusal;
 mod reporter;
 mod response;
 mod spans;
@@ -26,6 +28,7 @@ mod tls;
 pub(super) use spans::{Outbox, SpanSender};
 
 use client::Transport;
+use refusal::Refusal;
 use reporter::Reporter;
 
 /// The instrumentation scope of the exporter's own count of losses.
@@ -43,6 +46,8 @@ pub(super) struct Destination {
     /// The number of metric points with delta temporality in exports that are in flight. Unlike
     /// cumulative points, no later export makes up for them.
     pub(super) pending: AtomicU64,
+    /// Shared by all providers of metrics, so that one refusal pauses them all.
+    refusal: Mutex<Refusal>,
     transport: Transport,
 }
 
@@ -54,8 +59,8 @@ impl Destination {
     ) -> Result<Arc<Destination>, InvalidSetting> {
         let transport = Transport::of(&route)?;
         let reporter = Reporter::new(signal, &route);
-        let (closing, pending) = Default::default();
-        Ok(Arc::new(Destination { route, reporter, closing, pending, transport }))
+        let (closing, pending, refusal) = Default::default();
+        Ok(Arc::new(Destination { route, reporter, closing, pending, refusal, transport }))
     }
 }
 

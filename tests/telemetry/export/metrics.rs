@@ -37,6 +37,16 @@ fn is_logged(receiver: &Receiver, text: &str) -> bool {
     log::all().lines().any(|line| line.contains(&receiver.address()) && line.contains(text))
 }
 
+fn wait_five_intervals() {
+    let collections = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&collections);
+    global::meter("test")
+        .u64_observable_gauge("collections")
+        .with_callback(move |it| it.observe(counted.fetch_add(1, Ordering::Relaxed), &[]))
+        .build();
+    wait_for("five intervals", || collections.load(Ordering::Relaxed) > 5);
+}
+
 #[test]
 fn deltas_arrive_after_an_outage() {
     by_both("delta", Mode::Unavailable(0), |receiver, exporter, tasks| {
@@ -91,15 +101,44 @@ fn deltas_that_wait_at_the_shutdown_are_logged_as_lost() {
 #[test]
 fn no_metrics_are_sent_for_as_long_as_the_collector_asks() {
     by_both("cumulative", Mode::Unavailable(600), |receiver, exporter, _| {
-        let collections = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&collections);
-        global::meter("test")
-            .u64_observable_gauge("collections")
-            .with_callback(move |it| it.observe(counted.fetch_add(1, Ordering::Relaxed), &[]))
-            .build();
-        wait_for("five intervals", || collections.load(Ordering::Relaxed) > 5);
+        wait_five_intervals();
         assert!(!exporter.shutdown());
         assert_eq!(receiver.posts().len(), 1);
         assert!(!is_logged(receiver, "were lost"), "{}", log::all());
+    });
+}
+
+#[test]
+fn a_collector_that_takes_no_metrics_gets_no_more_not_even_at_the_shutdown() {
+    by_both("cumulative", Mode::NotFound, |receiver, exporter, _| {
+        wait_five_intervals();
+        assert!(exporter.shutdown(), "{}", log::all());
+        assert_eq!(receiver.posts().len(), 1);
+        assert!(is_logged(receiver, "does not accept metrics"), "{}", log::all());
+    });
+}
+
+#[test]
+fn metrics_arrive_right_after_an_outage() {
+    by_both("cumulative", Mode::Unavailable(0), |receiver, exporter, _| {
+        wait_for("the failure", || is_logged(receiver, "cannot be exported"));
+        receiver.set(Mode::Up);
+        wait_for("the metrics", || receiver.sum("tasks") > 0);
+        assert!(exporter.shutdown(), "{}", log::all());
+    });
+}
+
+/// A proxy may answer 404 while the collector behind it is replaced.
+#[test]
+fn a_collector_that_took_metrics_gets_them_right_after_a_refusal() {
+    by_both("cumulative", Mode::Up, |receiver, exporter, _| {
+        wait_for("the metrics", || receiver.sum("tasks") > 0);
+        receiver.set(Mode::NotFound);
+        wait_for("the refusal", || is_logged(receiver, "does not accept metrics"));
+
+        let before = receiver.sum("tasks");
+        receiver.set(Mode::Up);
+        wait_for("more metrics", || receiver.sum("tasks") > before);
+        assert!(exporter.shutdown(), "{}", log::all());
     });
 }

@@ -60,6 +60,8 @@ pub(crate) enum Mode {
     Busy,
     /// Refuses every request with a non-retryable error and a reason.
     Invalid,
+    /// Answers every request with HTTP 404, or gRPC `UNIMPLEMENTED`.
+    NotFound,
 }
 
 /// The error for a signal (spans or metrics) that the receiver does not accept.
@@ -271,6 +273,9 @@ async fn handle_export(
         Mode::Busy if grpc && message.len() > 4 << 20 => return Ok(invalid(grpc)),
         Mode::Busy if number % 2 == 0 => return Ok(unavailable(grpc, 0)),
         Mode::Invalid => return Ok(invalid(grpc)),
+        Mode::NotFound => {
+            return Ok(failure(grpc, &Status::unimplemented(""), Response::builder().status(404)));
+        }
         _ => {}
     }
 

@@ -139,7 +139,12 @@ fn delta_points(metrics: &ResourceMetrics) -> usize {
 
 impl PushMetricExporter for MetricsExporter {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let Destination { reporter, pending, .. } = &*self.client.to;
+        let Destination { reporter, pending, refusal, .. } = &*self.client.to;
+        // This also skips the last export, at the shutdown.
+        if refusal.lock().is_paused(Instant::now()) {
+            return Ok(());
+        }
+
         let deltas = delta_points(metrics);
 
         // Each poll holds the read lock, so that the runtime cannot shut down during it.
@@ -161,12 +166,15 @@ impl PushMetricExporter for MetricsExporter {
 
         match result? {
             Ok(mut accepted) => {
+                refusal.lock().accepted(Instant::now());
+
                 // Clamp the collector's count, so that sums cannot overflow.
                 accepted.rejected = accepted.rejected.min(u32::MAX.into());
                 reporter.count("data_point", accepted.rejected);
                 reporter.accepted(&accepted);
             }
             Err(Failure { kind: FailureKind::NotFound, .. }) if self.optional => {
+                refusal.lock().refused(Instant::now());
                 reporter.unsupported();
             }
             Err(Failure { kind, mut reason }) => {

@@ -106,7 +106,7 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
         413 => FailureKind::TooLarge,
         // The OpenTelemetry Collector answers 400 to a body over its `max_request_body_size`.
         400 if says_too_large(&String::from_utf8_lossy(body)) => FailureKind::TooLarge,
-        404 => FailureKind::NotFound,
+        404 | 405 | 501 => FailureKind::NotFound,
         _ => FailureKind::Permanent,
     };
 
@@ -198,6 +198,14 @@ mod tests {
         assert_eq!(retry_after(&date), Some(THROTTLE_MAX));
         let page = http(200, ("content-type", "text/html"), "<html>");
         assert_eq!(page.unwrap_err().kind, FailureKind::Permanent);
+    }
+
+    #[test]
+    fn only_three_http_statuses_say_that_the_service_is_missing() {
+        let is_missing = |status: &u16| {
+            http(*status, ("server", "test"), "").is_err_and(|it| it.kind == FailureKind::NotFound)
+        };
+        assert_eq!((200..600).filter(is_missing).collect::<Vec<_>>(), [404, 405, 501]);
     }
 
     #[test]
