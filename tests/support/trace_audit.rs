@@ -1,8 +1,9 @@
 //! Compares exported spans with the events that an independent observer recorded.
 //!
-//! It excuses only what docs/telemetry.md does: the last moments of a killed process, routine
-//! commits of the job table, late replies, and pre-votes beyond the rate limit. A leader's request
-//! may lack its context, but its transitions must then link to that leader's election.
+//! It excuses only what docs/telemetry.md does: the last moments and the open requests of a killed
+//! process, routine commits of the job table, late replies, and pre-votes beyond the rate limit. A
+//! leader's request may lack its context, but its transitions must then link to that leader's
+//! election.
 //!
 //! `answers` checks that each election's span explains that election by itself.
 
@@ -26,6 +27,26 @@ pub(crate) struct Process {
     pub(crate) events: Vec<Event>,
     /// Events from this time on may be lost. `NEVER` unless the process was killed.
     pub(crate) excused_from: Time,
+}
+
+impl Process {
+    /// Whether the first of `rest` sends a request whose span was still open at the kill.
+    fn is_open_request(&self, rest: &[Event]) -> bool {
+        let E::RequestSent { id: sent, to, kind: asked, .. } = &rest[0].kind else { return false };
+
+        // The span of a vote request awaits a retry after a failure, until its round ends.
+        let is_vote_request = matches!(asked, PreVote | RequestVote);
+        let ends_span = |event: &Event| match &event.kind {
+            E::ReplyReceived { from, kind, .. } if is_vote_request => from == to && kind == asked,
+            E::RoundEnded { .. } => is_vote_request,
+            E::ReplyReceived { id, .. } | E::CallFailed { id, .. } => {
+                !is_vote_request && id == sent
+            }
+            _ => false,
+        };
+        let mut unexcused = rest.iter().take_while(|event| event.at < self.excused_from);
+        self.excused_from != Time::NEVER && !unexcused.any(ends_span)
+    }
 }
 
 #[derive(Debug)]
@@ -73,6 +94,7 @@ pub(crate) fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
             open.begin(rest);
             if event.at < process.excused_from
                 && !open.is_rate_limited(event)
+                && !process.is_open_request(rest)
                 && let Err(fault) =
                     index.check(&open, rest).and_then(|()| index.check_answers(&open, event))
             {
@@ -429,7 +451,23 @@ impl<'a> Index<'a> {
         let was_in_flight = span.name == "raft.heartbeat"
             && owner.excused_from != Time::NEVER
             && self.rooted.contains(&span.trace);
-        span.start() < owner.excused_from && !was_in_flight
+        span.start() < owner.excused_from
+            && !was_in_flight
+            && !self.serves_open_request(span, owner)
+    }
+
+    /// Whether the span serves a request that was still open when `sender` was killed.
+    fn serves_open_request(&self, span: &'a Span, sender: &Process) -> bool {
+        let events = &self.processes[&span.process()].events;
+        let sequence = span.text("raft.event.sequence").parse();
+        let first = events.iter().find(|event| Ok(event.sequence) == sequence);
+        let Some(Event { kind: E::RequestReceived { id: received, .. }, .. }) = first else {
+            return false;
+        };
+
+        let is_sent = |it: &Event| matches!(&it.kind, E::RequestSent { id, .. } if id == received);
+        let sent = sender.events.iter().position(is_sent);
+        sent.is_some_and(|sent| sender.is_open_request(&sender.events[sent..]))
     }
 }
 

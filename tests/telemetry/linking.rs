@@ -13,6 +13,7 @@ use hustings::testing::TestCluster;
 use hustings::trace::{Evidence, Fact, Reader};
 use hustings::types::{NodeId, Term, Time, TraceContext};
 use opentelemetry::KeyValue;
+use opentelemetry::trace::SpanKind;
 use opentelemetry_sdk::trace::{Sampler, SpanData};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -249,6 +250,81 @@ pub(crate) async fn a_snapshot_is_read_only_in_place_of_a_lost_span() {
     let with_snapshots = facts(&spans);
     spans.retain(|span| span.name != "raft.snapshot");
     assert_eq!(with_snapshots, facts(&spans));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distant_request_has_no_snapshot() {
+    let audited = Audited::start(0, ms(2_000)).await;
+    audited.delay(ms(75));
+    let [leader, ..] = audited.roles().await;
+    audited.cluster.elector(&leader).transfer_to(None).await.expect("it leads");
+    sleep(ms(2_000)).await;
+    audited.kill(&audited.cluster.leader().await).await;
+    sleep(ms(6_000)).await;
+    assert_eq!(trace_audit::elections_won(&audited.assert_complete("distant")), 3);
+
+    let mut requests = audited.exported.all();
+    requests.retain(|span| span.span_kind == SpanKind::Client);
+    for name in ["pre_vote.request", "vote.request", "append_entries", "timeout_now"] {
+        let mut named = requests.iter().filter(|span| span.name == format!("raft.{name}"));
+        assert!(named.any(|it| micros_of(it) > 150_000), "no {name} is slow enough for a copy");
+    }
+    for request in requests {
+        assert_eq!(events(&request), [""; 0], "a kill would lose the events of {}", request.name);
+        let has_snapshot =
+            audited.exported.below(&request).iter().any(|it| it.name == "raft.snapshot");
+        assert!(!has_snapshot, "{}", audited.exported.tree(&request));
+    }
+}
+
+fn micros_of(span: &SpanData) -> u128 {
+    span.end_time.duration_since(span.start_time).expect("it ends after its start").as_micros()
+}
+
+/// Each round takes 300 ms, so the kills fall into every round, with requests in flight.
+#[test]
+fn a_candidate_that_is_killed_in_any_round_loses_no_transition_vote_or_quorum() {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn kill_candidate_after(time: Duration) -> Vec<String> {
+        let audited = Audited::start(0, ms(2_000)).await;
+        let [leader, ..] = audited.roles().await;
+        audited.delay(ms(150));
+        sleep(ms(2_000)).await;
+        audited.kill(&leader).await;
+
+        let before = audited.exported.all().len();
+        let candidate = loop {
+            sleep(ms(5)).await;
+            let starts = audited.starts.lock().unwrap();
+            let is_campaigning = |start: &&Start| {
+                start.events.lock().unwrap().last().is_some_and(|it| it.role == Role::PreCandidate)
+            };
+            if let Some(start) = starts.iter().find(is_campaigning) {
+                break start.node.clone();
+            }
+        };
+        sleep(time).await;
+        audited.kill(&candidate).await;
+        sleep(ms(1_000)).await;
+        audited.assert_complete(&format!("killed after {time:?}"));
+
+        let spans = audited.exported.all().split_off(before);
+        let own = spans.iter().filter(|it| text(it, "raft.node.id") == candidate.as_str());
+        own.flat_map(events).collect()
+    }
+
+    for millis in (120..800).step_by(50) {
+        let events = kill_candidate_after(ms(millis));
+        for (due, event) in [
+            (120, "raft.role.changed"),
+            (420, "raft.term.advanced"),
+            (420, "raft.vote.received"),
+            (420, "raft.quorum.reached"),
+            (770, "raft.elected"),
+        ] {
+            assert!(millis < due || events.iter().any(|it| it == event), "{millis} ms: no {event}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -385,7 +385,7 @@ const TABLE: &[Span] = {
             "raft.snapshot",
             Internal,
             "the span that it copies, which is missing after a kill",
-            "the attributes and events of a span that is still open 100 ms after a change",
+            "the attributes and events of a span that is still open 100 ms after a change, unless it is a CLIENT span",
             &["raft.snapshot.of"],
             &[],
         ),

@@ -2,7 +2,8 @@
 //!
 //! OpenTelemetry exports a span only when it ends. One that only groups its children is therefore
 //! *released*: it ends ahead of them. One that awaits an outcome, such as an election, must stay
-//! open, and exports a copy of itself as its child `raft.snapshot`.
+//! open, and exports a copy of itself as its child `raft.snapshot`. An outbound request gets no
+//! copy: it has no events, and between distant members every request would need one.
 
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ const UNEXPORTED_MAX: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(super) struct Content {
     pub(super) name: &'static str,
+    /// Whether it is the span of an outbound request.
+    is_request: bool,
     pub(super) attributes: Vec<KeyValue>,
     pub(super) events: Vec<Event>,
     /// Its links, including those that a child carries: that child may be open too.
@@ -33,9 +36,13 @@ pub(super) struct Content {
 
 impl Content {
     pub(super) fn of(plan: &Plan) -> Content {
-        let attributes = plan.attributes.clone();
-        let mut content =
-            Content { name: plan.name, attributes, changed: Some(plan.at), ..Content::default() };
+        let mut content = Content {
+            name: plan.name,
+            is_request: plan.kind == SpanKind::Client,
+            attributes: plan.attributes.clone(),
+            changed: Some(plan.at),
+            ..Content::default()
+        };
         content.set_early_end(&plan.early_end, plan.at);
         content
     }
@@ -82,8 +89,7 @@ impl Tree {
             open.content.changed = None;
             match open.content.name {
                 span::TRANSITION | span::HEARTBEAT => self.release(key),
-                // It has no events, and samplers that drop heartbeats would keep its snapshot.
-                span::HEARTBEAT_REQUEST => {}
+                _ if open.content.is_request => {}
                 _ => open.export_snapshot(),
             }
         }
