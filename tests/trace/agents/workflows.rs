@@ -3,7 +3,7 @@
 //! The span builders take `[trace id, span id, parent id]`, and then the start and the end in
 //! milliseconds. The first argument of `chat` is its number of input tokens.
 
-use hustings::trace::agents::{Act, Cascades, Graph, Request, TaskStats, requests};
+use hustings::trace::agents::{Act, Cascades, Graph, Kind, Request, TaskStats, requests};
 
 use super::libraries::{edges, rows};
 use super::spans::{Span, agent, chat, read, span};
@@ -17,6 +17,11 @@ fn workflow(ids: [u64; 3], from: u64, to: u64) -> Span {
 
 fn chain(ids: [u64; 3], from: u64, to: u64) -> Span {
     span("RunnableSequence", ids, from, to).with(OPEN_INFERENCE, "CHAIN")
+}
+
+/// A run as LangSmith exports it: with its own kind, and the nearest operation of GenAI.
+fn langsmith(kind: &str, operation: &str, ids: [u64; 3], from: u64, to: u64) -> Span {
+    span("Run", ids, from, to).with("langsmith.span.kind", kind).with(GEN_AI, operation)
 }
 
 fn only_request(spans: &[Span]) -> Request {
@@ -35,6 +40,7 @@ fn the_outermost_workflow_or_chain_gives_the_length_and_the_outcome() {
     for outer in [
         workflow([1, 1, 0], 0, 10_000).with("gen_ai.request.model", "small"),
         chain([1, 1, 0], 0, 10_000),
+        other(GEN_AI, "chain").with("gen_ai.request.model", "small"),
         other("traceloop.span.kind", "workflow"),
         other("traceloop.span.kind", "task"),
         other("ai.operationId", "ai.generateText"),
@@ -47,6 +53,30 @@ fn the_outermost_workflow_or_chain_gives_the_length_and_the_outcome() {
         assert_eq!((request.acts.len(), request.worked.as_millis()), (2, 1000), "{request}");
         assert_eq!(TaskStats::of(&[&request]).outcomes.get("failed"), Some(&1));
     }
+}
+
+#[test]
+fn of_langsmiths_runs_only_models_tools_and_retrievers_are_calls() {
+    let request = only_request(&[
+        langsmith("chain", "chain", [1, 1, 0], 0, 3000),
+        langsmith("retriever", "embeddings", [1, 2, 1], 10, 20),
+        langsmith("prompt", "chat", [1, 3, 1], 20, 30),
+        langsmith("llm", "chat", [1, 4, 1], 30, 35),
+        langsmith("parser", "parser", [1, 5, 1], 40, 50).with("gen_ai.request.model", "small"),
+        langsmith("tool", "execute_tool", [1, 6, 1], 50, 60),
+    ]);
+
+    assert_eq!(result(&request), (3000, None), "{request}");
+    let calls = request.acts.iter().filter(|act| act.id != 1).map(|act| (act.id, act.kind));
+    assert_eq!(Vec::from_iter(calls), [(2, Kind::Tool), (4, Kind::Model), (6, Kind::Tool)]);
+}
+
+/// `chain` is the default kind of a traced function, which may call a model that has no span.
+#[test]
+fn a_langsmith_chain_keeps_its_tokens() {
+    let run = langsmith("chain", "chain", [1, 1, 0], 0, 900).with("gen_ai.usage.input_tokens", 7);
+    let request = only_request(&[run]);
+    assert_eq!(Vec::from_iter(request.acts.iter().map(|act| act.tokens)), [[7, 0]]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Converts a span to an act, by the attribute conventions of OpenTelemetry GenAI, OpenLLMetry,
-//! OpenInference, the Vercel AI SDK, or the task spans of hustings.
+//! OpenInference, LangSmith, the Vercel AI SDK, or the task spans of hustings.
 
 use super::losses::is_cancellation;
 use super::workflows::Workflow;
@@ -40,8 +40,9 @@ const VERCEL_TOKENS: [[&str; 2]; 3] = [
 ];
 const COST_USD: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
 /// Operations that read or write stored data. They may name a model without calling it.
-const RETRIEVALS: [&str; 10] = [
+const RETRIEVALS: [&str; 11] = [
     "retrieval",
+    "retriever",
     "RETRIEVER",
     "fetch_response",
     "search_memory",
@@ -53,8 +54,11 @@ const RETRIEVALS: [&str; 10] = [
     "delete_memory_store",
 ];
 /// Operations around other calls, unless their span names an agent.
-const CHAINS: [&str; 7] = [
+const CHAINS: [&str; 10] = [
     "CHAIN",
+    "chain",
+    "prompt",
+    "parser",
     "workflow",
     "task",
     "ai.generateText",
@@ -104,7 +108,7 @@ pub(super) fn workflow(
     fields: &Fields<'_>,
     names: &mut Names,
 ) -> Option<Workflow> {
-    let operation = first(&span.attributes, OPERATION);
+    let operation = operation(span);
     let is_chain = operation.is_some_and(|operation| CHAINS.contains(&operation));
     if !is_chain && operation.unwrap_or(split_name(span).0) != "invoke_workflow" {
         return None;
@@ -233,7 +237,8 @@ fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
 /// Classifies a span by its attributes and the first word of its name.
 fn kind(span: &Span<'_>, first_word: &str) -> Option<Kind> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
-    Some(match (first_word, first(&span.attributes, OPERATION).unwrap_or(first_word)) {
+    let usage = || tokens(&span.attributes, &TOKENS);
+    Some(match (first_word, operation(span).unwrap_or(first_word)) {
         ("task.announce", _) => Kind::Announced,
         ("task.award", _) => Kind::Awarded,
         ("task.wait" | "wait", _) if has(&["agent.wait.for"]) => Kind::Waited,
@@ -263,17 +268,28 @@ fn kind(span: &Span<'_>, first_word: &str) -> Option<Kind> {
         }
         // These may name a model without calling it.
         (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
+        // In LangSmith any function is a chain. One with usage may be the only span of a call.
+        (_, "chain" | "prompt" | "parser") if has(OPERATION) && usage().is_none() => return None,
         (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,
         (_, "chat" | "embeddings") if has(OPERATION) => Kind::Model,
         _ if has(REQUEST_MODEL) || has(&["llm.request.type"]) => Kind::Model,
-        _ => tokens(&span.attributes, &TOKENS).map(|_| Kind::Model)?,
+        _ => usage().map(|_| Kind::Model)?,
     })
+}
+
+/// Returns the operation that the span's attributes name.
+fn operation<'a>(span: &Span<'a>) -> Option<&'a str> {
+    match span.attributes.text("langsmith.span.kind") {
+        // LangSmith exports these as `chat` and `embeddings`, although they call no model.
+        Some(kind @ ("prompt" | "retriever")) => Some(kind),
+        _ => first(&span.attributes, OPERATION),
+    }
 }
 
 /// Returns the operation of a span that is one of `RETRIEVALS`. Its name alone does not show that.
 fn retrieval<'a>(span: &Span<'a>, first_word: &'a str) -> Option<&'a str> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
-    let operation = first(&span.attributes, OPERATION).unwrap_or(first_word);
+    let operation = operation(span).unwrap_or(first_word);
     let is_retrieval = RETRIEVALS.contains(&operation)
         && (has(OPERATION) || has(DATA_SOURCE) || has(REQUEST_MODEL));
     is_retrieval.then_some(operation)
