@@ -30,7 +30,7 @@ pub(crate) async fn work_that_is_dropped_with_its_lease_is_reported() {
     for review in drop_work("lease_lost").await {
         let brief = review.brief();
         assert!(brief.contains("lost its lease"), "{brief}");
-        assert!(review.advice().contains("`tolerate_pauses`"), "{brief}");
+        assert!(!review.advice().contains("`tolerate_pauses`"), "no stall was measured: {brief}");
     }
 }
 
@@ -94,7 +94,7 @@ async fn drop_work(cause: &str) -> [Review; 2] {
             workless(dropped) > 0.0 && (workless(dropped) - workless(&json)).abs() < 0.1,
             "{json}"
         );
-        assert!(brief.contains("; no work for") && !review.is_nothing_to_do(), "{brief}");
+        assert!(brief.contains("Gap: no work for") && !review.is_nothing_to_do(), "{brief}");
         review
     })
 }
