@@ -171,6 +171,8 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
     assert!(of_jaeger(&by_id["data"][0]).len() >= second.len());
 
     // The manual's searches name real spans, and those with tags find a trace.
+    let won = root(&second);
+    assert_eq!(won.text("raft.wait.cause"), Some("tolerate_pauses"), "{won:?}");
     for (operation, tags) in queries::searches_of_jaeger() {
         assert!(operation.as_deref().is_none_or(is_emitted), "no span is called {operation:?}");
         if tags.is_empty() {
