@@ -52,6 +52,7 @@ mod frame_client;
 mod frames;
 mod health;
 mod journal;
+mod last_words;
 mod link;
 mod loopback;
 mod metered;

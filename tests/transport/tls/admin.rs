@@ -42,7 +42,8 @@ async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case()
     }
 }
 
-#[tokio::test]
+/// The member has a thread of its own, so its close races with the operator's first write.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_operator_learns_that_its_certificate_is_at_fault() {
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
@@ -50,7 +51,7 @@ async fn a_refused_operator_learns_that_its_certificate_is_at_fault() {
     let elector = builder.start().await.expect("it starts");
 
     let foreign = Authority::new().tls_trusting(&authority, &["ops"]);
-    for tls in [authority.expired(&["ops"]), foreign] {
+    for tls in [authority.expired(&["ops"]), foreign].into_iter().cycle().take(60) {
         let (address, operator) = (places.of("a"), Security::Tls(tls));
         let asked = status::ask(&address, None, &operator, PATIENCE).await.map(drop);
         let ordered = status::order(&address, None, &operator, &Order::Campaign, PATIENCE).await;

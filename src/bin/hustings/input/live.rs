@@ -143,8 +143,12 @@ impl LiveJournals {
                 continue;
             }
 
-            let remedy =
-                "check the address, pass --tls DIR if the members use TLS, or try another member";
+            let remedy = match error {
+                CallError::Tls(_) => "check the address, and the certificates of --tls DIR",
+                _ => {
+                    "check the address, pass --tls DIR if the members use TLS, or try another member"
+                }
+            };
             let member = Member { address: Some(address), ..Member::default() };
             self.missing.push(member.missing("unreachable", reason(&error), remedy));
         }

@@ -15,6 +15,7 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode, header};
 
 use super::address::Address;
 use super::error::connect_error;
+use super::last_words::{LastWords, ReadsLastWords};
 use super::net::Net;
 use super::race;
 use super::resolver::resolve_once;
@@ -168,6 +169,7 @@ pub(super) async fn send(
     let found = resolve_once(&address, &Net::default(), limit).await;
     let found = found.map_err(|error| connect_error(&error))?;
 
+    let last_words = LastWords::default();
     let result = tokio::time::timeout(limit.saturating_sub(began.elapsed()), async {
         let connect = |to| async move { Net::default().connect(to).await };
         let stream = race::first(found, connect).await?;
@@ -183,7 +185,7 @@ pub(super) async fn send(
 
         let tasks = ConnectionTasks::new();
         let (mut sender, mut connection) = Builder::new(tasks.spawner())
-            .handshake(TokioIo::new(stream))
+            .handshake(TokioIo::new(ReadsLastWords(stream, last_words.clone())))
             .await
             .map_err(io::Error::other)?;
         let response = tokio::select! {
@@ -199,5 +201,6 @@ pub(super) async fn send(
         });
         Ok((response, tasks))
     });
-    result.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
+    let result = result.await.map_err(|_| CallError::Timeout)?;
+    result.map_err(|error| connect_error(&last_words.lock().take().unwrap_or(error)))
 }

@@ -244,12 +244,6 @@ impl TlsFailure {
             return Some(describe(error));
         }
 
-        // HTTP/2 keeps only the text of the alert with which a member refuses a certificate.
-        let alerts = CERTIFICATE_ALERTS.map(rustls::Error::AlertReceived);
-        if let Some(alert) = alerts.iter().find(|alert| alert.to_string() == error.to_string()) {
-            return Some(describe(alert));
-        }
-
         // `io::Error::source` skips the wrapped error itself.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let inner = inner.map(|inner| inner as &(dyn Error + 'static));
@@ -257,10 +251,8 @@ impl TlsFailure {
     }
 }
 
-const CERTIFICATE_ALERTS: [AlertDescription; 6] = [
-    AlertDescription::CertificateExpired,
-    AlertDescription::UnknownCA,
-    AlertDescription::DecryptError,
+/// The alerts that refuse a certificate without a more exact reason.
+const CERTIFICATE_ALERTS: [AlertDescription; 3] = [
     AlertDescription::BadCertificate,
     AlertDescription::CertificateUnknown,
     AlertDescription::UnsupportedCertificate,
