@@ -1,4 +1,4 @@
-//! A log whose reader is stuck or gone, and a supervisor that is stuck.
+//! The default log, a log whose reader is stuck or gone, and a supervisor that is stuck.
 
 use std::fs::OpenOptions;
 use std::io::{BufRead, BufReader, Write};
@@ -17,6 +17,18 @@ use crate::support::waiting::{PATIENCE, wait_for};
 
 /// At 4 kB each, more than the log's queue of 1 MiB.
 const ORDERS_TO_FILL_THE_QUEUE: usize = 300;
+
+#[test]
+fn the_default_log_has_a_lost_follower_and_its_return() {
+    let cluster = RunCluster::three(&[], "work");
+    let leader = cluster.settle().node;
+    let follower = if leader == "a" { "b" } else { "a" };
+
+    cluster.signal(follower, Signal::STOP);
+    cluster.wait_for_log(&leader, &format!("lost contact with the follower {follower}"));
+    cluster.signal(follower, Signal::CONT);
+    cluster.wait_for_log(&leader, &format!("the follower {follower} is back"));
+}
 
 #[test]
 #[ignore = "slow: .ci/faults runs it"]

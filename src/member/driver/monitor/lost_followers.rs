@@ -41,7 +41,8 @@ impl LostFollowers {
         let me = node.config().node.clone();
         Some(move || {
             for (peer, text) in lines {
-                tracing::info!(target: "hustings::election", node = %me, %peer, "{text}");
+                // The default filters show this target at INFO.
+                tracing::info!(target: "hustings::service", node = %me, %peer, "{text}");
             }
         })
     }
