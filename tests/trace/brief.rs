@@ -30,7 +30,7 @@ fn a_usual_incident_fits_one_screen_with_its_cause_and_each_vote() {
         let rows: usize = text.lines().map(|line| line.len().div_ceil(80).max(1)).sum();
         assert!(rows <= ROWS_MAX, "{rows} rows:\n{text}");
         assert!(findings(&review)[0].starts_with(cause), "{text}");
-        assert!(text.contains("Election: n1 won T2: n2 granted, n0 "), "{text}");
+        assert!(text.contains("Won T2: n1 requested votes; n2 granted, n0 "), "{text}");
         assert!(text.contains("`hustings explain`") && !text.contains("signal 15"), "{text}");
     }
 }
@@ -50,4 +50,14 @@ fn a_minority_does_not_say_what_blocks_the_work() {
     assert_eq!(review.to_json()["state"]["status"], "unknown");
     assert!(review.brief().contains("\nGap: "), "{review}");
     assert!(!review.brief().contains("Blocked by") && !review.to_string().contains("Blocked by"));
+}
+
+#[test]
+fn a_past_incident_nearby_is_named_once() {
+    let (_, review) = whole("default_crash_then_freeze.journal");
+    let text = review.brief();
+
+    assert!(text.contains("Cause: PAUSED PROCESS of a"), "{text}");
+    assert_eq!(text.matches("CRASH of b").count(), 1, "{text}");
+    assert!(review.to_string().contains("Also at 02:41:48.555: CRASH of b"), "{review}");
 }

@@ -338,7 +338,7 @@ fn a_late_rival_does_not_hide_the_winning_vote() {
     let history = history(records("late_rival.journal")).expect("a group");
     let review = review(&history, Wanted::Term(1)).expect("a review");
 
-    assert!(review.brief().contains("Election: a won T1: c granted"), "{}", review.brief());
+    assert!(review.brief().contains("a requested votes; c granted"), "{}", review.brief());
     let explanation = review.explanation.expect("an election").brief();
     assert!(explanation.contains("a requested votes for T1: c granted"), "{explanation}");
 }

@@ -73,7 +73,7 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
     wait_for("the note of missing standbys", || {
         b.ask("renew");
         let status = cluster.status("b");
-        let mut lines = status.lines().skip_while(|line| !line.starts_with("Voters"));
+        let mut lines = status.lines().skip_while(|line| !line.contains("Voters: "));
         lines.nth(1).is_some_and(|line| line.contains("No other member waits to run the work"))
     });
 

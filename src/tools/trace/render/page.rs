@@ -389,7 +389,7 @@ fn election_review(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value
 /// Returns a review as `[label, text]` lines; `None` if it has no explanation.
 fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
-    let causes = review.cause_lines();
+    let causes = review.cause_lines(true);
     let mut lines = Vec::new();
     for line in &causes {
         let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));

@@ -82,11 +82,11 @@ impl Campaign {
         }
     }
 
-    /// `a won T2: b granted, c had not answered`
+    /// `Won T2: a requested votes; b granted, c had not answered`
     pub(super) fn describe_victory(&self) -> Option<String> {
-        let victory = format!("{} won T{}", self.candidate, self.rounds.last()?.term);
+        let victory = format!("Won T{}: {}", self.rounds.last()?.term, self.candidate);
         Some(match self.describe_answers(true) {
-            Some(answers) => format!("{victory}: {answers}"),
+            Some(answers) => format!("{victory} requested votes; {answers}"),
             None => victory,
         })
     }

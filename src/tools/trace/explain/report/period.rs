@@ -92,17 +92,14 @@ impl Period {
             count => vec![format!("\n{count} other incidents in this period, longest first:")],
         };
 
-        let newest = self.incidents.iter().map(|listed| listed.from).max();
-        for (at, listed) in self.incidents.iter().enumerate() {
-            if at < LINES_MAX || Some(listed.from) == newest {
-                let headline = Diagnosis::of(&listed.cause).headline();
-                lines.push(format!(
-                    "  {}  {headline}: {}\n    {}",
-                    listed.from,
-                    listed.length(),
-                    self.command(listed)
-                ));
-            }
+        for listed in self.shown() {
+            let headline = Diagnosis::of(&listed.cause).headline();
+            lines.push(format!(
+                "  {}  {headline}: {}\n    {}",
+                listed.from,
+                listed.length(),
+                self.command(listed)
+            ));
         }
 
         // One of the lines is the heading.
@@ -113,6 +110,21 @@ impl Period {
             ));
         }
         lines
+    }
+
+    /// Whether `lines` names the fault as the cause of an incident that is over.
+    pub(super) fn lists_as_over(&self, fault: &Fault) -> bool {
+        self.shown().any(|Listed { until, cause, .. }| {
+            until.is_some()
+                && (cause.cause, cause.at, &cause.members)
+                    == (fault.cause, fault.at, &fault.members)
+        })
+    }
+
+    fn shown(&self) -> impl Iterator<Item = &Listed> {
+        let newest = self.incidents.iter().map(|listed| listed.from).max();
+        let numbered = self.incidents.iter().enumerate();
+        numbered.filter(move |(at, it)| *at < LINES_MAX || Some(it.from) == newest).map(|it| it.1)
     }
 
     fn command(&self, listed: &Listed) -> String {

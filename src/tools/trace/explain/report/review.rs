@@ -405,7 +405,7 @@ impl Review {
                 has_story.then(|| format!("\n{}", explanation.election(true, self.outage))),
             );
         } else {
-            lines.extend(self.winning_vote.iter().map(|vote| format!("Election: {vote}.")));
+            lines.extend(self.winning_vote.iter().map(|vote| format!("{vote}.")));
             lines.extend(has_story.then(|| "`hustings explain` has the timeline.".to_owned()));
             lines.extend(notes.chain(self.period.lines()));
         }

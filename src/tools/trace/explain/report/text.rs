@@ -40,7 +40,7 @@ impl Review {
             lines.push(Line::new(format!("{}.", it.length(self.outage))));
         }
         lines.extend(self.facts.lines(in_full));
-        lines.extend(self.cause_lines());
+        lines.extend(self.cause_lines(in_full));
 
         if lines.iter().all(|line| line.remedy.is_none()) {
             lines.extend(self.last_remedy().map(|remedy| Line::new("").with_remedy(remedy)));
@@ -105,7 +105,8 @@ impl Review {
     }
 
     /// Returns the cause, then the other faults in time order, and the work that they cut off.
-    pub(crate) fn cause_lines(&self) -> Vec<Line> {
+    /// `in_full` adds the past faults that the list of other incidents has too.
+    pub(crate) fn cause_lines(&self, in_full: bool) -> Vec<Line> {
         let line = |label: String, fault: &Fault| {
             let Finding { diagnosis, advice, .. } = Finding::of(fault);
             // Lost runs have their remedy in the jobs table, and ended records in the status line.
@@ -122,6 +123,7 @@ impl Review {
         let mut lines = Vec::from_iter(faults.next().map(|cause| line("Cause".to_owned(), cause)));
         let mut others = Vec::from_iter(faults.filter(|fault| !fault.is_routine()));
         others.retain(|fault| fault.signs != [Sign::NoElectionRecorded]);
+        others.retain(|fault| in_full || !self.period.lists_as_over(fault));
         others.order_by_key(|fault| fault.at);
         lines.extend(others.iter().map(|it| line(format!("Also at {}", it.at.clock()), it)));
 
