@@ -1,6 +1,5 @@
 //! Shared code of the benchmarks: clusters of real [`processes`] for each of the compared
-//! [`systems`], their exported [`spans`] and resource [`usage`], and the [`watch`] hooks that add
-//! the driver's telemetry to an in-memory cluster.
+//! [`systems`], their exported [`spans`] and their resource [`usage`].
 
 #[cfg(test)]
 mod allocations;
@@ -10,7 +9,8 @@ pub mod processes;
 pub mod spans;
 pub mod systems;
 pub mod usage;
-pub mod watch;
+#[cfg(test)]
+mod watch;
 
 /// Returns the benchmark's arguments. Under `cargo test --benches`, which only checks that it runs,
 /// returns the words of `smoke_test` instead.

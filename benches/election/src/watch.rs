@@ -7,7 +7,7 @@ use hustings_bare::Cluster;
 
 /// Returns three members with a leader. `watch` creates each member's hooks.
 #[must_use]
-pub fn watched_cluster(watch: impl Fn() -> Watch) -> Cluster {
+pub(crate) fn watched_cluster(watch: impl Fn() -> Watch) -> Cluster {
     Cluster::watched((0..3).map(|_| Attached(watch())))
 }
 
