@@ -11,8 +11,10 @@ fn seeds_that_once_gave_false_violations_pass() {
     let leader_disk_hung = 38_225;
     // A member had reached a quorum of the members that it knew, while one of them was removed.
     let reached_a_leaving_voter = 64_492;
+    // A fourth voter had joined by itself. Its disk and another hung, so nothing could commit.
+    let two_of_four_disks_hung = 10_006_012_027;
 
-    for seed in [leader_disk_hung, reached_a_leaving_voter] {
+    for seed in [leader_disk_hung, reached_a_leaving_voter, two_of_four_disks_hung] {
         let report = stack::run(seed, Detail::Hash);
         assert!(report.violation.is_none(), "{report}");
     }

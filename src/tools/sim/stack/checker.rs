@@ -155,7 +155,7 @@ impl Checker {
             _ => Duration::ZERO,
         };
         let time_counts = statuses[at].as_ref().is_some_and(|status| status.unstalled)
-            && (drains || snapshot.could_elect(statuses));
+            && (drains || snapshot.could_elect(statuses, at));
         let waiting = waiting + if time_counts { interval } else { Duration::ZERO };
         self.idle[at] = Some((term, drains, waiting));
         // A new leader may have to wait a whole lease grant before its work can start.
@@ -352,15 +352,25 @@ impl Snapshot<'_> {
         self.processes.iter().flatten().filter_map(Process::elector)
     }
 
-    /// Whether a quorum is ready to vote, so that another leader could be elected.
-    fn could_elect(&self, statuses: &[Option<Status>]) -> bool {
-        let votes = |(process, status): &(&Option<Process>, &Option<Status>)| {
-            let elector = process.as_ref().and_then(Process::elector);
-            status.as_ref().is_some_and(|status| status.unstalled)
+    /// Whether a quorum is ready to vote, so that another leader could be elected. The voters are
+    /// those of the leader's record, which include a node that has joined by itself.
+    fn could_elect(&self, statuses: &[Option<Status>], leader: usize) -> bool {
+        let voters = match self.disks[leader].record() {
+            Some((_, record)) => {
+                let is_voter = |at: &usize| {
+                    record.members.iter().any(|it| it.voter && it.node == self.names[*at])
+                };
+                (0..self.names.len()).filter(is_voter).collect()
+            }
+            None => self.members.to_vec(),
+        };
+
+        let votes = |at: &&usize| {
+            let elector = self.processes[**at].as_ref().and_then(Process::elector);
+            statuses[**at].as_ref().is_some_and(|status| status.unstalled)
                 && elector.is_some_and(|it| it.readiness().is_ready())
         };
-        let members = self.members.iter().map(|at| (&self.processes[*at], &statuses[*at]));
-        members.filter(votes).count() >= quorum(self.members.len())
+        voters.iter().filter(votes).count() >= quorum(voters.len())
     }
 
     /// Every call returns within its bound, not counting the time in which its process was stalled.
