@@ -302,7 +302,7 @@ async fn a_peer_that_flaps_is_reported_ten_times_and_then_rarely() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn signs_of_life_do_not_reset_the_count_of_repeated_elections() {
     let cluster = Recorded::new(3, Timing::of(Duration::from_millis(100)));
     let mut electors = cluster.start_all().await;
@@ -339,7 +339,7 @@ async fn every_role_records_its_own_stall_and_reports_no_lost_peer() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn an_idle_member_writes_at_most_300_kilobytes_an_hour_and_each_line_stands_alone() {
     let cluster = Recorded::new(5, steady());
     let electors = cluster.start_all().await;

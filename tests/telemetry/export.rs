@@ -215,7 +215,7 @@ fn spans_and_metrics_arrive_over_mutual_tls() {
 /// Covers a client certificate that the receiver does not trust, and a receiver that the client
 /// does not trust.
 #[test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 fn an_untrusted_certificate_fails_the_export_and_is_logged() {
     if process::passed_in_child() {
         return;
@@ -332,7 +332,7 @@ fn assert_harmless(failure: Failure, by: By) {
 
 /// The cases run in parallel, because each mostly waits.
 #[test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 fn a_failing_collector_delays_no_heartbeat_and_hangs_no_shutdown() {
     if process::passed_in_child() {
         return;

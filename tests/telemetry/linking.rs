@@ -191,7 +191,6 @@ async fn audit_random_faults(seed: u64) {
 }
 
 #[test]
-#[ignore = "slow: .ci/faults runs it"]
 fn no_event_is_missing_misplaced_or_unlinked_under_random_faults() {
     match std::env::var("HUSTINGS_SEED") {
         Ok(seed) => audit_random_faults(seed.parse().expect("a number")),
@@ -200,7 +199,6 @@ fn no_event_is_missing_misplaced_or_unlinked_under_random_faults() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/faults runs it"]
 async fn won_elections_are_never_rate_limited() {
     let audited = Audited::start(0, ms(200)).await;
     for _ in 0..150 {
@@ -212,7 +210,6 @@ async fn won_elections_are_never_rate_limited() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/faults runs it"]
 async fn the_votes_that_end_a_long_outage_are_traced() {
     let audited = Audited::start(0, ms(50)).await;
     let [leader, one, other] = audited.roles().await;

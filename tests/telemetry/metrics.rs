@@ -351,7 +351,7 @@ async fn gauges_show_an_outage_while_it_lasts() {
 
 /// The outage that users notice lasts until work runs again, not only until a leader is elected.
 #[tokio::test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn the_time_without_work_is_measured_apart_from_leadership() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(9));
     let provider = measured.provider();

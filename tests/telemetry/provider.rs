@@ -103,7 +103,7 @@ async fn another_provider_gets_one_warning_for_its_missed_contexts() {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn resent_votes_and_elections_beyond_the_rate_limit_keep_their_ids() {
     let exported = Exported::default();
     let provider = tracer_provider(exported.clone(), Sampler::AlwaysOff).build();

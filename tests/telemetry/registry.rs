@@ -101,7 +101,6 @@ fn play_all() -> Vec<SpanData> {
 }
 
 #[test]
-#[ignore = "slow: .ci/faults runs it"]
 fn emitted_spans_match_the_registry() {
     let audit = Audit::of(&play_all());
     audit.assert_known();

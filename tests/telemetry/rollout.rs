@@ -69,7 +69,7 @@ fn conditions(elector: &Elector) -> Vec<ConditionKind> {
 }
 
 #[tokio::test]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn a_crash_loop_never_passes_the_probe_and_ends_with_a_longer_run() {
     for length in [MOMENT, 8 * SECOND, 20 * SECOND, 60 * SECOND] {
         let electors = members().await;

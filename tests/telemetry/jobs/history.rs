@@ -72,7 +72,7 @@ async fn metrics_show_successes_losses_pauses_and_the_age_of_an_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn a_run_under_retry_for_is_reported_from_its_third_failure_until_it_is_cancelled() {
     let report = Job::scheduled("report", "@daily", fail).retry_for(7200 * SECOND);
     let cluster = start(members(), [report, consumer()]).await;

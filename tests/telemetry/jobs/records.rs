@@ -56,7 +56,7 @@ fn read(directory: &Path) -> Vec<Fact> {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn an_archive_counts_every_lost_run_by_job_and_reason() {
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let whole = Journal::create(directories[0].path().join("journal")).unwrap();

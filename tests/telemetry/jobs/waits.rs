@@ -57,7 +57,7 @@ async fn an_ordered_run_holds_the_schedule_for_an_hour() {
 /// The third and last attempt of `mail` waits for a *move*, a handover to another member. The run
 /// of `long` delays that handover for 200 s.
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: .ci/faults runs it"]
+#[ignore = "slow: .ci/backends runs it"]
 async fn a_last_attempt_waits_for_a_move() {
     let list = [lasting("long", "@daily", 200), Job::scheduled("mail", "@daily", fail)];
     let cluster = start(members(), list).await;
@@ -92,7 +92,7 @@ mod long {
 
     /// The handover waits for the run of `long` to end. No other run or retry starts meanwhile.
     #[tokio::test(start_paused = true)]
-    #[ignore = "slow: .ci/faults runs it"]
+    #[ignore = "slow: .ci/backends runs it"]
     async fn a_handover_holds_runs_and_retries() {
         let list = [
             lasting("long", "@daily", 200),
