@@ -72,6 +72,8 @@ pub use clocks::{Clocks, Offset, Offsets};
 pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
 pub use input::{Evidence, Reader};
 pub use name::{Name, printable};
+#[doc(hidden)]
+pub use processes::split_founding;
 
 use name::plain;
 use sorting::OrderBy;

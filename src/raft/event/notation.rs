@@ -16,8 +16,8 @@ use std::fmt;
 use std::time::Duration;
 
 use parts::{
-    Ago, CauseList, InvoluntaryCause, LastRecord, MissingAcks, NodeList, OfTerm, OneLine, Record,
-    TraceId, UnderTerm, WorkRunning,
+    Ago, CauseList, InvoluntaryCause, LastRecord, MissingAcks, NodeList, OfTerm, OneLine, Phrase,
+    Record, TraceId, UnderTerm, WorkRunning,
 };
 
 use super::{
@@ -305,7 +305,7 @@ impl fmt::Display for Description<'_> {
                 write!(
                     f,
                     "leader {leader}{term} ({}){}",
-                    self.ago("leaderless", *leaderless_since),
+                    self.ago(Phrase::LEADERLESS, *leaderless_since),
                     TraceId(election)
                 )
             }
@@ -313,7 +313,11 @@ impl fmt::Display for Description<'_> {
                 write!(f, "leader {leader} of {leader_term} lost: {cause}")?;
                 // A leader that stepped down has no last contact with itself to show.
                 let led = *cause == LossOfLeader::SteppedDown;
-                if led { Ok(()) } else { write!(f, ", {}", self.ago("last heard", *last_contact)) }
+                if led {
+                    Ok(())
+                } else {
+                    write!(f, ", {}", self.ago(Phrase::LAST_HEARD, *last_contact))
+                }
             }
             E::EvidenceFound { leader, refused } => {
                 let how = if *refused { "refused" } else { "failed" };
@@ -371,7 +375,7 @@ impl fmt::Display for Description<'_> {
             }
             E::BecameExclusive { after } => write!(f, "exclusive after {}", Millis(*after)),
             E::LeadershipEnded { cause, since, work_running, missing } => {
-                let led = self.ago("led for", *since);
+                let led = self.ago(Phrase::LED, *since);
                 let missing =
                     MissingAcks { voters: missing, now: self.event.map(|event| event.at) };
                 write!(f, "leadership ended: {cause}, {led}{missing}{}", WorkRunning(*work_running))
@@ -400,7 +404,12 @@ impl fmt::Display for Description<'_> {
                 )
             }
             E::LeaderIdled { willingness, since } => {
-                write!(f, "leads without work {} ({})", self.ago("for", *since), willingness.code())
+                write!(
+                    f,
+                    "leads without work {} ({})",
+                    self.ago(Phrase::FOR, *since),
+                    willingness.code()
+                )
             }
             E::ChangeStarted { change, node } => write!(f, "{change} of {node} begins"),
             E::ChangeEnded { change, node, outcome } => write!(f, "{change} of {node} {outcome}"),
@@ -512,7 +521,8 @@ impl Description<'_> {
             Some((leader, term)) => write!(f, ", leader {leader} of {term}")?,
             None => f.write_str(", no leader before")?,
         }
-        last_contact.map_or(Ok(()), |contact| write!(f, " {}", self.ago("last heard", contact)))
+        last_contact
+            .map_or(Ok(()), |contact| write!(f, " {}", self.ago(Phrase::LAST_HEARD, contact)))
     }
 
     fn write_reply(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -541,7 +551,7 @@ impl Description<'_> {
         })
     }
 
-    fn ago(&self, what: &'static str, then: Time) -> Ago {
+    fn ago(&self, what: Phrase, then: Time) -> Ago {
         Ago { what, then, now: self.event.map(|event| event.at) }
     }
 }

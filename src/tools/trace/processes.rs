@@ -260,3 +260,10 @@ pub(super) struct PendingVote {
     pub(super) incarnation: Option<u64>,
     pub(super) last: Option<LogId>,
 }
+
+/// Splits a group's name `main (founding HASH, staging)` into `main` and `HASH, staging)`. Only a
+/// group that was bootstrapped more than once has such a suffix.
+#[must_use]
+pub fn split_founding(group: &str) -> (&str, Option<&str>) {
+    group.split_once(" (founding ").map_or((group, None), |(name, rest)| (name, Some(rest)))
+}

@@ -41,6 +41,6 @@ fn takeover(former: &History, newer: &History) -> Option<Moment> {
 /// Splits `main (founding HASH, staging)`, which `processes.rs` has made, into `main` and the
 /// deployment environment.
 fn split_name(group: &str) -> (&str, Option<&str>) {
-    let Some((name, rest)) = group.split_once(" (founding ") else { return (group, None) };
-    (name, rest.split_once(", ").map(|(_, environment)| environment))
+    let (name, founding) = super::split_founding(group);
+    (name, founding.and_then(|it| it.split_once(", ")).map(|(_, environment)| environment))
 }

@@ -10,7 +10,7 @@ use std::time::UNIX_EPOCH;
 
 use hustings::message::CallError;
 use hustings::trace::explain::Moment;
-use hustings::trace::printable;
+use hustings::trace::{printable, split_founding};
 use hustings::transport::grpc::download::{self, Download, DownloadError};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -241,7 +241,7 @@ impl MissingJournal {
 
     /// Whether the member is unknown or in `group`. A `(founding HASH)` suffix is ignored.
     pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
-        let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);
+        let (plain, _) = split_founding(group);
         self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))
     }
 

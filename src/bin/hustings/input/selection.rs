@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hustings::trace::agents::{Act, Loss, Notes};
 use hustings::trace::explain::Moment;
-use hustings::trace::{Fact, Name, Record, printable};
+use hustings::trace::{Fact, Name, Record, printable, split_founding};
 
 /// The selected time range. `None` is unbounded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -185,11 +185,11 @@ fn name_matches(filter: &str, name: &str) -> bool {
     if filter == name || filter == printable(name) {
         return true;
     }
-    let Some((plain, hash)) = name.split_once(" (founding ") else { return false };
-    match filter.split_once(" (founding ") {
-        Some((filter, start)) => {
+    let (plain, Some(hash)) = split_founding(name) else { return false };
+    match split_founding(filter) {
+        (filter, Some(start)) => {
             filter == plain && hash.starts_with(start.trim_end_matches([')', '…', '.']))
         }
-        None => filter == plain,
+        (filter, None) => filter == plain,
     }
 }

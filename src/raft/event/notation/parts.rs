@@ -6,24 +6,37 @@ use crate::raft::event::{LastContact, PersistCause, Revocation};
 use crate::raft::record::RecordId;
 use crate::raft::types::{Millis, NodeId, Term, Time, TraceContext};
 
+/// The words around a past time, and around the duration since then.
+#[derive(Clone, Copy)]
+pub(super) struct Phrase {
+    before_time: &'static str,
+    around_duration: [&'static str; 2],
+}
+
+impl Phrase {
+    pub(super) const FOR: Phrase = Phrase { before_time: "since", around_duration: ["for", ""] };
+    pub(super) const LAST_HEARD: Phrase =
+        Phrase { before_time: "last heard at", around_duration: ["last heard", " ago"] };
+    pub(super) const LEADERLESS: Phrase =
+        Phrase { before_time: "leaderless since", around_duration: ["leaderless", ""] };
+    pub(super) const LED: Phrase =
+        Phrase { before_time: "led since", around_duration: ["led for", ""] };
+}
+
 /// Displays `what` with the time since `then`, or with `then` itself if `now` is unknown.
 pub(super) struct Ago {
-    pub(super) what: &'static str,
+    pub(super) what: Phrase,
     pub(super) then: Time,
     pub(super) now: Option<Time>,
 }
 
 impl fmt::Display for Ago {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(now) = self.now else {
-            return match self.what {
-                "last heard" => write!(f, "last heard at {}", self.then),
-                "leaderless" => write!(f, "leaderless since {}", self.then),
-                what => write!(f, "{}since {}", what.trim_end_matches("for"), self.then),
-            };
-        };
-        let ago = if self.what == "last heard" { " ago" } else { "" };
-        write!(f, "{} {}{ago}", self.what, Millis(now.since(self.then)))
+        let Phrase { before_time, around_duration: [before, after] } = self.what;
+        match self.now {
+            Some(now) => write!(f, "{before} {}{after}", Millis(now.since(self.then))),
+            None => write!(f, "{before_time} {}", self.then),
+        }
     }
 }
 
@@ -119,7 +132,11 @@ impl fmt::Display for MissingAcks<'_> {
             write!(f, "{}{voter}", if at == 0 { ", not acknowledged by " } else { ", " })?;
             match contact {
                 Some(then) => {
-                    write!(f, " ({})", Ago { what: "last heard", then: *then, now: self.now })?;
+                    write!(
+                        f,
+                        " ({})",
+                        Ago { what: Phrase::LAST_HEARD, then: *then, now: self.now }
+                    )?;
                 }
                 None => f.write_str(" (never heard)")?,
             }
