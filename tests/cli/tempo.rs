@@ -49,7 +49,7 @@ async fn tempo_is_asked_for_the_given_trace_cluster_time_and_tenant() {
         ask(&[&["why", "--tempo", &url], &more.concat()[..]].concat()).await
     };
     let (status, out, err) = why(&[&TENANT, &["134a91a58b21933a7ec0993e42a486fc"]]).await;
-    assert!(status == 0 && out.contains("b won T3"), "{out}{err}");
+    assert!(status == 0 && out.contains("Won T3: b "), "{out}{err}");
     assert_eq!(why(&[&RECORDED, &TENANT, &["--cluster", "demo"]]).await.0, 0);
 
     let day_before = ["--since", "2026-12-19T11:00:00Z", "--until", "2026-12-19T12:00:00Z"];

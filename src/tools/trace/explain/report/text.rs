@@ -123,7 +123,10 @@ impl Review {
         let mut lines = Vec::from_iter(faults.next().map(|cause| line("Cause".to_owned(), cause)));
         let mut others = Vec::from_iter(faults.filter(|fault| !fault.is_routine()));
         others.retain(|fault| fault.signs != [Sign::NoElectionRecorded]);
-        others.retain(|fault| in_full || !self.period.lists_as_over(fault));
+        // Without a cause of its own, the incident has its title from the others.
+        if !in_full && lines.iter().any(|cause| !cause.text.is_empty()) {
+            others.retain(|fault| !self.period.lists_as_over(fault));
+        }
         others.order_by_key(|fault| fault.at);
         lines.extend(others.iter().map(|it| line(format!("Also at {}", it.at.clock()), it)));
 
