@@ -69,9 +69,10 @@ async fn a_side_task_neither_hides_nor_repeats_the_work() {
     assert!(elector.leadership().is_some());
     drop(migration);
 
+    // The driver publishes the state, on its own thread.
+    until("the finished work", || elector.work_state().code() == "finished").await;
     let status = elector.status().await;
     assert_eq!((status.role.as_str(), status.term), ("leader", of_handler.fence().get()));
-    assert_eq!(status.work.unwrap().state, "finished");
     assert!(starts.is_empty());
     elector.shutdown().await;
 }

@@ -120,8 +120,9 @@ pub(crate) async fn a_stall_counts_from_the_last_progress_until_the_next() {
     until("a sign of life that says so", || exported.all().iter().any(is_idle)).await;
     patiently(elector.shutdown()).await;
     for history in histories(&file, &exported) {
-        let newest = review(&history, Wanted::Newest).expect("a review").to_json();
-        assert_eq!(newest["cause"]["cause"], "work_finished", "{newest}");
+        // `Newest` would choose the longer gap, which is the first one after a slow start.
+        let last = review(&history, Wanted::At(history.span().1)).expect("a review").to_json();
+        assert_eq!(last["cause"]["cause"], "work_finished", "{last}");
         let early = history.eras()[0].work_began.expect("work").after(Duration::from_millis(500));
         let json = review(&history, Wanted::At(early)).expect("a review").to_json();
         assert_eq!(json["cause"]["cause"], "work_stalled", "{json}");
