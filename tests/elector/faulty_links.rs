@@ -1,4 +1,5 @@
-//! A service on a custom transport that can refuse connections and lose large records.
+//! A service on a custom transport that can refuse connections, and lose large records and
+//! resignations.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -22,6 +23,7 @@ struct Host {
     inbox: OnceLock<Inbox>,
     is_lossy: AtomicBool,
     loses_inbound: AtomicBool,
+    loses_resignations: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -60,6 +62,11 @@ impl Links {
         self.0[at].loses_inbound.store(is_lossy, Ordering::Relaxed);
     }
 
+    /// Loses each `Resign` that this member sends.
+    pub(super) fn lose_resignations(&self, at: usize) {
+        self.0[at].loses_resignations.store(true, Ordering::Relaxed);
+    }
+
     fn loses(&self, from: usize, to: usize, record: &Record) -> bool {
         let is_lossy = self.0[from].is_lossy.load(Ordering::Relaxed)
             || self.0[to].loses_inbound.load(Ordering::Relaxed);
@@ -88,6 +95,12 @@ impl Transport for FaultyTransport {
         let to = (0..self.links.0.len()).find(|at| node(*at) == request.to).expect("a member");
         if let RequestBody::AppendEntries { record: Some(record), .. } = &request.body
             && self.links.loses(self.at, to, record)
+        {
+            return time_out(deadline).await;
+        }
+
+        if matches!(request.body, RequestBody::Resign)
+            && self.links.0[self.at].loses_resignations.load(Ordering::Relaxed)
         {
             return time_out(deadline).await;
         }

@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::faulty_links::{LARGE, Links};
 use super::service::Member::{Witness, Worker};
-use super::service::{SECOND, Service, run_case};
+use super::service::{SECOND, Service, ms, run_case};
+use crate::support::electors::node;
 
 fn reports_stall(elector: &Elector) -> bool {
     elector.conditions().iter().any(|condition| condition.kind == ConditionKind::CommitStalled)
@@ -35,6 +36,25 @@ async fn the_leader_yields_and_gets_no_failback() {
 
     sleep(30 * SECOND).await;
     assert!(next.lead.is_valid() && !reports_stall(&service.electors[0]));
+}
+
+/// With the newest record and the shorter way to the witness, the former leader would win.
+#[tokio::test]
+async fn a_distant_successor_wins_even_if_it_misses_the_resignation() {
+    let (links, mut service, job) =
+        Links::start(&[Worker(1), Witness(1), Worker(1)], |_, builder| builder).await;
+    for (from, to) in [(0, 2), (2, 0), (1, 2), (2, 1)] {
+        service.network.shape(&node(from), &node(to), |link| link.delay = ms(200)..ms(201));
+    }
+    links.set_lossy(0, true);
+    links.lose_resignations(0);
+
+    let outcome = service.electors[0].proclaim(LARGE).await;
+    assert!(matches!(outcome, Err(ProclaimError::Lost(_))), "{outcome:?}");
+    job.finish.cancel();
+
+    let next = service.next_job().await;
+    assert_eq!((next.at, next.lead.fence().get()), (2, job.lead.fence().get() + 1));
 }
 
 #[test]

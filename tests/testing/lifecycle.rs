@@ -341,10 +341,14 @@ async fn a_leader_on_standby_gives_way_to_a_replica_that_only_others_reach() {
 async fn the_only_worker_is_started_again_through_a_witness() {
     let scenario =
         Scenario::new(3, |at, builder| if at > 0 { builder.witness() } else { builder }).await;
+    let term = || scenario.cluster.elector(name(0)).view().term.0;
+    let before = term();
+
     scenario.cluster.kill(name(2)).await;
     scenario.set([0], Job::FailsAfter(2 * SECOND));
     sleep(2 * SECOND).await;
     assert_eq!(scenario.take_starts(), [0]);
+    assert_eq!(term(), before + 1, "it campaigns at once, so the witness never leads");
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use hustings::config::Timing;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;
@@ -24,6 +25,30 @@ async fn members_that_start_together_are_even_without_a_restart_of_work() {
             shards.stop_all().await;
         }
     }
+}
+
+/// The last member is ready several slots after the others.
+#[tokio::test]
+async fn the_last_member_to_start_gets_its_groups_without_a_restart_of_work() {
+    const DELAY: Duration = Duration::from_millis(20);
+
+    let mut shards = Shards::new(1, 3, 6, |_, it| {
+        it.timing(Timing::tolerating(Duration::from_secs(2)).expect("in range"))
+    });
+    for (from, to) in [(0, 2), (2, 0), (1, 2), (2, 1)] {
+        shards.network.shape(&node(from), &node(to), |link| link.delay = DELAY..DELAY);
+    }
+
+    for at in 0..3 {
+        sleep_seconds(3).await;
+        shards.start(at).await;
+        shards.work(at);
+    }
+
+    shards.until_all_work().await;
+    shards.until_balanced().await;
+    assert_eq!(shards.work_starts(), 6);
+    shards.stop_all().await;
 }
 
 /// The seed's lowest bits choose the storage, the cluster's size, and whether n1 is a witness.

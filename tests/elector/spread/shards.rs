@@ -28,7 +28,7 @@ pub(super) struct Shards {
     pub(super) is_volatile: bool,
     /// Each group's work takes a random time below this to stop.
     pub(super) stop_ms_max: u64,
-    network: MemoryNetwork,
+    pub(super) network: MemoryNetwork,
     names: Vec<String>,
     disks: Vec<Disk>,
     configure: Configure,
