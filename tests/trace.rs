@@ -26,6 +26,7 @@ mod trace {
     mod reports;
     mod saved;
     mod slow_exit;
+    mod staged;
     #[cfg(feature = "testing")]
     mod thinned;
     mod work;

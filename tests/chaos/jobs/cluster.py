@@ -193,5 +193,5 @@ class Cluster:
         if not library.exists():
             headers = [f"-include{name}.h" for name in ("stdlib", "unistd", "sys/syscall")]
             command = ["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", *headers, "-o", str(library)]
-            subprocess.run([*command, str(HERE.parent / "src/wall.c")], check=True)
+            subprocess.run([*command, str(HERE / "wall.c")], check=True)
         return str(library)

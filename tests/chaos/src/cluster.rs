@@ -321,7 +321,6 @@ impl ChaosCluster {
         command.args(&self.arguments);
         let configuration = self.members[at].configuration.as_ref();
         command.args(configuration.map(Configuration::arguments).unwrap_or_default());
-        disk::set_wall_clock(&mut command, configuration.map_or(0, |it| it.wall_ahead_s));
 
         for group in configuration.iter().flat_map(|configuration| &configuration.groups) {
             let life = Life { name: format!("{life_name}/{group}"), ..Life::default() };
@@ -372,12 +371,6 @@ impl ChaosCluster {
         if let Some(child) = self.members[at].process.take() {
             end(child);
         }
-    }
-
-    /// Kills several members at once, so that none can react to another's exit.
-    pub fn kill_together(&mut self, members: &[usize]) {
-        members.iter().for_each(|at| self.signal(*at, Signal::KILL));
-        members.iter().for_each(|at| self.kill(*at));
     }
 
     /// Sends SIGTERM.

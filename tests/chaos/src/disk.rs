@@ -1,13 +1,12 @@
 //! Makes a member's disk syncs hang or fail, as selected by a control file.
 //!
-//! A small C library, built for each run and loaded with `LD_PRELOAD`, intercepts the calls. It
-//! also offsets the wall clock.
+//! A small C library, built for each run and loaded with `LD_PRELOAD`, intercepts the calls.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The source of the preloaded library.
-const SOURCE: &str = concat!(include_str!("disk.c"), include_str!("wall.c"));
+const SOURCE: &str = include_str!("disk.c");
 /// The environment variable with the path of the control file.
 const CONTROL_FILE: &str = "CHAOS_DISK";
 
@@ -58,12 +57,6 @@ impl Disks {
     pub fn mount(&self, command: &mut Command, control_file: &Path) {
         command.env("LD_PRELOAD", &self.0).env(CONTROL_FILE, control_file);
     }
-}
-
-/// Sets the wall clock of a process that preloads the library ahead, or back if `seconds` is
-/// negative.
-pub fn set_wall_clock(command: &mut Command, seconds: i32) {
-    command.env("CHAOS_WALL_AHEAD_S", seconds.to_string());
 }
 
 /// Returns the numbers of syncs that hung and that failed under this control file.

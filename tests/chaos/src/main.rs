@@ -13,7 +13,6 @@
 //! cargo run --release -p hustings-chaos -- --seconds 600 --operator         # between the faults an operator changes the cluster
 //! cargo run --release -p hustings-chaos -- --script                         # addresses that change, and a name server that lies
 //! cargo run -p hustings-chaos -- --strangers --seconds 60                   # every kind of stranger at once, and no other fault
-//! cargo run -p hustings-chaos -- --incidents                                # does `hustings why` tell the truth about each incident?
 //! ```
 //!
 //! The harness needs Linux, root, and the programs `ip` and `cc`, and reports any that is missing.
@@ -41,7 +40,6 @@ mod cluster;
 mod disk;
 mod frame;
 mod history;
-mod incidents;
 mod journal;
 mod member;
 mod monotonic;
@@ -77,8 +75,6 @@ use work::Kind;
 const USAGE: &str = "\
 usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..] [--control WHAT] [--script | --partial]
                       [--operator] [--strangers [--tls] [--heartbeat 200]] [--strict] [--keep] [--required]
-       hustings-chaos --incidents [NAME,..] [--into DIR] [--jobs 10]
-       hustings-chaos --incidents-score DIR [--incidents NAME,..]
 
   --only      faults and operator actions by their names in the table
   --operator  between the faults an operator changes members, disks, groups and certificates
@@ -90,12 +86,7 @@ usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..
   --heartbeat milliseconds; strangers and members share this machine, which may be too busy for the default of 50
   --strict    counts what happens beside a twin on a copied disk, too
   --keep      keeps the folder with the diaries; it is kept as well when a rule was broken
-  --required  the default: where it cannot run, that is a failure
-
-  --incidents        stages each kind of incident, or those with these names or parts of names, and scores `why` and `check`
-  --into             keeps the recordings in DIR/NAME; otherwise they are kept only if the run fails
-  --jobs             how many incidents run at once
-  --incidents-score  only scores the recordings in DIR, which needs no root";
+  --required  the default: where it cannot run, that is a failure";
 const KNOWN: &[&str] = &[
     "--seconds",
     "--seed",
@@ -120,7 +111,6 @@ fn main() -> ExitCode {
     let outcome = match role.as_deref() {
         Some("member") => member::run(arguments),
         Some("stranger") => stranger::run(arguments),
-        Some("incident") => incidents::stage_one(arguments),
         Some("burn") => burn(),
         Some(other) => Err(format!("{other} is not known\n\n{USAGE}").into()),
         None => run(arguments),
@@ -135,12 +125,6 @@ fn main() -> ExitCode {
 type Outcome = Result<ExitCode, Box<dyn Error + Send + Sync>>;
 
 fn run(arguments: impl Iterator<Item = String>) -> Outcome {
-    let arguments: Vec<String> = arguments.collect();
-    if arguments.iter().any(|it| it.starts_with("--incidents")) {
-        let options = Options::parse(arguments, incidents::KNOWN);
-        return incidents::run(&options.map_err(|what| format!("{what}\n\n{USAGE}"))?);
-    }
-
     let options = Options::parse(arguments, KNOWN).map_err(|what| format!("{what}\n\n{USAGE}"))?;
     if options.has("--help") {
         println!("{USAGE}");

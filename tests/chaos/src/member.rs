@@ -2,7 +2,6 @@
 //! its work, stalls and resource usage in a history file for the checker.
 
 mod recorder;
-mod spans;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,10 +14,8 @@ use hustings::event::notation::Line;
 use hustings::event::{Event, EventKind};
 use hustings::observer::journal::Journal;
 use hustings::observer::{Gauges, Notice, Observer};
-use hustings::telemetry::Spans;
 use hustings::transport::grpc::Tls;
 use hustings::types::{GroupId, Time};
-use opentelemetry_sdk::trace::SdkTracerProvider;
 use rustix::process::{
     Resource, Rlimit, Signal, set_parent_process_death_signal, setpriority_process, setrlimit,
 };
@@ -26,7 +23,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-pub use self::spans::EXPORT_DELAY;
 use crate::history::{self, Entry, History};
 use crate::journal;
 use crate::monotonic;
@@ -37,8 +33,8 @@ use crate::work::{self, Kind};
 pub const CLUSTER: &str = "chaos";
 /// The name in the certificate from which members take commands.
 pub const OPERATOR: &str = "operator";
-/// The interval at which a process checks for stalls, unless `--pulse` overrides it.
-const PULSE_MS: u64 = 3;
+/// The interval at which a process checks for stalls.
+const PULSE: Duration = Duration::from_millis(3);
 /// A check that comes more than this many intervals after the last one counts as a stall.
 const STALL_PULSES: u32 = 4;
 /// The interval between a leader's proclamations.
@@ -64,11 +60,6 @@ const KNOWN: &[&str] = &[
     "--groups",
     "--join",
     "--fence-floor",
-    "--cluster",
-    "--fastest-heartbeat",
-    "--idle",
-    "--pulse",
-    "--spans",
 ];
 /// The nice value of a member in a siege, the run of `--strangers`. Those clients share its CPUs
 /// here, but would not in production.
@@ -94,40 +85,36 @@ pub fn run(arguments: impl Iterator<Item = String>) -> Result<ExitCode, BoxError
 
     // This thread detects stalls of the process. `serve` detects those of the runtime.
     let pulse_history = history.clone();
-    let every = Duration::from_millis(options.or("--pulse", PULSE_MS)?);
     std::thread::spawn(move || {
         let mut last = monotonic::now();
         loop {
-            std::thread::sleep(every);
-            last = pulse(&pulse_history, last, every);
+            std::thread::sleep(PULSE);
+            last = pulse(&pulse_history, last);
         }
     });
 
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let provider = spans::provider(&options)?;
-    let ended = runtime.block_on(serve(&options, &history, every, provider.clone()));
-    provider.map(|provider| provider.shutdown()).transpose()?;
-    ended
+    runtime.block_on(serve(&options, &history))
 }
 
 /// Records a gap if the caller has stalled since `last`. Returns the current time.
-fn pulse(history: &History, last: u64, every: Duration) -> u64 {
+fn pulse(history: &History, last: u64) -> u64 {
     let now = monotonic::now();
-    if now - last > monotonic::nanos(every * STALL_PULSES) {
+    if now - last > monotonic::nanos(PULSE * STALL_PULSES) {
         history.write(Entry::Gap { from: last, to: now });
     }
     now
 }
 
 /// Awaits `future`, and records the stalls of the runtime meanwhile.
-async fn with_pulse<T>(future: impl Future<Output = T>, history: &History, every: Duration) -> T {
+async fn with_pulse<T>(future: impl Future<Output = T>, history: &History) -> T {
     let mut future = std::pin::pin!(future);
     let mut last = monotonic::now();
 
     loop {
-        let result = tokio::time::timeout(every, &mut future).await;
-        last = pulse(history, last, every);
+        let result = tokio::time::timeout(PULSE, &mut future).await;
+        last = pulse(history, last);
         if let Ok(output) = result {
             return output;
         }
@@ -135,15 +122,10 @@ async fn with_pulse<T>(future: impl Future<Output = T>, history: &History, every
 }
 
 /// Starts the electors, and runs their work and monitors until they stop.
-async fn serve(
-    options: &Options,
-    history: &History,
-    every: Duration,
-    provider: Option<SdkTracerProvider>,
-) -> Result<ExitCode, BoxError> {
+async fn serve(options: &Options, history: &History) -> Result<ExitCode, BoxError> {
     let gauges = Arc::<OnceLock<_>>::default();
-    let starting = start(options, history, gauges.clone(), provider);
-    let mut others = with_pulse(starting, history, every).await?;
+    let starting = start(options, history, gauges.clone());
+    let mut others = with_pulse(starting, history).await?;
     let elector = others.remove(0);
     let kind = options.get::<Kind>("--kind")?;
     let seed = options.get("--seed")?;
@@ -167,7 +149,6 @@ async fn serve(
 
     let value: usize = options.or("--value", 0)?;
     let mut signals = signal(SignalKind::terminate())?;
-    let transfers = signal(SignalKind::user_defined2())?;
     let leaving = async {
         tokio::select! {
             _ = signals.recv() => {}
@@ -181,9 +162,8 @@ async fn serve(
 
     let watched = async {
         tokio::select! {
-            () = watch(&elector, &gauges, history, every) => {}
-            () = proclaim(&elector, history, value), if !options.has("--idle") => {}
-            () = transfer(&elector, transfers) => {}
+            () = watch(&elector, &gauges, history) => {}
+            () = proclaim(&elector, history, value) => {}
             () = record_leaders(&elector, history) => {}
             () = elector.stopped() => {}
         }
@@ -203,7 +183,6 @@ async fn start(
     options: &Options,
     history: &History,
     gauges: Arc<OnceLock<Arc<Gauges>>>,
-    provider: Option<SdkTracerProvider>,
 ) -> Result<Vec<Elector>, BoxError> {
     let name: String = options.get("--name")?;
     let history = history.clone();
@@ -212,7 +191,7 @@ async fn start(
     let event_log = EventLog { history, origin, width, gauges };
 
     let mut elector = Elector::builder()
-        .cluster(options.or("--cluster", CLUSTER.to_owned())?)
+        .cluster(CLUSTER)
         .listen(options.get::<String>("--listen")?)
         .peers(options::peers(&options.get::<String>("--peers")?))
         .data_dir(options.get::<PathBuf>("--data")?)
@@ -228,21 +207,12 @@ async fn start(
         let directory = options.get::<PathBuf>("--certificates")?.join(&name);
         elector = elector.tls(Tls::from_directory(directory)?.operators([OPERATOR]));
     }
-    if let Some(provider) = provider {
-        let peers = options::peers(&options.get::<String>("--peers")?);
-        let spans = Spans::builder().provider(provider).peers(peers).rpc_system("grpc");
-        elector = elector.telemetry(spans.build());
-    }
 
     if options.has("--heartbeat") {
         elector = elector.timing(options.timing()?);
     }
     if options.has("--tolerance") {
         elector = elector.tolerate_pauses(Duration::from_millis(options.get("--tolerance")?));
-    }
-    if options.has("--fastest-heartbeat") {
-        let fastest = Duration::from_millis(options.get("--fastest-heartbeat")?);
-        elector = elector.fastest_heartbeat(fastest);
     }
     if options.has("--join") {
         elector = elector.join_existing();
@@ -307,13 +277,6 @@ async fn proclaim(elector: &Elector, history: &History, len: usize) {
     }
 }
 
-/// Hands leadership to another member at each signal.
-async fn transfer(elector: &Elector, mut signals: tokio::signal::unix::Signal) {
-    while signals.recv().await.is_some() {
-        println!("{} transfer: {:?}", monotonic::now(), elector.transfer_to(None).await);
-    }
-}
-
 /// Records each change of the term whose leader this member knows.
 async fn record_leaders(elector: &Elector, history: &History) {
     let mut views = elector.watch();
@@ -327,20 +290,15 @@ async fn record_leaders(elector: &Elector, history: &History) {
 }
 
 /// Records runtime stalls, readiness, received heartbeats and resource usage.
-async fn watch(
-    elector: &Elector,
-    gauges: &OnceLock<Arc<Gauges>>,
-    history: &History,
-    every: Duration,
-) {
+async fn watch(elector: &Elector, gauges: &OnceLock<Arc<Gauges>>, history: &History) {
     let mut last = monotonic::now();
     let mut sampled_at = 0;
     let mut is_ready = false;
     let mut heartbeats = 0;
 
     loop {
-        tokio::time::sleep(every).await;
-        last = pulse(history, last, every);
+        tokio::time::sleep(PULSE).await;
+        last = pulse(history, last);
 
         if !is_ready && elector.readiness().is_ready() {
             is_ready = true;

@@ -14,15 +14,11 @@ const FLAGS: &[&str] = &[
     "--tls",
     "--operator",
     "--join",
-    "--idle",
     "--strict",
     "--keep",
     "--required",
     "--help",
 ];
-
-/// Arguments whose value is empty if it is left out.
-const OPTIONAL: &[&str] = &["--incidents"];
 
 /// Parsed options by name. A flag has the value `yes`.
 #[derive(Debug, Default)]
@@ -38,16 +34,13 @@ impl Options {
         known: &[&str],
     ) -> Result<Options, String> {
         let mut options = Options::default();
-        let mut arguments = arguments.into_iter().peekable();
+        let mut arguments = arguments.into_iter();
         while let Some(name) = arguments.next() {
             if !known.contains(&name.as_str()) {
                 return Err(format!("{name} is not known"));
             }
             let value = match FLAGS.contains(&name.as_str()) {
                 true => "yes".to_owned(),
-                false if OPTIONAL.contains(&name.as_str()) => {
-                    arguments.next_if(|value| !value.starts_with("--")).unwrap_or_default()
-                }
                 false => arguments.next().ok_or(format!("{name} needs a value"))?,
             };
             options.0.insert(name, value);

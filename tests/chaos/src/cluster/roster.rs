@@ -20,10 +20,6 @@ pub struct Configuration {
     pub groups: Vec<String>,
     /// Its `fence_floor`.
     pub fence_floor: u64,
-    /// The name of its cluster, unless it is the usual one.
-    pub cluster: Option<&'static str>,
-    /// The offset of its wall clock, in seconds.
-    pub wall_ahead_s: i32,
 }
 
 impl Configuration {
@@ -36,8 +32,6 @@ impl Configuration {
         let mut arguments = vec!["--fence-floor".to_owned(), self.fence_floor.to_string()];
         arguments.extend(["--groups".to_owned(), self.groups.join(",")]);
         arguments.extend(self.joins.then(|| "--join".to_owned()));
-        arguments
-            .extend(self.cluster.iter().flat_map(|name| ["--cluster", name]).map(str::to_owned));
         arguments
     }
 }
@@ -64,11 +58,6 @@ impl ChaosCluster {
         self.members[at].process.is_some()
     }
 
-    /// Whether any member has been started.
-    pub fn has_started(&self) -> bool {
-        !self.readers.is_empty()
-    }
-
     /// The configuration for a member's next start.
     pub fn configuration(&mut self, at: usize) -> &mut Configuration {
         self.members[at].configuration.get_or_insert_default()
@@ -77,11 +66,6 @@ impl ChaosCluster {
     /// SIGUSR1: the member's first group beside `main` shuts down, and its process goes on.
     pub fn end_group(&self, at: usize) {
         self.signal(at, Signal::USR1);
-    }
-
-    /// SIGUSR2: the member hands its leadership over.
-    pub fn transfer(&self, at: usize) {
-        self.signal(at, Signal::USR2);
     }
 
     /// Appends a member with a new name on `host`, without starting it. Returns its index.

@@ -1,4 +1,4 @@
-/* A wall clock that is CHAOS_WALL_AHEAD_S seconds ahead. Compiled as the second part of disk.c. */
+/* A wall clock that is CHAOS_WALL_AHEAD_S seconds ahead. */
 #include <dlfcn.h>
 #include <sys/time.h>
 #include <time.h>
