@@ -144,8 +144,22 @@ class History:
             elif not any(self.job.attempts == 1 or it.broken == self.job.name for it in causes):
                 yield f"{due} gave up without a cause"
 
-        if missed != (counted := after.missed - before.missed):
+        counted = after.missed - before.missed - self.missed_far_ahead(before, after)
+        if missed != counted:
             yield f"{before.due} to {after.due}: {missed} never started, {counted} counted as missed"
+
+    def missed_far_ahead(self, before: Entry, after: Entry) -> int:
+        """Counts the due times that a leader with a fast clock has skipped between its runs."""
+        if not self.far_off:
+            return 0
+
+        period = int(self.job.period)
+        return sum(
+            min(self.far_off) < due < max(self.far_off) and due not in self.far_off
+            for loss in set(after.lost) - set(before.lost)
+            for due in range(int(loss.first), int(loss.last) + 1, period)
+            if due > after.due + FAR
+        )
 
     def causes(self, since: float, until: float) -> list[Fault]:
         return [it for it in self.faults if it.disturbs(self.job, since, until)]

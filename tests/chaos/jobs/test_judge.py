@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from evidence import Disk, Entry, Job, Line, committed
+from evidence import Disk, Entry, Job, Line, Loss, committed
 from judge import Fault, History, stall_fault
 from stalls import Stall
 
@@ -83,6 +83,19 @@ def test_a_stall_excuses_only_a_loss_that_was_recorded() -> None:
     assert "1 never started, 0 counted" in judge([], fault=stall)
     assert "overlaps" in judge(run(20) + run(20.5, 2), fault=stall)
     assert "committed success" in judge(run(20) + run(25, 2), [Entry(20, 1, "succeeded")], stall)
+
+
+def test_a_due_time_that_a_fast_clock_skips_is_judged_apart() -> None:
+    early = [it._replace(ahead=3700) for it in run(21, due=3620) + run(23, due=3640)]
+    lines = [*run(10, due=10), *run(20), *early, *run(30, due=30)]
+
+    def violations(skipped: int) -> list[str]:
+        last = Entry(30, 1, "succeeded", missed=1, lost=(Loss(skipped, skipped, "delayed"),))
+        table = [Entry(10, 1, "succeeded"), last]
+        return History(Job("job", 10, 2, 0), lines, table, set(table), [CRASH]).violations()
+
+    assert not violations(3630)
+    assert violations(3620) == ["job: 10 to 30: 0 never started, 1 counted as missed"]
 
 
 def test_an_empty_history_fails() -> None:
