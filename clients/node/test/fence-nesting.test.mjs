@@ -69,7 +69,7 @@ test("after one join, a nested call on that pool joins at once, and shares a rol
 });
 
 for (const [name, first] of Object.entries({ succeeds: add(1), fails: decline })) {
-  test(`after a call that outlasts a successful block and ${name}, no call joins at once`, async (t) => {
+  test(`after a call that outlasts a successful block and ${name}, one join makes no call join at once`, async (t) => {
     const { pool, fenced, committed, logged } = await database(t);
     let call;
     await fenced(pool, () => void (call = fenced(pool, first)));
@@ -83,6 +83,43 @@ for (const [name, first] of Object.entries({ succeeds: add(1), fails: decline })
     assert.deepEqual((await committed()).slice(-2), [2, 3]);
     assert.doesNotMatch(logged()[0][0], /later nested calls/);
     assert.deepEqual(logged()[1], []);
+  });
+}
+
+test("beside a call that is not awaited, calls from a place that has joined twice join at once", async (t) => {
+  const { pool, fenced, committed, logged } = await database(t);
+  let call;
+  const audit = (number, end) => fenced(pool, () => end((call = fenced(pool, add(number)))));
+  await audit(1, () => {}).then(() => call);
+
+  // With the patient limits, a wait would outlast the test.
+  const order = (number, limits) => fenced(pool, () => fenced(pool, add(number), limits), limits);
+  for (const [number, limits] of [[2, {}], [3, {}], [4, PATIENT]]) await order(number, limits);
+  assert.deepEqual(logged()[0].map((warning) => warning.includes("later nested calls")), [false, true]);
+
+  await assert.rejects(audit(5, decline), RangeError);
+  await call;
+  assert.deepEqual(await committed(), [1, 2, 3, 4, 5]);
+});
+
+for (const [name, waits] of Object.entries({ "has outlasted a block": [false, true, true], "has joined once": [true] })) {
+  test(`a place that ${name} does not join at once, although its blocks are slow`, async (t) => {
+    const { pool, fenced, committed } = await database(t);
+    let call;
+    await fenced(pool, () => void (call = fenced(pool, add(1))));
+    await call;
+
+    for (const isSlow of [...waits, undefined]) {
+      const block = () => {
+        call = fenced(pool, add(isSlow === undefined ? 9 : 2), {});
+        if (isSlow === undefined) decline();
+        return isSlow ? call : undefined;
+      };
+      await Promise.allSettled([fenced(pool, block, {})]);
+      await Promise.allSettled([call]);
+    }
+
+    assert.equal((await committed()).at(-1), 9);
   });
 }
 

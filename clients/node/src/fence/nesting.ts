@@ -5,16 +5,21 @@ import { warningOnce } from "../warnings.js";
 import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
 import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
-/** Forgetting a resource only means that its next nested call decides again. */
-const RESOURCES_MAX = 10_000;
+/** Forgetting a resource or a site only means that its next nested calls decide again. */
+const KEYS_MAX = 10_000;
+/** A call has outlasted a block that succeeded, and so cannot have been awaited. No join outweighs that. */
+const NOT_AWAITED = -Infinity;
 
-type Resources = WeakMap<Pool, Set<string>>;
+/** A call on the pool inside a block of the same resource. Its `site` is that resource and its stack. */
+interface NestedCall {
+  pool: Pool;
+  resource: string;
+  site: string;
+}
 
 const warn = warningOnce();
-/** The resources for which a call on each pool has had to join its block. */
-const joined: Resources = new WeakMap();
-/** Those for which a call has outlasted a block that succeeded, and so cannot have been awaited. */
-const unawaited: Resources = new WeakMap();
+/** For each pool, how often the calls of each resource, and of each site, have had to join their blocks. */
+const joinCounts = new WeakMap<Pool, Map<string, number>>();
 /** For each outermost block, the decision whether nested calls on the pool join it. */
 const joinings = new WeakMap<Session, Promise<boolean>>();
 /** The blocks that have held their resource while a nested call waited in vain. */
@@ -45,10 +50,11 @@ async function withPool<T>(pool: ObservablePool, request: Request, use: (session
   const block = openBlocks().find((block) => block.pool === pool && block.resource === resource);
   if (block !== undefined) {
     const holder = block.outermost;
-    const joins = joinsAtOnce(pool, resource) || (await mustJoin(holder, pool, resource));
+    const call = { pool, resource, site: `${resource}\0${new Error().stack ?? ""}` };
+    const joins = joinsAtOnce(call) || (await mustJoin(holder, call));
     if (joins && holder.isInBlock) return withClient(holder.client, resource, use, { isExplicit: false });
 
-    void recordIfUnawaited(block, pool);
+    void recordIfUnawaited(block, call);
   }
 
   warnIfNested(resource);
@@ -83,33 +89,38 @@ async function withClient<T>(
   return result;
 }
 
-/** A pause of the process looks like an awaited call, so a join counts only without proof against it. */
-function joinsAtOnce(pool: Pool, resource: string): boolean {
-  return joined.get(pool)?.has(resource) === true && unawaited.get(pool)?.has(resource) !== true;
+/**
+ * A pause of the process looks like an awaited call, so a join counts only without proof against it.
+ * A program may await some calls and not others. A site then needs two joins, which no one pause explains.
+ */
+function joinsAtOnce({ pool, resource, site }: NestedCall): boolean {
+  const counts = joinCounts.get(pool);
+  return (counts?.get(resource) ?? 0) >= 1 || (counts?.get(site) ?? 0) >= 2;
 }
 
 /** Call it for a nested call that has outlasted `block`. */
-async function recordIfUnawaited(block: Session, pool: Pool): Promise<void> {
-  if (await hasSucceeded(block)) record(unawaited, pool, block.resource);
+async function recordIfUnawaited(block: Session, call: NestedCall): Promise<void> {
+  if (await hasSucceeded(block)) record(call, NOT_AWAITED);
 }
 
-function record(all: Resources, pool: Pool, resource: string): void {
-  const resources = all.get(pool) ?? new Set();
-  if (resources.size >= RESOURCES_MAX && !resources.has(resource)) resources.clear();
-  all.set(pool, resources.add(resource));
+function record({ pool, resource, site }: NestedCall, joins: number): void {
+  const counts = joinCounts.get(pool) ?? new Map<string, number>();
+  if (counts.size >= KEYS_MAX && !counts.has(resource)) counts.clear();
+  for (const key of [resource, site]) counts.set(key, (counts.get(key) ?? 0) + joins);
+  joinCounts.set(pool, counts);
 }
 
 /**
  * Resolves to whether nested calls on the pool must join this block. It is false once the block has
  * ended. Only time shows that the block awaits such a call, which would deadlock.
  */
-function mustJoin(holder: Session, pool: Pool, resource: string): Promise<boolean> {
+function mustJoin(holder: Session, call: NestedCall): Promise<boolean> {
   async function decide(): Promise<boolean> {
     if (!(await holder.activity?.outlastsWait())) return false;
 
-    record(joined, pool, resource);
+    record(call, 1);
     delayedBlocks += 1;
-    warnOfJoin(pool, resource);
+    warnOfJoin(call);
     return true;
   }
 
@@ -122,10 +133,10 @@ export function countDelayedBlocks(): number {
   return delayedBlocks;
 }
 
-function warnOfJoin(pool: Pool, resource: string): void {
-  const later = joinsAtOnce(pool, resource) ? ", and so will later nested calls for this resource" : "";
+function warnOfJoin(call: NestedCall): void {
+  const later = joinsAtOnce(call) ? ", and so will later nested calls like it" : "";
   console.warn(
-    `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(resource)} ` +
+    `hustings: a call on the pool has waited in vain for the fenced block of ${inspect(call.resource)} ` +
       `around it. It now joins that block and shares its rollback${later}. To say so, pass the ` +
       "block's client: transaction(client, …). To commit alone, start the call after the block",
   );
