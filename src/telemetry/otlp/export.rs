@@ -48,6 +48,8 @@ pub(super) struct Destination {
     pub(super) pending: AtomicU64,
     /// Shared by all providers of metrics, so that one refusal pauses them all.
     refusal: Mutex<Refusal>,
+    /// For metrics, the destination of spans at the same collector. That one may take only spans.
+    spans: Option<Arc<Destination>>,
     transport: Transport,
 }
 
@@ -56,11 +58,12 @@ impl Destination {
     pub(super) fn of(
         signal: &'static str,
         route: Route,
+        spans: Option<Arc<Destination>>,
     ) -> Result<Arc<Destination>, InvalidSetting> {
         let transport = Transport::of(&route)?;
         let reporter = Reporter::new(signal, &route);
         let (closing, pending, refusal) = Default::default();
-        Ok(Arc::new(Destination { route, reporter, closing, pending, refusal, transport }))
+        Ok(Arc::new(Destination { route, reporter, closing, pending, refusal, spans, transport }))
     }
 }
 

@@ -52,9 +52,11 @@ struct Nodes {
 impl Providers {
     /// `None` if nothing is exported.
     pub(super) fn start(settings: &Resolved) -> Result<Option<Arc<Providers>>, InitError> {
-        let traces = settings.traces.clone().map(|route| Destination::of("spans", route));
-        let metrics = settings.metrics.clone().map(|route| Destination::of("metrics", route));
-        let (traces, metrics) = (traces.transpose()?, metrics.transpose()?);
+        let traces = settings.traces.clone().map(|route| Destination::of("spans", route, None));
+        let traces = traces.transpose()?;
+        let shared = traces.clone().filter(|_| settings.metrics_follow_traces());
+        let metrics = settings.metrics.clone().map(|to| Destination::of("metrics", to, shared));
+        let metrics = metrics.transpose()?;
         if traces.is_none() && metrics.is_none() {
             return Ok(None);
         }

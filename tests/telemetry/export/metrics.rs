@@ -110,10 +110,11 @@ fn no_metrics_are_sent_for_as_long_as_the_collector_asks() {
 
 #[test]
 fn a_collector_that_takes_no_metrics_gets_no_more_not_even_at_the_shutdown() {
-    by_both("cumulative", Mode::NotFound, |receiver, exporter, _| {
+    by_both("cumulative", Mode::OnlySpans, |receiver, exporter, _| {
         wait_five_intervals();
         assert!(exporter.shutdown(), "{}", log::all());
-        assert_eq!(receiver.posts().len(), 1);
+        let of_metrics = Vec::from_iter(receiver.posts().iter().map(|post| post.of_metrics));
+        assert_eq!(of_metrics, [true, false]);
         assert!(is_logged(receiver, "does not accept metrics"), "{}", log::all());
     });
 }
@@ -128,12 +129,22 @@ fn metrics_arrive_right_after_an_outage() {
     });
 }
 
+#[test]
+fn metrics_arrive_right_after_a_refusal_of_everything_at_the_start() {
+    by_both("cumulative", Mode::NotFound, |receiver, exporter, _| {
+        wait_for("the refusal", || is_logged(receiver, "does not accept metrics"));
+        receiver.set(Mode::Up);
+        wait_for("the metrics", || receiver.sum("tasks") > 0);
+        assert!(exporter.shutdown(), "{}", log::all());
+    });
+}
+
 /// A proxy may answer 404 while the collector behind it is replaced.
 #[test]
 fn a_collector_that_took_metrics_gets_them_right_after_a_refusal() {
     by_both("cumulative", Mode::Up, |receiver, exporter, _| {
         wait_for("the metrics", || receiver.sum("tasks") > 0);
-        receiver.set(Mode::NotFound);
+        receiver.set(Mode::OnlySpans);
         wait_for("the refusal", || is_logged(receiver, "does not accept metrics"));
 
         let before = receiver.sum("tasks");

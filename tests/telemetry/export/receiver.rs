@@ -62,6 +62,8 @@ pub(crate) enum Mode {
     Invalid,
     /// Answers every request with HTTP 404, or gRPC `UNIMPLEMENTED`.
     NotFound,
+    /// Answers only metrics in that way.
+    OnlySpans,
 }
 
 /// The error for a signal (spans or metrics) that the receiver does not accept.
@@ -273,7 +275,8 @@ async fn handle_export(
         Mode::Busy if grpc && message.len() > 4 << 20 => return Ok(invalid(grpc)),
         Mode::Busy if number % 2 == 0 => return Ok(unavailable(grpc, 0)),
         Mode::Invalid => return Ok(invalid(grpc)),
-        Mode::NotFound => {
+        Mode::OnlySpans if !of_metrics => {}
+        Mode::NotFound | Mode::OnlySpans => {
             return Ok(failure(grpc, &Status::unimplemented(""), Response::builder().status(404)));
         }
         _ => {}

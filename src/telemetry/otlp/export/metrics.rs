@@ -39,7 +39,6 @@ impl ExportRuntime {
             runtime: self.handle.clone(),
             closed: Arc::clone(&self.closed),
             temporality: settings.temporality,
-            optional: settings.metrics_follow_traces(),
             throttle: Mutex::default(),
         };
         let reader = PeriodicReader::builder(exporter).with_interval(settings.metrics_every());
@@ -57,8 +56,6 @@ struct MetricsExporter {
     /// Set when the export runtime shuts down.
     closed: Arc<RwLock<bool>>,
     temporality: Temporality,
-    /// Whether the collector may accept only traces, so that "not found" is not a failure.
-    optional: bool,
     /// The end of the collector's throttle, and the failure that announced it.
     throttle: Mutex<Option<(Instant, Failure)>>,
 }
@@ -82,6 +79,12 @@ impl MetricsExporter {
                 Err(failure @ Failure { kind: FailureKind::Retryable(throttle), .. }) => {
                     (throttle, failure)
                 }
+                Err(failure @ Failure { kind: FailureKind::NotFound, .. }) => {
+                    if self.takes_spans(metrics.resource()).await {
+                        to.refusal.lock().refused(Instant::now());
+                    }
+                    return Err(failure);
+                }
                 result => return result,
             };
             *self.throttle.lock() = Some((Instant::now() + throttle, failure.clone()));
@@ -98,6 +101,17 @@ impl MetricsExporter {
                 return Err(failure);
             }
         }
+    }
+
+    /// Asks the same collector with an empty export of spans. A proxy that has lost its collector
+    /// refuses those like the metrics.
+    async fn takes_spans(&self, resource: &Resource) -> bool {
+        let Destination { spans, closing, .. } = &*self.client.to;
+        let Some(client) = spans.as_ref().map(Client::new) else { return false };
+
+        let answer = closing.run_until_cancelled(client.spans(resource, Vec::new())).await;
+        // Some collectors reject an empty request, but they too have that service.
+        matches!(answer, Some(Ok(_) | Err(Failure { kind: FailureKind::Permanent, .. })))
     }
 
     /// Adds the loss counts in a failed export back to their counter, so that the next export has
@@ -139,7 +153,7 @@ fn delta_points(metrics: &ResourceMetrics) -> usize {
 
 impl PushMetricExporter for MetricsExporter {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let Destination { reporter, pending, refusal, .. } = &*self.client.to;
+        let Destination { reporter, pending, refusal, spans, .. } = &*self.client.to;
         // This also skips the last export, at the shutdown.
         if refusal.lock().is_paused(Instant::now()) {
             return Ok(());
@@ -173,8 +187,7 @@ impl PushMetricExporter for MetricsExporter {
                 reporter.count("data_point", accepted.rejected);
                 reporter.accepted(&accepted);
             }
-            Err(Failure { kind: FailureKind::NotFound, .. }) if self.optional => {
-                refusal.lock().refused(Instant::now());
+            Err(Failure { kind: FailureKind::NotFound, .. }) if spans.is_some() => {
                 reporter.unsupported();
             }
             Err(Failure { kind, mut reason }) => {
