@@ -23,7 +23,7 @@ const NEAR_MAX: usize = 16;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Surroundings {
     pub(crate) dropped: Vec<DroppedWork>,
-    /// The longest stall that cost a lease.
+    /// An upper bound on the longest stall that cost a lease.
     pub(crate) pause: Option<Duration>,
     pub(crate) maintenance: Vec<(Moment, Name, Maintenance)>,
 }

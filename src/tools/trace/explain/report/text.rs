@@ -131,7 +131,7 @@ impl Review {
         lines.extend(others.iter().map(|it| line(format!("Also at {}", it.at.clock()), it)));
 
         if let Some(pause) = self.around.pause {
-            let fact = Line::new(format!("A stall of {} cost a lease.", spoken(pause)));
+            let fact = Line::new(format!("A stall of up to {} cost a lease.", spoken(pause)));
             lines.push(fact.with_remedy(pause_advice(pause) + "."));
         }
 
