@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Detail;
 use super::check::Violation;
-use super::story::command::{Command, DiskChange, LinkChange, Setting, micros};
+use super::story::command::{Command, DiskChange, LinkChange, Require, Setting, micros};
 use super::story::engine::Engine;
 use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
@@ -67,6 +67,13 @@ struct Candidate {
 }
 
 impl Candidate {
+    /// Whether a requirement refers to a mark that is missing. Such a script would not parse.
+    fn lacks_mark(&self) -> bool {
+        let mut unmarked = self.commands.iter().take_while(|it| !matches!(it, Command::Mark));
+        unmarked
+            .any(|it| matches!(it, Command::Require(Require::SameLeader | Require::FailedOver(_))))
+    }
+
     /// Runs the script. Returns its violation, and the number of commands up to it.
     fn run(&self) -> Option<(Violation, usize)> {
         let mut engine = Engine::new(&self.setting, Detail::Hash).ok()?;
@@ -108,7 +115,7 @@ impl Search {
 
     /// Keeps the candidate if it violates the same rule, and returns whether it does.
     fn accept(&mut self, mut candidate: Candidate) -> bool {
-        if self.runs_left == 0 {
+        if self.runs_left == 0 || candidate.lacks_mark() {
             return false;
         }
         self.runs_left -= 1;
@@ -266,5 +273,31 @@ fn simpler(command: &Command) -> Vec<Command> {
             nodes.iter().map(|host| Command::Start(vec![*host])).collect()
         }
         _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_lacks_its_mark_exactly_if_it_does_not_parse() {
+        let (setting, mut commands, _) = swarm::script(10_000_000_000, Bias::None);
+        commands.truncate(1);
+        let failed_over = Command::Require(Require::FailedOver(Duration::from_secs(1)));
+
+        for require in [failed_over, Command::Require(Require::SameLeader)] {
+            let orders =
+                [([Command::Mark, require.clone()], false), ([require, Command::Mark], true)];
+            for (end, lacks_mark) in orders {
+                let commands = [&commands[..], &end].concat();
+                let script = print::script(&setting, &commands);
+                assert_eq!(Story::parse("story", &script).is_err(), lacks_mark, "{script}");
+                assert_eq!(
+                    Candidate { setting: setting.clone(), commands }.lacks_mark(),
+                    lacks_mark
+                );
+            }
+        }
     }
 }
