@@ -249,7 +249,15 @@ impl PreCandidate {
     }
 
     /// The earliest retry: a node backs off if any voter no longer lists it as a member.
-    fn earliest_retry(&self, common: &Common) -> Time {
+    ///
+    /// Distant nodes that all keep asking a voter with a slow write would split the vote when it
+    /// ends. So only the one whose turn it is keeps asking.
+    fn earliest_retry(&self, common: &mut Common) -> Time {
+        let awaits_write = self.campaign.round.refused_for(Reason::StorageStalled) > 0;
+        if awaits_write && !common.known_distance().is_zero() && !common.has_first_turn() {
+            return common.election_timeout(self.campaign.trigger).until;
+        }
+
         match self.excluded_by() {
             0 => Time::ZERO,
             _ => common.now + common.timing.election_timeout_min,

@@ -28,7 +28,12 @@ pub(super) struct VoteWrite {
 impl Common {
     /// Starts to time the vote that was just cast.
     pub(super) fn time_vote(&mut self) {
-        let slow_at = self.now + self.slow_write();
+        // A vote that queues behind an earlier one has been waiting as long as that one.
+        let slow_at = match self.unfinished_vote() {
+            Some(earlier) => earlier.slow_at,
+            None => self.now + self.slow_write(),
+        };
+
         let write = self.storage.covering_write();
         self.vote_write =
             Some(VoteWrite { write, slow_at, finished_at: None, is_abandoned: false });
@@ -56,9 +61,26 @@ impl Common {
         }
         vote.is_abandoned |= self.hard.voted_for.as_ref() == Some(&request.from.node);
 
-        let Some(finished_at) = vote.finished_at else { return self.now >= vote.slow_at };
+        let slow_at = vote.slow_at;
+        match vote.finished_at {
+            None => self.now >= slow_at,
+            Some(at) => self.now < at + self.grace_after_write(at.since(slow_at)),
+        }
+    }
+
+    /// How long pre-votes are refused after a slow vote whose write was `overdue` by this much.
+    fn grace_after_write(&self, overdue: Duration) -> Duration {
         // Nobody waits for the vote of a candidate that has yielded to its rivals.
-        self.yielded_for().is_none() && self.now < finished_at + self.time_to_win()
+        if self.yielded_for().is_some() {
+            return Duration::ZERO;
+        }
+
+        // Other voters may finish a little later. At a distance, a pre-vote that is granted just
+        // before that would depose their candidate when it has won.
+        if self.known_distance().is_zero() {
+            return self.time_to_win();
+        }
+        self.time_to_win() + (overdue / 2).min(self.timing.election_timeout_min / 2)
     }
 
     /// Handles a finished write. If it held a slow vote, returns when a follower should campaign.

@@ -100,8 +100,12 @@ impl Common {
     /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the restart
     /// quarantine (E3).
     pub(super) fn election_timeout(&mut self, trigger: Trigger) -> Wait {
-        let timeout = self.draw_election_timeout();
-        Wait::until(trigger, (self.now + timeout).max(self.promises.quarantine_until()))
+        let mut timeout = self.draw_election_timeout();
+        // The range of that draw is too narrow to keep distant members apart.
+        if !self.known_distance().is_zero() {
+            timeout += self.timing.succession_slot * self.place_by_name();
+        }
+        Wait { trigger, until: (self.now + timeout).max(self.after_quarantine()) }
     }
 
     pub(super) fn draw_election_timeout(&mut self) -> Duration {
@@ -158,16 +162,25 @@ impl Common {
     /// When to campaign if the leader is known to be gone, without an election timeout: in the slot
     /// of this node's rank, or without a rank after a random delay of at most `within`.
     pub(super) fn next_campaign_time(&mut self, within: Duration) -> Time {
-        let delay = match self.history.rank {
+        let delay = match self.rank() {
             Some(rank) => self.timing.succession_slot * u32::from(rank),
             None => self.draw(Duration::ZERO, within),
         };
-        (self.now + delay).max(self.promises.quarantine_until())
+        (self.now + delay).max(self.after_quarantine())
+    }
+
+    /// A random slot after the quarantine, so that nodes that restart together do not collide.
+    fn after_quarantine(&mut self) -> Time {
+        let until = self.promises.quarantine_until();
+        if until <= self.now {
+            return Time::ZERO;
+        }
+        until + self.random_slot()
     }
 
     /// The delay that lets nodes of a better rank campaign first.
     pub(super) fn succession_delay(&mut self) -> Duration {
-        match self.history.rank {
+        match self.rank() {
             Some(rank) => self.timing.succession_slot * u32::from(rank),
             None => self.random_slot(),
         }
@@ -196,5 +209,18 @@ impl Common {
 
     pub(super) fn all_slots(&self) -> Duration {
         self.timing.succession_slot * u32::try_from(self.voters()).unwrap_or(u32::MAX)
+    }
+
+    /// Whether this node is the first successor, or was a candidate of this term and has not
+    /// yielded to a rival.
+    pub(super) fn has_first_turn(&self) -> bool {
+        let was_candidate = self.hard.voted_for.as_ref() == Some(&self.config.node);
+        self.rank() == Some(0) || (was_candidate && self.yielded_for().is_none())
+    }
+
+    /// This node's rank. It is valid only in the term of the leader that assigned it.
+    fn rank(&self) -> Option<u8> {
+        let lost = self.history.lost.as_ref()?;
+        if lost.term == self.hard.term { self.history.rank } else { None }
     }
 }

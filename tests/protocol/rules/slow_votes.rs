@@ -87,6 +87,18 @@ fn a_voter_with_a_slow_vote_neither_campaigns_nor_backs_a_later_term() {
     assert!(verdict(&a.pre_vote("c", 3, id(1, 1))).is_granted());
 }
 
+/// Otherwise rivals that raise the term quickly would never see that this voter is slow.
+#[test]
+fn a_vote_that_queues_behind_a_slow_one_is_slow_at_once() {
+    let mut a = abc().slow_disk().start();
+    a.request_vote("b", 2, id(1, 1));
+    a.wait(ET_MAX);
+    a.request_vote("c", 3, id(1, 1));
+
+    assert_eq!(a.voted_for(), Some("c"));
+    assert_eq!(verdict(&a.pre_vote("b", 4, id(1, 1))), refused(Reason::StorageStalled));
+}
+
 /// A candidate of release 0.1.1 would give up again in every term.
 #[test]
 fn a_slow_voter_campaigns_first_if_its_candidate_has_given_up() {
