@@ -114,7 +114,7 @@ fn a_collector_that_takes_no_metrics_gets_no_more_not_even_at_the_shutdown() {
         wait_five_intervals();
         assert!(exporter.shutdown(), "{}", log::all());
         let of_metrics = Vec::from_iter(receiver.posts().iter().map(|post| post.of_metrics));
-        assert_eq!(of_metrics, [true, false]);
+        assert_eq!(of_metrics, [true, false, true, false]);
         assert!(is_logged(receiver, "does not accept metrics"), "{}", log::all());
     });
 }

@@ -9,6 +9,7 @@ const PAUSE: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub(super) struct Refusal {
     accepted_at: Option<Instant>,
+    has_refused: bool,
     paused_until: Option<Instant>,
 }
 
@@ -18,15 +19,16 @@ impl Refusal {
     }
 
     pub(super) fn accepted(&mut self, now: Instant) {
-        *self = Refusal { accepted_at: Some(now), paused_until: None };
+        *self = Refusal { accepted_at: Some(now), ..Refusal::default() };
     }
 
-    /// Pauses the export, unless the collector took metrics lately: a proxy may give the same
-    /// answer during an outage of the collector behind it.
+    /// Pauses the export, unless this is the first refusal or the collector took metrics lately. A
+    /// proxy may give the same answer during an outage, which may end just after it.
     pub(super) fn refused(&mut self, now: Instant) {
-        if self.accepted_at.is_none_or(|at| now >= at + PAUSE) {
+        if self.has_refused && self.accepted_at.is_none_or(|at| now >= at + PAUSE) {
             self.paused_until = Some(now + PAUSE);
         }
+        self.has_refused = true;
     }
 }
 
@@ -55,9 +57,14 @@ mod tests {
 
     #[test]
     fn a_collector_that_begins_to_take_metrics_gets_them_from_the_next_attempt_on() {
-        assert_eq!(attempts(|_| false), [0, 10, 20, 30, 40, 50]);
-        let resumed = Vec::from_iter([0, 10].into_iter().chain(20..60));
+        assert_eq!(attempts(|_| false), [0, 1, 11, 21, 31, 41, 51]);
+        let resumed = Vec::from_iter([0, 1, 11].into_iter().chain(21..60));
         assert_eq!(attempts(|minute| minute >= 15), resumed);
+    }
+
+    #[test]
+    fn a_single_refusal_pauses_nothing() {
+        assert_eq!(attempts(|minute| minute > 0), Vec::from_iter(0..60));
     }
 
     #[test]
