@@ -57,6 +57,12 @@ fn why_names_the_causes_the_state_and_the_duration() {
 }
 
 #[test]
+fn a_frozen_leaders_record_of_dropped_work_is_only_an_upper_bound() {
+    let review = why("pause_leader").to_string();
+    assert!(review.contains("Work dropped by 04:25:51.123: a lost its lease"), "{review}");
+}
+
+#[test]
 fn check_finds_no_violation() {
     for [name, ..] in incidents() {
         let outcome = Outcome::of_files([samples::path(&file(name))]);

@@ -182,6 +182,10 @@ impl DroppedWork {
             Some(gap) => format!("; {}", gap.length()),
             None => "; the evidence does not show when work resumed".to_owned(),
         };
-        format!("Work dropped at {}: {} {how} in T{}{gap}.", self.at.clock(), self.node, self.term)
+
+        // A frozen member records the drop when it thaws, although its guard may have acted in time.
+        let when = if self.has_lost_lease() { "by" } else { "at" };
+        let (time, node, term) = (self.at.clock(), &self.node, self.term);
+        format!("Work dropped {when} {time}: {node} {how} in T{term}{gap}.")
     }
 }
