@@ -80,7 +80,7 @@ export async function enter(
  * joins it, with a warning, if the block sends nothing for half its idle limit. If the block keeps
  * sending queries, the call joins after 12 s, or after four idle limits if that is longer. From
  * then on, nested calls for that pool and resource join at once, unless an earlier one has outlasted
- * a block that succeeded. In that case, only calls from a place that has had to join twice do.
+ * a block that succeeded. In that case, only calls along a path that has had to join twice do.
  *
  * A nested call on the pool for another resource commits by itself. If it gets no connection, both
  * fail at the block's idle limit. Concurrent calls on one client take turns.
