@@ -28,7 +28,7 @@ fn a_floor_above_the_stored_term_warns_and_one_that_was_applied_does_not() {
 #[test]
 fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing() {
     let mut cluster = RunCluster::three(&[], "work");
-    cluster.settle();
+    let former_term = cluster.settle().fence.to_string();
     for node in ["b", "c", "a"] {
         cluster.signal(node, Signal::KILL);
         cluster.exit_code(node);
@@ -50,6 +50,6 @@ fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing
         assert!(text.starts_with("jobs/main (founding ") && text.contains("replaced"), "{text}");
     }
 
-    let former = ask(&cluster, &["why", "--term", "1", "a", "b", "c"]);
+    let former = ask(&cluster, &["why", "--term", &former_term, "a", "b", "c"]);
     assert!(former.contains("REPLACED") && !former.contains("Do: "), "{former}");
 }
