@@ -37,13 +37,15 @@ fn after_a_recovery_the_readers_open_with_the_running_cluster_and_advise_nothing
     assert!(ask(&cluster, &["disk", "recover", "a"]).contains("with their pauses"));
     ask(&cluster, &["disk", "recover", "a", "--yes"]);
     cluster.start("a", &[], "work");
+
+    // Until the new cluster has a leader, `why` reports both, and the former ends healthy.
     let why = wait_for("the new cluster's work", || {
         let why = ask(&cluster, &["why", "a", "b", "c"]);
-        (why.contains("HEALTHY") && why.contains("Voters: 1")).then_some(why)
+        (why.contains("HEALTHY") && why.contains("and was replaced")).then_some(why)
     });
 
     assert!(why.lines().nth(1).is_some_and(|verdict| verdict.starts_with("HEALTHY")), "{why}");
-    assert!(why.contains("and was replaced") && !why.contains("back"), "{why}");
+    assert!(why.contains("Voters: 1") && !why.contains("back"), "{why}");
     assert!(why.contains("Do: nothing"), "{why}");
     for reader in ["terms", "stats", "state"] {
         let text = ask(&cluster, &[reader, "a", "b", "c"]);
