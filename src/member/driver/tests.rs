@@ -1,17 +1,18 @@
 //! Tests that need the driver's internals: many groups, batched writes and resent heartbeats.
 
+#[cfg(feature = "testing")]
+mod many_groups;
+
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use super::Mail;
 use super::calls::{Calls, ReplyRoute};
 use super::mailbox::Mailbox;
 use super::writer::{Job, Writer};
-use super::{Command, Handle, Mail, Setup, StartWhen};
 use crate::host::clock::Clock;
-use crate::host::storage::memory::VolatileStorage;
 use crate::host::storage::{Storage, StorageError};
-use crate::net::transport::memory::MemoryNetwork;
 use crate::net::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::observe::observer::Gauges;
 use crate::raft::config::{Config, Timing};
@@ -28,78 +29,6 @@ fn config(group: &str, node: &str, members: &[&str]) -> Config {
     let members = members.iter().map(|member| name(member)).collect();
     let config = Config::new(ClusterId::new("test").expect("a name"), name(node), members);
     Config { group: GroupId::new(group).expect("a name"), volatile: true, ..config }
-}
-
-async fn start(
-    network: &MemoryNetwork,
-    node: &str,
-    groups: &[String],
-    members: &[&str],
-) -> Vec<Handle> {
-    let setup = Setup {
-        configs: groups.iter().map(|group| config(group, node, members)).collect(),
-        storage: Box::new(VolatileStorage::new()),
-        transport: Arc::new(network.transport(&NodeId::new(node).expect("a name"))),
-        observers: Vec::new(),
-        propagator: None,
-        advertised: None,
-        addresses: std::collections::BTreeMap::new(),
-        rule: None,
-        is_witness: false,
-        early_election: true,
-        tolerance: None,
-        failback: None,
-        drain_limit: Duration::from_secs(1),
-        sample_every: 100,
-        clock: crate::host::clock::Clock::default(),
-        on_current_runtime: true,
-    };
-    super::start(setup).await.expect("it starts")
-}
-
-async fn lead(handle: &Handle) -> Arc<super::Guard> {
-    let (caller, guard) = super::Caller::new();
-    handle.send(Command::Lead { when: StartWhen::Exclusive, caller });
-    guard.await.expect("it runs").accept().expect("accepted once")
-}
-
-#[tokio::test]
-async fn a_driver_serves_many_groups() {
-    let network = MemoryNetwork::new(1);
-    let groups: Vec<String> = (0..20).map(|at| format!("g{at}")).collect();
-    let members = ["a", "b", "c"];
-    let mut nodes = Vec::new();
-    for node in members {
-        nodes.push(start(&network, node, &groups, &members).await);
-    }
-
-    for ((a, b), c) in nodes[0].iter().zip(&nodes[1]).zip(&nodes[2]) {
-        // A busy machine may cost a leader its lease at once, and the next one comes.
-        let leads = async {
-            loop {
-                let guard = tokio::select! {
-                    guard = lead(a) => guard,
-                    guard = lead(b) => guard,
-                    guard = lead(c) => guard,
-                };
-                if guard.lease.holds(crate::host::clock::now()) {
-                    return;
-                }
-            }
-        };
-        tokio::time::timeout(TIMEOUT, leads).await.expect("each group has a leader");
-    }
-
-    for (at, handle) in nodes[0].iter().enumerate() {
-        assert!(!handle.ended.is_cancelled(), "it ends with its last group, not with number {at}");
-        handle.send(Command::Shutdown(super::StopReason::Shutdown));
-        let mut view = handle.view.clone();
-        let stopped = view.wait_for(|view| view.role == crate::raft::event::Role::Stopped);
-        tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("it says so");
-    }
-    tokio::time::timeout(TIMEOUT, nodes[0][0].ended.cancelled())
-        .await
-        .expect("it ends with its last group");
 }
 
 async fn next(mailbox: &mut Mailbox) -> Option<Mail> {
