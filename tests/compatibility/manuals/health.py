@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import threading
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -12,6 +13,9 @@ from processes import fetch
 
 PROBES = ("/leader", "/ready", "/ready/work", "/live")
 TIMEOUT = 30.0
+# Many runs are sampled at the same moment. Their commands must not starve this process, because a
+# member closes a connection that has sent nothing for 2 s.
+COMMANDS = threading.Semaphore(3)
 # A member of 0.1.2 does not rate its conditions. Its rules.yaml pages for these.
 UNRATED_PAGES = {
     "leads_without_work",
@@ -53,7 +57,8 @@ def passes(address: str, probe: str) -> bool:
 
 def status_passes(program: Path, address: str) -> bool:
     command = [str(program), "status", address]
-    done = subprocess.run(command, env={}, capture_output=True, timeout=TIMEOUT, check=False)
+    with COMMANDS:
+        done = subprocess.run(command, env={}, capture_output=True, timeout=TIMEOUT, check=False)
     return done.returncode == 0
 
 
