@@ -222,10 +222,11 @@ class Lab(contextlib.ExitStack):
         inherited = {
             k: v for k, v in os.environ.items() if not k.startswith(("HUSTINGS_", "OTEL_"))
         }
+        python_path = [os.environ.get("PYTHONPATH"), str(HERE.parent / "python/src")]
         self.environment = inherited | {
             "DRIVER_CONTROL": self.control.getsockname(),
             "DRIVER_LOG": str(self.directory / "work.txt"),
-            "PYTHONPATH": os.environ.get("PYTHONPATH") or str(HERE.parent / "python/src"),
+            "PYTHONPATH": os.pathsep.join(filter(None, python_path)),
             "TMPDIR": str(self.directory),
         }
 
