@@ -13,7 +13,8 @@ from manual import Excerpt
 V0_1_2 = "9e17abca"
 V0_1_4 = "37cb89e8"
 V0_1_5 = "a747d448"
-SINCE_0_1_4 = (V0_1_4, V0_1_5)
+V0_1_6 = "fec13e12"
+SINCE_0_1_4 = (V0_1_4, V0_1_5, V0_1_6)
 RELEASES = (V0_1_2, *SINCE_0_1_4)
 
 
@@ -395,4 +396,4 @@ NOT_RUN_SINCE_0_1_4 = {
     Excerpt("# env.py, of Alembic"): "It configures Alembic, and calls nothing of hustings.",
     Excerpt("// drizzle.config.js"): "It configures Drizzle, and calls nothing of hustings.",
 }
-NOT_RUN = {V0_1_2: NOT_RUN_OF_ALL, V0_1_4: NOT_RUN_SINCE_0_1_4, V0_1_5: NOT_RUN_SINCE_0_1_4}
+NOT_RUN = {V0_1_2: NOT_RUN_OF_ALL, **dict.fromkeys(SINCE_0_1_4, NOT_RUN_SINCE_0_1_4)}
