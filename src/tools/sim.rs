@@ -28,6 +28,7 @@
 //! | `20_000_000_000` | each other timing of the manual, in turn | the same |
 //! | `30_000_000_000` | the defaults | 1 ms |
 //! | `40_000_000_000` | the defaults | 150 ms |
+//! | `50_000_000_000` | the defaults, with [mistakes and their undoing](#mistakes) | as in the first range |
 //!
 //! These clusters have up to nine members, some with witnesses, and their failovers are timed
 //! (V15). All other seeds run a timing without a pause tolerance, on a near network.
@@ -56,11 +57,18 @@
 //! - **Volatile storage** ([`swarm::Bias::Volatile`]): properties that rest on a stored vote or
 //!   record (S1, S2, S4, L1 to L3, L5, A1, D2, F1) are not guaranteed there, and not checked.
 //!
+//! # Mistakes
+//!
+//! In the seeds from `50_000_000_000`, an operator also makes mistakes and undoes them. A former disk
+//! returns after a wipe, a restore or a replacement, or a wrong timing is rolled out and rolled
+//! back. This hits a follower, the leader or each member in turn, also during other faults.
+//! [`stack::operate`] adds wrong flags.
+//!
 //! # Recovery
 //!
 //! Then the faults end, and the cluster must recover within the limits of the V rules: in a fixed
 //! partition with a quorum-connected node (V1, V2, V6), in one without (V4, V5, V10), and once all
-//! links are healed (V11, V8, D2, V6). Finally, restarts, returning members, lost disks and old
+//! links are healed (V11, V8, D2, V17, V6). Finally, restarts, returning members, lost disks and old
 //! messages must not replace the leader (V3), transfers must end in time (V7), a leader with a full
 //! disk must resign (V9) and no lease may lapse (V8). [`Figures`] holds the measured times. V12 is
 //! tested by [`swarm::Bias::Losses`].

@@ -59,6 +59,15 @@ impl Machines {
         ]
     }
 
+    /// Starts a member of several groups, with the default timing.
+    async fn start_groups(&self, name: &str, directory: &str, groups: usize) -> Vec<Elector> {
+        let builder = Elector::builder().cluster("test").node(name).members(["a", "b", "c"]);
+        let builder =
+            builder.data_dir(self.disk(directory)).transport(self.network.transport(&node(name)));
+        let groups = (0..groups).map(|group| format!("g{group}"));
+        (self.place)(builder).start_groups(groups).await.expect("it starts")
+    }
+
     fn lose(&self, name: &str) {
         std::fs::remove_dir_all(self.disk(name)).expect("it was there");
     }
@@ -234,4 +243,29 @@ async fn leader_hangs(others_hang: bool) {
         assert!(lead.holds_lease(), "the job may finish");
     }
     disks.iter().for_each(Faults::clear);
+}
+
+/// V17: each group admits a returned directory, whether it has a file of its own or shares one.
+#[tokio::test]
+async fn a_returned_directory_votes_again_in_every_group() {
+    let all_ready = |groups: &[Elector]| groups.iter().all(|it| it.readiness().is_ready());
+    for groups in [2, 9] {
+        let machines = Machines::new();
+        let a = machines.start_groups("a", "a", groups).await;
+        let b = machines.start_groups("b", "b", groups).await;
+        let mut c = machines.start_groups("c", "c", groups).await;
+        until("the first start", || all_ready(&a) && all_ready(&b) && all_ready(&c)).await;
+
+        // The last start shows that the new ids were stored.
+        for directory in ["wrong", "c", "c"] {
+            stop(&c).await;
+            c = machines.start_groups("c", directory, groups).await;
+            until("c can vote", || all_ready(&c)).await;
+        }
+
+        stop(&a).await;
+        let has_leader = |group: &Elector| group.view().leader.is_some_and(|it| it != node("a"));
+        until("b and c elect leaders", || b.iter().all(has_leader)).await;
+        stop(b.iter().chain(&c)).await;
+    }
 }

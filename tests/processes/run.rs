@@ -28,6 +28,7 @@ mod start;
 mod stops;
 mod trace_ids;
 mod upgrade;
+mod wrong_directory;
 
 use std::ffi::OsStr;
 use std::fs;

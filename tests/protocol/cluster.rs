@@ -195,3 +195,29 @@ fn a_transfer_moves_leadership_within_milliseconds() {
     assert_eq!(world.leaders(), [name("c")]);
     assert_eq!(world.exclusive(), [name("c")], "nothing is owed after a hand-over");
 }
+
+/// D2, V17: a second process named `c` runs on an empty disk, and the address of `c` leads to each
+/// of the two in turn.
+#[test]
+fn two_processes_with_one_name_stop_displacing_each_other() {
+    let mut world = World::new(&["a", "b", "c"]);
+    world.run(Duration::from_secs(1));
+    let (leader, c) = (name("a"), name("c"));
+    let config = world.nodes[&c].config().clone();
+    let state = HardState::new(DiskId(77), config.timing.promise_max);
+    let mut other = Node::new(config, state, 77, world.now, &mut Output::default());
+
+    let mut named = Vec::new();
+    for _ in 0..100 {
+        std::mem::swap(world.nodes.get_mut(&c).expect("a member"), &mut other);
+        world.run(Duration::from_millis(120));
+
+        let record = world.nodes[&leader].committed().expect("a leader's record");
+        named.push(record.member(&c).expect("a member").disk);
+    }
+
+    // The second process is admitted, and then each takes a new id once.
+    named.dedup();
+    assert_eq!(named.len(), 3, "{named:?}");
+    assert_eq!(world.exclusive(), [leader]);
+}

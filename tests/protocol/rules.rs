@@ -15,6 +15,7 @@ mod lives;
 mod membership;
 mod promises;
 mod replication;
+mod returned_disks;
 mod slow_votes;
 mod strangers;
 mod timing;

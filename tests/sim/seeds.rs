@@ -32,11 +32,13 @@ const THREADS: u64 = 2;
 const SEEDS_MAX: usize = 200 * DOSES as usize;
 
 /// The seed of a test's run with this index. Half run the defaults of `Service` and `hustings run`,
-/// a quarter the manual's other timings in turn, and a quarter the core's own fast timing.
+/// and half of those draw mistakes and their undoing. A quarter run the manual's other timings in
+/// turn, and a quarter the core's own fast timing.
 fn seed_at(index: u64) -> u64 {
     match index % 4 {
-        0 | 2 => 10_000_000_000 + index / 2,
+        0 => 10_000_000_000 + index / 4,
         1 => 20_000_000_000 + index / 4,
+        2 => 50_000_000_000 + index / 4,
         _ => index / 4,
     }
 }

@@ -228,7 +228,7 @@ impl Gauges {
     }
 
     /// Counts the voters in contact that could vote now, including this leader; 0 on a non-leader.
-    #[cfg(feature = "telemetry")]
+    #[cfg(any(feature = "telemetry", feature = "sim"))]
     pub(crate) fn able_voters(&self, now: Time) -> u32 {
         if self.role() != Role::Leader {
             return 0;
@@ -241,7 +241,7 @@ impl Gauges {
     }
 
     /// Returns the conditions that the status shows. A stopped node has none.
-    #[cfg(feature = "telemetry")]
+    #[cfg(any(feature = "telemetry", feature = "sim"))]
     pub(crate) fn conditions(&self) -> Vec<Condition> {
         match &*self.conditions.lock() {
             Some(published) if self.role() != Role::Stopped => published.borrow().clone(),

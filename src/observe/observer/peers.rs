@@ -87,7 +87,7 @@ impl PeerGauges {
         f64::from_bits(self.clock_offset.load(Ordering::Relaxed))
     }
 
-    #[cfg(feature = "telemetry")]
+    #[cfg(any(feature = "telemetry", feature = "sim"))]
     pub(super) fn can_vote(&self) -> bool {
         self.votes() && !self.has_disk_fault.load(Ordering::Relaxed)
     }

@@ -60,6 +60,8 @@ pub(super) struct Common {
     pub(super) history: History,
     pub(super) peers: Vec<Peer>,
     pub(super) newer_start: NewerStartState,
+    /// The term in which this process last took a new id for a replaced disk (`disks.rs`).
+    pub(super) renewed_in: Option<Term>,
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
     /// The term of work for which a shutdown does not wait.
@@ -200,6 +202,7 @@ impl Common {
             history: History::since(now),
             peers: Vec::new(),
             newer_start: NewerStartState::default(),
+            renewed_in: None,
             working: None,
             abandoned_work: None,
             defers_stall_resignation: false,

@@ -3,18 +3,24 @@
 //!
 //! Admission sets `votes_above`, the term above which the disk may vote, and takes effect once that
 //! is durable.
+//!
+//! A disk that the record has replaced may return. For example, `b` starts once on an empty
+//! directory and is admitted, and then restarts on its own. That disk has missed what the other one
+//! voted and acknowledged. So it takes a new id, and is admitted like an empty disk.
 
 use std::sync::Arc;
 
 use super::common::Common;
 use crate::raft::event::{Alarm, EventKind, PersistCause};
 use crate::raft::message::Identity;
+use crate::raft::record::Record;
+use crate::raft::types::DiskId;
 
 impl Common {
     /// Whether this disk may not vote yet (D2), or no longer: a later process has used it (D1).
     pub(super) fn is_amnesiac(&self) -> bool {
         let durable = &self.storage.durable;
-        // The node has taken a new disk id (`starts.rs`), which is not stored yet.
+        // The node has taken a new disk id that is not stored yet.
         let replaced = durable.disk != self.hard.disk;
         durable.votes_above.is_none() || replaced || self.newer_start.known_since.is_some()
     }
@@ -44,11 +50,61 @@ impl Common {
         }
     }
 
+    /// Takes a new disk id if a committed record has replaced this disk. That cannot be undone, so a
+    /// follower calls this only when it hears a leader, which can admit the new id.
+    pub(super) fn renew_replaced_disk(&mut self) {
+        if !self.is_replaced() || self.storage.has_failed() {
+            return;
+        }
+
+        // Only another running process with this name can replace the disk again. If each answered
+        // with a new id, they would displace each other without end.
+        if self.renewed_in == Some(self.hard.term) {
+            return self.warn_if_not_voting();
+        }
+
+        self.renewed_in = Some(self.hard.term);
+        self.alarm(Alarm::Outlived, Some(self.config.node.clone()));
+        self.take_new_disk_id();
+    }
+
+    /// Whether this disk was admitted, and both the committed and the newest record name another.
+    #[inline]
+    fn is_replaced(&self) -> bool {
+        let names_another = |record: &Option<Arc<Record>>| {
+            let member = record.as_ref().and_then(|record| record.member(&self.config.node));
+            member.is_some_and(|member| member.disk != self.hard.disk)
+        };
+        names_another(&self.committed)
+            && names_another(&self.hard.record)
+            && self.hard.votes_above.is_some()
+            && !self.config.volatile
+    }
+
+    /// Continues as a new disk, which keeps the term and the record but is not admitted.
+    pub(super) fn take_new_disk_id(&mut self) {
+        self.hard.disk = DiskId(self.draw_id());
+        self.hard.votes_above = None;
+
+        // Another process under this name may have given a lease grant this long until just now.
+        let permitted = self.timing.promise_max.max(self.config.timing.promise_max);
+        let longest = permitted.max(self.hard.promise_max);
+        self.hard.promise_max = longest;
+        self.promises.quarantine_again(self.now, longest);
+
+        self.newer_start.known_since = None;
+        self.newer_start.recheck = None;
+        self.reset_storage_for_new_disk();
+    }
+
     /// Updates the identity sent in messages. Returns whether the disk has just been admitted.
     pub(super) fn refresh_identity(&mut self) -> bool {
+        // A leader admits any disk that calls itself amnesiac. Until the new id is durable, messages
+        // carry the old one, which must never be admitted again.
+        let is_renewing = self.storage.durable.disk != self.hard.disk;
         let identity = Identity {
             cluster_hash: self.hard.cluster_hash,
-            amnesiac: self.is_amnesiac(),
+            amnesiac: if is_renewing { self.identity.amnesiac } else { self.is_amnesiac() },
             disk: self.storage.durable.disk,
             incarnation: self.hard.incarnation,
             ..Identity::clone(&self.identity)
@@ -61,6 +117,8 @@ impl Common {
         self.identity = Arc::new(identity);
         if admitted && let Some(votes_above) = self.storage.durable.votes_above {
             self.emit(EventKind::DiskAdmitted { votes_above });
+            self.clear_alarm(Alarm::Amnesiac);
+            self.clear_alarm(Alarm::Outlived);
         }
         admitted
     }

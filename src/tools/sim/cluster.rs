@@ -7,6 +7,7 @@ pub(crate) mod host;
 mod links;
 mod network;
 pub(crate) mod options;
+mod replacement;
 mod schedule;
 mod step;
 mod telemetry;
@@ -34,7 +35,7 @@ use crate::raft::event::{Event, Role};
 use crate::raft::message::Willingness;
 use crate::raft::node::{Input, Node, Output};
 use crate::raft::record::HardState;
-use crate::raft::types::{ClusterId, DiskId, NameError, NodeId, Term, Time};
+use crate::raft::types::{ClusterId, NameError, NodeId, Term, Time};
 
 /// A simulated cluster of [`Node`]s in virtual time.
 ///
@@ -252,11 +253,6 @@ impl Cluster {
         self.hosts[at].disk.durable()
     }
 
-    /// Whether the disk at `at` has stored its admission (D2).
-    pub(crate) fn is_admitted(&self, at: usize) -> bool {
-        self.durable(at).is_some_and(|state| state.votes_above.is_some())
-    }
-
     pub(crate) fn link(&mut self, from: usize, to: usize) -> &mut LinkOptions {
         self.network.link_mut(from, to)
     }
@@ -370,29 +366,6 @@ impl Cluster {
         if death == Death::Killed {
             self.end_connections_to(at);
         }
-    }
-
-    /// Kills any process on the host with index `at`, and replaces its disk with an empty one.
-    pub fn wipe(&mut self, at: usize) {
-        self.crash(at, Death::Killed);
-        self.hosts[at].disk.wipe();
-        // In a cluster that can grow, an operator sets `join_existing` on a new disk: its original
-        // list of members may be too short to detect the existing cluster.
-        let grows = self.hosts.iter().any(|host| host.config.join_existing);
-        self.hosts[at].config.join_existing |= grows;
-    }
-
-    /// Kills the process at `at`, and restores a backup of its disk. Returns the disk's id if there
-    /// was a backup. The checkers forget that disk's history, and check only the effect on the
-    /// other nodes (D4).
-    pub(crate) fn restore(&mut self, at: usize) -> Option<DiskId> {
-        self.crash(at, Death::Killed);
-        let host = &mut self.hosts[at];
-        let disk = host.disk.durable()?.disk;
-        host.disk.restore().then(|| {
-            self.checker.restored(&host.name, disk);
-            disk
-        })
     }
 
     /// Pauses the process on the host with index `at` for `duration` of virtual time. Its inputs

@@ -28,6 +28,9 @@ const OTHER_SETTINGS: [&[(&str, &str)]; 12] = [
     &[("timing.round_trip_max", "100ms")],
 ];
 
+/// The values of `tolerate_pauses` that an operator rolls out by mistake.
+const WRONG_TOLERANCES: [&str; 3] = ["200ms", "600ms", "5s"];
+
 /// The delay within a region, each way.
 const NEAR: Duration = Duration::from_micros(500);
 /// The delay of the range of seeds with a round trip of 150 ms.
@@ -42,6 +45,8 @@ pub(crate) struct Environment {
     /// The indices of the members that only vote. They are a minority.
     pub(crate) witnesses: Vec<usize>,
     pub(crate) distances: Distances,
+    /// Whether an operator makes mistakes, and undoes them.
+    pub(crate) has_mistakes: bool,
 }
 
 impl Environment {
@@ -50,7 +55,7 @@ impl Environment {
         let mut rng = Rng::stream(seed, "environment");
         let range = seed / RANGE;
         let given = match range {
-            1 | 3 | 4 => &[],
+            1 | 3 | 4 | 5 => &[],
             // In turn, so that a few seeds cover them all.
             2 => OTHER_SETTINGS[usize::try_from(seed % OTHER_SETTINGS.len() as u64).ok()?],
             _ => return None,
@@ -69,7 +74,7 @@ impl Environment {
             4 => Distances::equal(FAR),
             _ => Distances::draw(settings.timing(), &mut rng),
         };
-        Some(Environment { settings, members, witnesses, distances })
+        Some(Environment { settings, members, witnesses, distances, has_mistakes: range == 5 })
     }
 
     pub(crate) fn timing(&self) -> &Timing {
@@ -84,6 +89,21 @@ impl Environment {
         let lease = timing.outlasting(timing.election_timeout_min);
         micros(lease + self.distances.round_trip_max() * 9 + write * 4 + timing.round_timeout())
     }
+}
+
+/// Returns settings whose timing differs from the default.
+pub(crate) fn wrong_settings(rng: &mut Rng) -> MemberSettings {
+    let tolerance = WRONG_TOLERANCES[rng.index(WRONG_TOLERANCES.len())];
+    let Ok(settings) = MemberSettings::new(&[("tolerate_pauses", tolerance)]) else {
+        unreachable!("the settings are valid");
+    };
+    settings
+}
+
+/// V17: the longest time until a voter can vote again. `lease` is the longest lease grant that its
+/// settings have allowed, now or before.
+pub(crate) fn healing_max(timing: &Timing, lease: Duration) -> Duration {
+    micros(timing.election_timeout_max * 4 + lease.max(timing.promise_max))
 }
 
 impl fmt::Display for Environment {

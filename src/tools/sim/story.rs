@@ -23,6 +23,7 @@ pub(crate) mod command;
 mod diff;
 pub(crate) mod engine;
 mod expect;
+mod healing;
 pub(crate) mod keys;
 mod parse;
 mod premises;
@@ -97,8 +98,10 @@ impl Story {
     /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
     ///   (its host goes silent), `wipe a` (crashes a and empties its disk), `lose a` (the same, but
     ///   skipped if it would cost the quorum), `restore a` (crashes a and reverts its disk to
-    ///   before its last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later
-    ///   starts), `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
+    ///   before its last start), `return a` (crashes a and gives it back the disk that the last
+    ///   `wipe`, `lose`, `restore` or `return` took away), `pause a 500ms`, `shutdown a`,
+    ///   `retime promise_max=1s` (for later starts), `boot a 3s 9000ppm` (the clock reading and
+    ///   drift of a host that is down).
     /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (between two sets), `cut a`
     ///   (from all), `cut all`, `heal` in the same forms or alone, `stall a - b` (drops messages,
     ///   but connections stay open), `open a - b` (ends a cut or stall), `delay a -> b 20ms`,
@@ -131,7 +134,8 @@ impl Story {
     ///   has), `V7 within 1s` (a transfer ends), `V9 within 1s` (a leader whose disk fails
     ///   resigns), `V10` (memory is bounded), `V12 for 1s` (message loss rarely changes the
     ///   leader), `V15 within 3s` (the leader of the mark has a successor, in at most two terms),
-    ///   `D2 within 1s` (nodes with wiped disks have regained their vote).
+    ///   `V17 within 1s` (once there is a leader, every voter can vote), `D2 within 1s` (nodes with
+    ///   wiped disks have regained their vote).
     /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark` (starts `since mark`).
     /// - Output: `show all`, `show brief` (the default; omits routine events), `show nothing`,
     ///   `show nodes` (prints each node's role once).

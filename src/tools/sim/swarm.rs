@@ -11,6 +11,7 @@ use std::fmt;
 
 mod chaos;
 mod draw;
+mod mistakes;
 mod mix;
 mod phases;
 

@@ -22,7 +22,9 @@ use super::{Verdict, jobs_default, parse_jobs};
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// One seed, or a range of seeds that excludes END. Seeds from 10_000_000_000 run the default
-    /// settings at a distance, and those from 20_000_000_000 other settings.
+    /// settings at a distance, and those from 20_000_000_000 other settings. Seeds from
+    /// 50_000_000_000 run the defaults, and draw mistakes and their undoing, such as a disk that
+    /// returns.
     #[arg(long, value_name = "FIRST..END", value_parser = parse_seeds)]
     seeds: Range<u64>,
     /// How many threads to use [default: one per processor].

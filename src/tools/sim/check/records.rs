@@ -253,9 +253,23 @@ impl Records {
             "L6",
             "changes a member in {id} while {parent} is not committed"
         );
-        if cause == RecordCause::AddVoter {
-            self.check_voter(step, id, old, &record.members)?;
+        match cause {
+            RecordCause::AddVoter => self.check_voter(step, id, old, &record.members),
+            RecordCause::DiskAdmission => self.check_new_disk(id, old, &record.members),
+            _ => Ok(()),
         }
+    }
+
+    /// D2: a record replaces a disk only with one that was never admitted before.
+    fn check_new_disk(&self, id: RecordId, old: &[Member], new: &[Member]) -> CheckResult {
+        let Some(member) = new.iter().find(|member| !old.contains(member)) else { return Ok(()) };
+        let held = self.held.get(&(member.node.clone(), member.disk));
+        hold!(
+            held.is_none_or(|held| held.iter().all(|(_, admitted)| !admitted)),
+            "D2",
+            "{id} readmits a former disk of {} under its old id",
+            member.node
+        );
         Ok(())
     }
 

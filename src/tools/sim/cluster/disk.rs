@@ -14,13 +14,14 @@ use crate::raft::record::HardState;
 use crate::raft::types::{DiskId, Incarnation};
 use crate::tools::sim::rng::Rng;
 
-/// A backup of a disk.
+/// The content of a disk that is not in use: a backup, or a disk that was set aside.
 #[derive(Debug, Clone)]
 struct Image {
     slots: [Vec<u8>; 2],
     newest: usize,
     sequence: u64,
     durable: HardState,
+    outdated: Option<DiskId>,
 }
 
 /// The number of backups that are kept.
@@ -41,6 +42,12 @@ pub(crate) struct Disk {
     writing: Option<Persist>,
     /// Backups taken before the most recent starts.
     images: Vec<Image>,
+    /// The disk that the last wipe, restore or return has set aside.
+    former: Option<Image>,
+    /// The id of the backup from which this disk was restored.
+    outdated: Option<DiskId>,
+    /// The ids of all backups that were restored on this host.
+    restored: Vec<DiskId>,
     /// The number of starts with volatile storage.
     starts: u64,
     rng: Rng,
@@ -63,6 +70,9 @@ impl Disk {
             durable: None,
             writing: None,
             images: Vec::new(),
+            former: None,
+            outdated: None,
+            restored: Vec::new(),
             starts: 0,
             rng: Rng::stream(seed, &format!("disk {host}")),
         }
@@ -179,14 +189,24 @@ impl Disk {
         }
     }
 
+    /// Returns a copy of the content, unless the disk is empty.
+    fn image(&self) -> Option<Image> {
+        Some(Image {
+            slots: self.slots.clone(),
+            newest: self.newest,
+            sequence: self.sequence,
+            durable: self.durable.clone()?,
+            outdated: self.outdated,
+        })
+    }
+
     fn save_image(&mut self) {
-        let Some(durable) = self.durable.clone() else { return };
-        self.images.retain(|image| image.durable.disk == durable.disk);
+        let Some(image) = self.image() else { return };
+        self.images.retain(|older| older.durable.disk == image.durable.disk);
         if self.images.len() == IMAGES {
             self.images.remove(0);
         }
-        let (slots, newest, sequence) = (self.slots.clone(), self.newest, self.sequence);
-        self.images.push(Image { slots, newest, sequence, durable });
+        self.images.push(image);
     }
 
     /// Restores the latest backup of this disk id, and returns whether there was one.
@@ -195,12 +215,47 @@ impl Disk {
         let Some(image) = self.images.pop().filter(|image| Some(image.durable.disk) == held) else {
             return false;
         };
-        (self.slots, self.newest, self.sequence) = (image.slots, image.newest, image.sequence);
-        (self.durable, self.writing, self.copied) = (Some(image.durable), None, false);
+
+        // After several restores in a row, the disk to go back to is still the original.
+        if !self.is_outdated() {
+            self.former = self.image();
+        }
+        self.restored.extend(held);
+        self.install(Image { outdated: held, ..image });
         true
     }
 
+    /// Whether this is a restored backup that has not taken a new id.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.durable.as_ref().is_some_and(|state| Some(state.disk) == self.outdated)
+    }
+
+    /// Whether a backup with this disk's id was ever restored. The two then have different histories.
+    pub(crate) fn was_copied(&self) -> bool {
+        self.durable.as_ref().is_some_and(|state| self.restored.contains(&state.disk))
+    }
+
+    /// Whether a disk was set aside that is no outdated backup.
+    pub(crate) fn has_former_original(&self) -> bool {
+        self.former.as_ref().is_some_and(|former| Some(former.durable.disk) != former.outdated)
+    }
+
+    /// Exchanges this disk for the one that was set aside, if there is one.
+    pub(crate) fn return_former(&mut self) {
+        let Some(former) = self.former.take() else { return };
+        self.former = self.image();
+        self.install(former);
+    }
+
+    fn install(&mut self, image: Image) {
+        (self.slots, self.newest, self.sequence) = (image.slots, image.newest, image.sequence);
+        (self.durable, self.writing, self.copied) = (Some(image.durable), None, false);
+        self.outdated = image.outdated;
+    }
+
+    /// Sets the disk aside, and continues with an empty one.
     pub(crate) fn wipe(&mut self) {
+        self.former = self.image().or(self.former.take());
         self.writing = None;
         self.durable = None;
         self.slots = [Vec::new(), Vec::new()];

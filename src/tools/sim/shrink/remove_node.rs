@@ -46,6 +46,7 @@ impl NodeRemoval {
             Command::Kill(nodes, death) => Command::Kill(self.nodes(nodes)?, *death),
             Command::Wipe(at) => Command::Wipe(self.node(*at)?),
             Command::Lose(at) => Command::Lose(self.node(*at)?),
+            Command::Return(at) => Command::Return(self.node(*at)?),
             Command::Restore(at) => Command::Restore(self.node(*at)?),
             Command::Pause(at, length) => Command::Pause(self.node(*at)?, *length),
             Command::Input(at, input) => Command::Input(self.node(*at)?, self.input(input)?),

@@ -32,10 +32,17 @@ pub(super) enum Action {
     RemoveGroup,
     RollingRestart,
     FullRestart,
+    /// This and the following mistakes only occur in the seeds that draw them. Each is undone.
+    WrongDirectory,
+    WrongRestore,
+    WrongReplacement,
+    WrongSetting,
+    /// Only occurs during a mistake, or right after its undoing.
+    CompareSpare,
 }
 
 impl Action {
-    const ALL: [Action; 13] = [
+    const ALL: [Action; 18] = [
         Action::ScaleUp,
         Action::ScaleDown,
         Action::Replace,
@@ -49,6 +56,11 @@ impl Action {
         Action::RemoveGroup,
         Action::RollingRestart,
         Action::FullRestart,
+        Action::WrongDirectory,
+        Action::WrongRestore,
+        Action::WrongReplacement,
+        Action::WrongSetting,
+        Action::CompareSpare,
     ];
 
     pub(super) fn name(self) -> &'static str {
@@ -66,6 +78,11 @@ impl Action {
             Action::RemoveGroup => "remove a group by a rollout",
             Action::RollingRestart => "rolling restart with stale peer lists",
             Action::FullRestart => "full restart with stale peer lists",
+            Action::WrongDirectory => "start on an empty directory, and go back",
+            Action::WrongRestore => "restore a backup, and take it back",
+            Action::WrongReplacement => "replace a member, and return its first disk",
+            Action::WrongSetting => "roll out a wrong setting, and roll it back",
+            Action::CompareSpare => "crash the leader after counting spare voters",
         }
     }
 }

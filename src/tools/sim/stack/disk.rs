@@ -34,6 +34,13 @@ impl DiskOptions {
     }
 }
 
+/// The content of a disk that is not in use: a backup, or a disk that was set aside.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Image {
+    states: BTreeMap<GroupId, HardState>,
+    addresses: Option<String>,
+}
+
 #[derive(Debug)]
 struct Content {
     states: BTreeMap<GroupId, HardState>,
@@ -42,6 +49,8 @@ struct Content {
     /// Whether it stores addresses, which is optional for a `Storage`.
     stores_addresses: bool,
     addresses: Option<String>,
+    /// The disk that the last exchange has set aside.
+    former: Option<Image>,
     /// Whether a process has the disk open, and so holds its lock.
     held: bool,
     /// The end of a slow release of the lock.
@@ -62,6 +71,7 @@ impl Disk {
             undo: None,
             stores_addresses,
             addresses: None,
+            former: None,
             held: false,
             locked_until: Time::ZERO,
             options: DiskOptions::default(),
@@ -105,9 +115,30 @@ impl Disk {
 
     /// Empties the disk. The history in `records` stays, for the checker.
     pub(super) fn replace(&self) {
+        self.exchange(Image::default());
+    }
+
+    pub(super) fn backup(&self) -> Image {
+        let content = self.0.lock();
+        Image { states: content.states.clone(), addresses: content.addresses.clone() }
+    }
+
+    /// Sets the disk aside, and continues with `image`.
+    pub(super) fn exchange(&self, image: Image) {
+        let former = self.backup();
         let mut content = self.0.lock();
-        (content.undo, content.addresses) = (None, None);
-        content.states.clear();
+        (content.states, content.addresses) = (image.states, image.addresses);
+        (content.undo, content.former) = (None, Some(former));
+    }
+
+    pub(super) fn has_former(&self) -> bool {
+        self.0.lock().former.is_some()
+    }
+
+    /// Exchanges the disk for the one that was set aside, if there is one.
+    pub(super) fn return_former(&self) {
+        let former = self.0.lock().former.take();
+        former.into_iter().for_each(|former| self.exchange(former));
     }
 
     /// Applies `hustings disk recover` to a group, with `cluster_hash` instead of a random hash.
@@ -141,6 +172,13 @@ impl Disk {
         // `votes_above` is set once the disk is admitted.
         let record = state.record.as_ref().filter(|_| state.votes_above.is_some());
         record.is_some_and(|record| record.members == members && record.has_voter(node, state.disk))
+    }
+
+    /// Whether this is the disk of `member` in that group, and has stored its admission.
+    pub(super) fn is_admitted_as(&self, group: &GroupId, member: &Member) -> bool {
+        let content = self.0.lock();
+        let state = content.states.get(group);
+        state.is_some_and(|state| state.disk == member.disk && state.votes_above.is_some())
     }
 
     /// The disk's id, and its record of `main`.

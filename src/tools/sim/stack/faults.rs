@@ -25,6 +25,8 @@ pub(super) enum FaultKind {
     Killed,
     /// The process is killed and loses its disk, but only if all members are ready.
     LosesDisk,
+    /// The process is killed and gets its former disk back, but only if all members are ready.
+    RegainsDisk,
     /// The member shuts down gracefully, and restarts later.
     Leaves,
     /// The node's messages to the member with this index are lost.
@@ -83,11 +85,17 @@ impl Source {
 }
 
 /// Returns all faults of a run, and the length of the phase with faults.
-pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>, Duration) {
+pub(super) fn draw(
+    seed: u64,
+    options: &Options,
+    timing: &Timing,
+    has_mistakes: bool,
+) -> (Vec<Fault>, Duration) {
     let timeout = timing.election_timeout_min;
     let mut rounds_rng = Rng::stream(seed, "whims");
     let length = timeout * (20 + u32::try_from(rounds_rng.below(30)).unwrap_or(0));
     let spare_share = if options.spare { 1.0 } else { 0.0 };
+    let (loss_share, return_share) = if has_mistakes { (1.0, 1.0) } else { (0.15, 0.0) };
     // The values in `Cut` and `Flood` are placeholders, which `add_details` replaces.
     let mut sources = [
         (FaultKind::Driver, Source::draw(seed, "driver", 0.4, 0.5)),
@@ -96,7 +104,8 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
         (FaultKind::Others, Source::draw(seed, "others", 0.15, 0.5)),
         (FaultKind::Process, Source::draw(seed, "process", 0.2, 0.3)),
         (FaultKind::Killed, Source::draw(seed, "dies", 0.3, 0.4)),
-        (FaultKind::LosesDisk, Source::draw(seed, "disk", 0.15, 0.5)),
+        (FaultKind::LosesDisk, Source::draw(seed, "disk", loss_share, 0.5)),
+        (FaultKind::RegainsDisk, Source::draw(seed, "former disk", return_share, 1.0)),
         (FaultKind::Leaves, Source::draw(seed, "leaves", 0.2, 0.3)),
         (FaultKind::Cut(0), Source::draw(seed, "cut", 0.4, 0.5)),
         (FaultKind::Flood { strangers: false, count: 0 }, Source::draw(seed, "flood", 0.15, 0.4)),
@@ -174,6 +183,9 @@ impl fmt::Display for Fault {
             FaultKind::Killed => write!(f, "is killed, and is back after {span:.1?}"),
             FaultKind::LosesDisk => {
                 write!(f, "is killed, loses its disk, and is back after {span:.1?}")
+            }
+            FaultKind::RegainsDisk => {
+                write!(f, "is killed, gets its former disk, and is back after {span:.1?}")
             }
             FaultKind::Leaves => write!(f, "shuts down, and is back after {span:.1?}"),
             FaultKind::Cut(other) => write!(f, "does not reach member {other} for {span:.1?}"),

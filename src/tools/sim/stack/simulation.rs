@@ -7,6 +7,7 @@
 mod broken_work;
 mod endure;
 mod failover;
+mod healing;
 mod inject;
 mod operator;
 mod plan;
@@ -16,6 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use self::healing::{Healing, WrongSetting};
 use self::operator::Operator;
 pub(super) use self::plan::Plan;
 use super::checker::{Checker, Snapshot};
@@ -66,6 +68,7 @@ pub(super) struct Simulation {
     /// The links that are cut: until when, from which host, and to which.
     cuts: Vec<(Time, usize, usize)>,
     checker: Checker,
+    healing: Healing,
     faults_over: bool,
     polls_max: u64,
     /// The shortest heartbeat interval to which a leader may adapt; `None` for the default.
@@ -144,6 +147,7 @@ impl Simulation {
             restart_at: vec![None; count],
             cuts: Vec::new(),
             checker: Checker::new(count),
+            healing: Healing::new(count),
             faults_over: false,
             fastest_heartbeat: None,
             executor,
@@ -181,7 +185,7 @@ impl Simulation {
         self.run_until(begin + self.plan.length);
 
         self.end_faults();
-        self.run(self.timeouts(20));
+        self.run_until_healed();
         // Members whose work always fails must not keep a healthy member from running its own.
         self.check_good_work_runs();
         if self.history.violation().is_none() {
@@ -226,6 +230,7 @@ impl Simulation {
         let Some(disk) = self.disks[at].open(&self.executor) else { return };
         self.starts += 1;
         self.history.forget(at);
+        self.healing.forget(at);
         self.traffic.lock().contacted.remove(&self.names[at]);
 
         let (start_id, options) = (self.starts, &self.plan.options);
@@ -273,7 +278,8 @@ impl Simulation {
             .without_telemetry()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
-        let builder = self.with_timing(builder, &mut rng("timing"));
+        let builder = self.with_timing(builder, at, &mut rng("timing"));
+        let builder = self.with_mistakes(builder, at);
         let builder = self.with_work_timeout(self.with_members(builder, at));
         let builder = if options.usage[at].is_witness { builder.witness() } else { builder };
         let builder =
@@ -290,7 +296,10 @@ impl Simulation {
         self.processes[at] = Some(process);
     }
 
-    fn with_timing(&self, builder: ElectorBuilder, rng: &mut Rng) -> ElectorBuilder {
+    fn with_timing(&self, builder: ElectorBuilder, at: usize, rng: &mut Rng) -> ElectorBuilder {
+        if let Some(WrongSetting::Timing(settings)) = &self.healing.wrong[at] {
+            return settings.apply_to_builder(builder);
+        }
         if let Some(environment) = &self.plan.environment {
             return environment.settings.apply_to_builder(builder);
         }

@@ -80,6 +80,8 @@ pub(crate) enum Command {
     Lose(usize),
     /// Kills the process, and restores a backup of its disk.
     Restore(usize),
+    /// Kills the process, and exchanges its disk for the one that it had before.
+    Return(usize),
     /// Sets the timing of all later starts.
     Retime(Timing),
     Pause(usize, Duration),
@@ -164,6 +166,8 @@ pub(crate) enum Require {
     FailedOver(Duration),
     /// D2: every voter's disk is admitted within this time.
     DisksAdmitted(Duration),
+    /// V17: once there is a leader, every voter can vote within this time.
+    Healed(Duration),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

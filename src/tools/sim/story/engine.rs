@@ -1,6 +1,6 @@
 //! Executes the commands of a simulator script, written or randomly generated, on a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,8 +27,6 @@ pub(crate) struct Engine {
     pub(crate) figures: Figures,
     /// The number of disks that `lose` commands have wiped.
     pub(crate) losses: usize,
-    /// The hosts on which a backup was restored, with its disk id.
-    pub(super) restored: BTreeMap<usize, DiskId>,
     /// The number of forged requests so far.
     injected: u64,
     leaving: BTreeSet<usize>,
@@ -84,7 +82,6 @@ impl Engine {
             founders,
             figures: Figures::default(),
             losses: 0,
-            restored: BTreeMap::new(),
             injected: 0,
             leaving: BTreeSet::new(),
             bootstrapped: false,
@@ -106,11 +103,8 @@ impl Engine {
             Command::Kill(nodes, death) => nodes.iter().for_each(|i| cluster.crash(*i, *death)),
             Command::Wipe(host) => cluster.wipe(*host),
             Command::Lose(host) => self.lose_disk(*host),
-            Command::Restore(host) => {
-                if let Some(disk) = cluster.restore(*host) {
-                    self.restored.insert(*host, disk);
-                }
-            }
+            Command::Restore(host) => cluster.restore(*host),
+            Command::Return(host) => cluster.return_disk(*host),
             Command::Retime(timing) => {
                 for host in 0..cluster.len() {
                     cluster.config(host).timing = timing.clone();
@@ -162,22 +156,24 @@ impl Engine {
 
     /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
     fn lose_disk(&mut self, host: usize) {
-        let cluster = &self.cluster;
-        let admitted = |host: usize| cluster.is_admitted(host);
-        self.bootstrapped |= (0..self.founders).all(admitted);
-        let (name, hosts) = (cluster.name(host), 0..cluster.len());
-        let tolerates_loss = |voters: &BTreeSet<NodeId>| {
-            let others = hosts
-                .clone()
-                .filter(|other| *other != host && voters.contains(cluster.name(*other)));
-            let lost = others.filter(|other| !admitted(*other)).count();
-            !voters.contains(name) || lost < voters.len() - majority(voters.len())
-        };
-        // Any record in a process or on a disk may come into force, so each must keep a quorum.
-        if self.bootstrapped && self.memberships().iter().all(tolerates_loss) {
+        self.bootstrapped |= (0..self.founders).all(|host| self.cluster.is_admitted(host));
+        if self.bootstrapped && self.tolerates_loss(host) {
             self.cluster.wipe(host);
             self.losses += 1;
         }
+    }
+
+    /// Whether a quorum of admitted disks remains without that of `host`.
+    pub(crate) fn tolerates_loss(&self, host: usize) -> bool {
+        let cluster = &self.cluster;
+        let keeps_quorum = |voters: &BTreeSet<NodeId>| {
+            let others = (0..cluster.len())
+                .filter(|other| *other != host && voters.contains(cluster.name(*other)));
+            let lost = others.filter(|other| !cluster.is_admitted(*other)).count();
+            !voters.contains(cluster.name(host)) || lost < voters.len() - majority(voters.len())
+        };
+        // Any record in a process or on a disk may come into force, so each must keep a quorum.
+        self.memberships().iter().all(keeps_quorum)
     }
 
     fn refuse(&mut self, from: usize, to: usize) {

@@ -53,7 +53,7 @@ const SETTINGS: [&str; 10] = [
 ];
 
 const COMMANDS: &str = "a command (nodes, founders, seed, timing, settings, witness, priority, trust, volatile, stray, start, \
-    restart, crash, vanish, wipe, lose, restore, pause, shutdown, retime, pace, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
+    restart, crash, vanish, wipe, lose, restore, return, pause, shutdown, retime, pace, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
     clock, boot, campaign, resign, transfer, add, remove, proclaim, ask, work, idle, version, faults, calm, inject, run, mark, show, \
     expect, require)";
 
@@ -190,6 +190,8 @@ impl Parser {
             Command::Lose(self.node(tokens)?)
         } else if tokens.take("restore") {
             Command::Restore(self.node(tokens)?)
+        } else if tokens.take("return") {
+            Command::Return(self.node(tokens)?)
         } else if tokens.take("boot") {
             let node = self.node(tokens)?;
             Command::Boot(node, Time(nanos(tokens.duration()?).max(1)), tokens.ppm()?)

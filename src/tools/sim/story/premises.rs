@@ -125,13 +125,10 @@ impl Engine {
 
     /// The voter set of every record that a process or a disk holds.
     pub(super) fn memberships(&self) -> BTreeSet<BTreeSet<NodeId>> {
-        let hosts = 0..self.cluster.len();
-        let on_disk = hosts.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
-        let in_memory = hosts.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
         let voters = |record: &Arc<Record>| {
             record.members.iter().filter(|m| m.voter).map(|m| m.node.clone()).collect()
         };
-        on_disk.chain(in_memory).map(voters).collect()
+        self.cluster.records().map(voters).collect()
     }
 
     /// Whether no node has reached a majority for so long that all must have noticed. Then terms

@@ -109,6 +109,7 @@ impl Printer<'_> {
             Command::Wipe(at) => format!("wipe {}", name(at)),
             Command::Lose(at) => format!("lose {}", name(at)),
             Command::Restore(at) => format!("restore {}", name(at)),
+            Command::Return(at) => format!("return {}", name(at)),
             Command::Retime(times) => format!("retime {}", timing(times)),
             Command::Pause(at, length) => format!("pause {} {}", name(at), duration(*length)),
             Command::Input(at, input) => {
@@ -303,6 +304,7 @@ fn require(require: Require) -> String {
         Require::MemoryBounded => "require V10".to_owned(),
         Require::FewChanges(length) => format!("require V12 for {}", duration(length)),
         Require::FailedOver(limit) => format!("require V15 within {}", duration(limit)),
+        Require::Healed(limit) => format!("require V17 within {}", duration(limit)),
         Require::DisksAdmitted(limit) => format!("require D2 within {}", duration(limit)),
     }
 }

@@ -13,7 +13,6 @@ use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::record::Record;
 use crate::raft::types::{NodeId, Term};
-use crate::tools::sim::Cluster;
 
 /// V10: the limit of a process's state, in characters of its `Debug` text. It is many times the
 /// size in an idle cluster of seven.
@@ -60,10 +59,11 @@ impl Engine {
             Require::FewChanges(length) => self.require_few_changes(length),
             Require::FailedOver(limit) => self.require_failover(limit),
             Require::DisksAdmitted(limit) => self.require_admitted(limit),
+            Require::Healed(limit) => self.require_healing(limit),
         }
     }
 
-    fn report(&mut self, property: &'static str, text: String) {
+    pub(super) fn report(&mut self, property: &'static str, text: String) {
         let now = self.cluster.now();
         self.cluster.checker().report(now, property, text);
     }
@@ -138,7 +138,7 @@ impl Engine {
 
     /// Runs until a leader is exclusive, for at most `limit`. Returns whether one is, and the number
     /// of terms that have had a candidate meanwhile.
-    fn await_leader(&mut self, limit: Duration) -> (bool, u64) {
+    pub(super) fn await_leader(&mut self, limit: Duration) -> (bool, u64) {
         let mut terms = BTreeSet::new();
         let found = self.cluster.run_until(limit, |cluster| {
             let nodes = (0..cluster.len()).filter_map(|at| cluster.node(at));
@@ -367,34 +367,6 @@ impl Engine {
         }
     }
 
-    /// D2: every voter whose disk was lost or restored from a backup is admitted again.
-    fn require_admitted(&mut self, limit: Duration) {
-        let applies = self.settled && self.is_fully_connected();
-        let restored = self.restored.clone();
-        let unadmitted_voter = |cluster: &Cluster| {
-            let leaders = (0..cluster.len()).filter(|at| cluster.is_exclusive(*at));
-            let record = leaders.filter_map(|at| cluster.node(at)?.committed()).next()?;
-            let unadmitted = |at: &usize| {
-                cluster.durable(*at).is_none_or(|state| {
-                    // A restored disk must get a new id first. Admission sets `votes_above`.
-                    let is_backup = restored.get(at) == Some(&state.disk);
-                    is_backup || state.votes_above.is_none()
-                })
-            };
-            (0..cluster.len()).filter(|at| lists_voter(record, cluster.name(*at))).find(unadmitted)
-        };
-        if !applies
-            || self.cluster.run_until(limit, |cluster| unadmitted_voter(cluster).is_none())
-            || self.has_violation()
-        {
-            return;
-        }
-        if let Some(at) = unadmitted_voter(&self.cluster) {
-            let text = format!("the disk of {} is still not admitted", self.cluster.name(at));
-            self.report("D2", text);
-        }
-    }
-
     fn highest_term(&self) -> Term {
         self.terms().into_iter().flatten().max().unwrap_or_default()
     }
@@ -404,7 +376,7 @@ impl Engine {
     }
 
     /// Describes each node: role, term, record, and for each host `>` if messages reach it or `.`.
-    fn roles(&self) -> String {
+    pub(super) fn roles(&self) -> String {
         let mut text = String::new();
         for host in 0..self.cluster.len() {
             let name = self.cluster.name(host);
@@ -425,6 +397,6 @@ impl Engine {
     }
 }
 
-fn lists_voter(record: &Record, node: &NodeId) -> bool {
+pub(super) fn lists_voter(record: &Record, node: &NodeId) -> bool {
     record.member(node).is_some_and(|member| member.voter)
 }

@@ -31,6 +31,8 @@ pub(super) enum Action {
     Start,
     /// Wipes the disk, if a quorum remains.
     Lose,
+    /// Gives a host its former disk back. Only the seeds with mistakes draw it.
+    Return,
     Pause,
     /// Gives the host another random application.
     Work,
@@ -181,7 +183,11 @@ impl Swarm {
         // Most seeds first let the cluster settle, because bootstrap needs all members at once.
         let settles = if self.chaos.rng.chance(0.9) { 6 } else { 0 };
         self.run_for(self.engine.election_timeout * settles)?;
-        let end = self.engine.cluster.now() + self.chaos.length;
+        self.inject_faults(self.chaos.length)
+    }
+
+    pub(super) fn inject_faults(&mut self, length: Duration) -> Result<(), Violated> {
+        let end = self.engine.cluster.now() + length;
         while self.engine.cluster.now() < end {
             let interval = self.chaos.interval * 2;
             let until = self.engine.cluster.now() + self.chaos.duration(interval);
@@ -216,7 +222,8 @@ impl Swarm {
         use Action::{
             Add, AskPromise, Campaign, Crash, CrashAndReturn, Cut, CutOneWay, Drift, FailDisk,
             Flap, Forge, Graph, Isolate, Lose, Open, Pause, Proclaim, Refuse, Remove, Reset,
-            ResetAndCut, Resign, Shutdown, SlowDisk, Stall, Start, Transfer, Vanish, Version, Work,
+            ResetAndCut, Resign, Return, Shutdown, SlowDisk, Stall, Start, Transfer, Vanish,
+            Version, Work,
         };
         match action {
             Crash | CrashAndReturn | Vanish | Start | Lose | Pause | Work => {
@@ -231,6 +238,7 @@ impl Swarm {
                 let input = self.input_of(action, at);
                 vec![Command::Input(at, input)]
             }
+            Return => self.return_any_disk(at),
             Add | Remove => self.change_members(action),
             // After a long pause the forged record may have the id of a real one. The request is
             // then a member's lie, which no node can detect.

@@ -47,6 +47,9 @@ pub(super) fn draw(seed: u64, bias: Bias, environment: Option<&Environment>) -> 
         drawn.map(|(action, weight)| (action, weight.saturating_sub(4))).collect();
     weights.push((Action::Start, 3));
     weights.push((Action::Open, 2));
+    if environment.is_some_and(|it| it.has_mistakes) && Action::Lose.suits(bias) {
+        weights.extend([(Action::Lose, 4), (Action::Return, 4)]);
+    }
     let interval = election_timeout.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
     let length = election_timeout * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
 

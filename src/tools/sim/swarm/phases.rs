@@ -33,6 +33,7 @@ impl Swarm {
         }
         self.heal()?;
         self.disturb_lightly()?;
+        self.make_and_undo_mistakes()?;
         self.time_failovers()?;
         self.fail_over_on_slow_disks()
     }
@@ -52,7 +53,7 @@ impl Swarm {
     }
 
     /// Ends the faults. The distances between the members remain.
-    fn calm(&mut self) -> Result<(), Violated> {
+    pub(super) fn calm(&mut self) -> Result<(), Violated> {
         self.execute(Command::Calm)?;
         let Some(environment) = &self.environment else { return Ok(()) };
 
@@ -119,6 +120,7 @@ impl Swarm {
         self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 3)))?;
         self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 12)))?;
         self.execute(Command::Require(Require::DisksAdmitted(election_timeout * 10)))?;
+        self.require_healing(Duration::ZERO)?;
         self.execute(Command::Require(Require::LeaderKnown))?;
         self.execute(Command::Require(Require::MemoryBounded))
     }

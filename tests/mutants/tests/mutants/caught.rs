@@ -287,6 +287,11 @@ tests! {
         "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
     a_deleted_file_that_is_found_and_forgotten: LostFileForgotten,
         "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
+    a_replaced_disk_that_keeps_its_id: ReplacedDiskKept, "corrected_mistakes_heal";
+    an_old_id_that_is_admitted_again: OldIdReadmitted,
+        "protocol::rules::returned_disks::a_replaced_disk_never_asks_for_admission_under_its_old_id";
+    a_name_that_two_processes_take_in_turn: RenewalUnlimited,
+        "protocol::rules::returned_disks::a_process_takes_one_new_id_in_each_term";
     a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::bootstrap_starts_above_the_term_floor";
     a_last_member_at_its_old_term: RecoveredAtOldTerm,
         "storage::lost::recovery_leaves_one_member_with_a_term_above_every_fence";
@@ -312,6 +317,18 @@ tests! {
 fn blocked_observers_cost_no_lease() {
     let report = stack::steady(0, &Timing::default(), Detail::Hash);
     assert!(report.violation.is_none(), "{report}");
+}
+
+/// Simulates mistakes and their undoing with the shipped defaults, in the core and the full stack.
+#[test]
+fn corrected_mistakes_heal() {
+    const MISTAKES: u64 = 50_000_000_000;
+    for seed in MISTAKES..MISTAKES + 4 {
+        let core = swarm::run(seed, Bias::None, Detail::Hash);
+        for report in [core, stack::operate(seed, Detail::Hash).0] {
+            assert!(report.violation.is_none(), "{report}");
+        }
+    }
 }
 
 /// The control: without a fault the simulations pass, so the violations above come from the faults.

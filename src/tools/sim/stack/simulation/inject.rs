@@ -57,6 +57,7 @@ impl Simulation {
                 self.restart_at[host] = Some(self.executor.now() + span);
             }
             FaultKind::LosesDisk => self.lose_disk(host, span),
+            FaultKind::RegainsDisk => self.return_disk(host, span),
             FaultKind::Leaves => {
                 self.history.note(&self.names[host], "leaves");
                 self.shut_down(host);
@@ -109,20 +110,37 @@ impl Simulation {
         }
     }
 
-    /// Kills the member and wipes its disk, but only if all members are ready and the others are a
-    /// quorum: a new disk cannot vote until they have committed its admission.
+    /// Kills the member and wipes its disk, if the others can admit a new one.
     fn lose_disk(&mut self, host: usize, span: Duration) {
-        let ready = |process: &Option<Process>| {
-            let elector = process.as_ref().and_then(Process::elector);
-            elector.is_some_and(|elector| elector.readiness().is_ready())
-        };
-        let members = self.plan.options.members;
-        if host < members && members > 2 && self.processes[..members].iter().all(ready) {
+        if self.tolerates_loss(host) {
             self.kill(host);
             self.history.note(&self.names[host], "loses its disk");
             self.disks[host].replace();
             self.restart_at[host] = Some(self.executor.now() + span);
         }
+    }
+
+    /// Kills a member that has a former disk, `preferred` if possible, and gives that disk back.
+    pub(super) fn return_disk(&mut self, preferred: usize, span: Duration) {
+        let mut hosts = [preferred].into_iter().chain(0..self.names.len());
+        let host = hosts.find(|host| self.disks[*host].has_former());
+        if let Some(host) = host.filter(|host| self.tolerates_loss(*host)) {
+            self.kill(host);
+            self.history.note(&self.names[host], "gets its former disk");
+            self.disks[host].return_former();
+            self.restart_at[host] = Some(self.executor.now() + span);
+        }
+    }
+
+    /// Whether all members are ready, and are a quorum without `host`. Another disk cannot vote
+    /// until they have committed its admission.
+    fn tolerates_loss(&self, host: usize) -> bool {
+        let ready = |process: &Option<Process>| {
+            let elector = process.as_ref().and_then(Process::elector);
+            elector.is_some_and(|elector| elector.readiness().is_ready())
+        };
+        let members = self.plan.options.members;
+        host < members && members > 2 && self.processes[..members].iter().all(ready)
     }
 
     /// Delivers up to `count` requests at once: either `forged` or replayed ones.

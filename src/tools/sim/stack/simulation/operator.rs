@@ -1,8 +1,9 @@
 //! A simulation in which an operator changes the cluster: the configuration of hosts, and the steps
 //! that its actions consist of.
 //!
-//! The actions themselves are in `operator/procedures.rs`.
+//! The actions themselves are in `operator/procedures.rs` and `operator/mistakes.rs`.
 
+mod mistakes;
 mod procedures;
 
 use std::collections::VecDeque;
@@ -198,6 +199,7 @@ impl Session<'_> {
 
     fn begin(&mut self, action: Action) {
         self.operator().busy = Some(action);
+        self.simulation.healing.restart_clocks();
         self.operator().actions.count(action);
         if let Ok(operator) = NodeId::new("operator") {
             self.simulation.history.note(&operator, action.name());
@@ -264,6 +266,12 @@ impl Session<'_> {
         let simulation = &mut *self.simulation;
         simulation.run_until(simulation.executor.now() + POLL_INTERVAL);
 
+        if self.simulation.executor.now() > self.operator().faults_end {
+            self.simulation.check_votes(POLL_INTERVAL);
+        } else {
+            self.simulation.healing.restart_clocks();
+        }
+
         // Only the history of `main` ends the run, so copy another group's violation to it.
         let of_group = self.operator().histories.iter().find_map(|(group, history)| {
             history.violation().map(|violation| (group.clone(), violation))
@@ -295,11 +303,17 @@ impl Session<'_> {
 
     /// Suspends faults until the next action, and waits until the cluster has recovered.
     fn end_faults(&mut self) -> Outcome {
+        self.suspend_faults()?;
+        self.settle()
+    }
+
+    /// Waits for the end of the current faults, and injects no more until the next action.
+    fn suspend_faults(&mut self) -> Outcome {
         self.operator().disturbed = false;
         while self.simulation.executor.now() <= self.operator().faults_end {
             self.tick()?;
         }
-        self.settle()
+        Ok(())
     }
 
     fn pause(&mut self, span: Duration) -> Outcome {

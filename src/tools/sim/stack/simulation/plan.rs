@@ -32,7 +32,8 @@ impl Plan {
         let options = Options::draw(seed, environment.as_ref());
         let plan = Plan { environment, options, ..Plan::default() };
 
-        let (faults, length) = faults::draw(seed, &plan.options, &plan.timing());
+        let (faults, length) =
+            faults::draw(seed, &plan.options, &plan.timing(), plan.has_mistakes());
         Plan { faults, length, ..plan }
     }
 
@@ -51,7 +52,7 @@ impl Plan {
 
         // Generate faults for all hosts. Each is mapped to a current member when it is due.
         let everybody = Options { members: hosts, ..plan.options.clone() };
-        let (mut faults, length) = faults::draw(seed, &everybody, &plan.timing());
+        let (mut faults, length) = faults::draw(seed, &everybody, &plan.timing(), false);
         faults
             .retain(|fault| !matches!(fault.kind, FaultKind::LosesDisk | FaultKind::Flood { .. }));
         Plan { faults, length, ..plan }
@@ -64,6 +65,10 @@ impl Plan {
 
     pub(in super::super) fn timing(&self) -> Timing {
         self.environment.as_ref().map_or_else(Timing::default, |it| it.timing().clone())
+    }
+
+    pub(super) fn has_mistakes(&self) -> bool {
+        self.environment.as_ref().is_some_and(|it| it.has_mistakes)
     }
 
     pub(super) fn names(&self) -> Vec<NodeId> {

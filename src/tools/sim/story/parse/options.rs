@@ -72,7 +72,7 @@ pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
 /// `marked` says whether the script has had a `mark` command, to which `since mark` refers.
 pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> {
     const PROPERTIES: &str =
-        "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, V15, D2)";
+        "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, V15, V17, D2)";
     let property = tokens.word(PROPERTIES)?;
     Ok(match property {
         "V1" => Require::LeaderElected("V1", within(tokens)?),
@@ -97,6 +97,7 @@ pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> 
         "V12" => Require::FewChanges(lasting(tokens)?),
         "V15" if !marked => return Err(tokens.reject_last("a mark that was set above")),
         "V15" => Require::FailedOver(within(tokens)?),
+        "V17" => Require::Healed(within(tokens)?),
         "D2" => Require::DisksAdmitted(within(tokens)?),
         _ => return Err(tokens.reject_last(PROPERTIES)),
     })

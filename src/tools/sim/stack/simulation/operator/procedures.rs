@@ -18,7 +18,9 @@ const PODS_WIPED_FOR: Duration = Duration::from_millis(2800);
 impl Session<'_> {
     /// Performs a random one of the possible actions.
     pub(super) fn act(&mut self) -> Outcome {
-        let possible = self.possible();
+        let mistakes = self.possible_mistakes();
+        let errs = !mistakes.is_empty() && self.rng.chance(0.7);
+        let possible = if errs { mistakes } else { self.possible() };
         let action = possible[self.rng.index(possible.len())];
         self.begin(action);
         match action {
@@ -40,6 +42,11 @@ impl Session<'_> {
             }
             Action::RollingRestart => self.roll_out(),
             Action::FullRestart => self.restart_all(),
+            Action::WrongDirectory | Action::WrongRestore | Action::WrongReplacement => {
+                self.exchange_disks_and_back(action)
+            }
+            Action::WrongSetting => self.roll_out_setting_and_back(),
+            Action::CompareSpare => unreachable!("it is part of a mistake"),
         }
     }
 
@@ -90,7 +97,7 @@ impl Session<'_> {
     }
 
     /// The host indices of the members, in random order.
-    fn shuffled(&mut self) -> Vec<usize> {
+    pub(super) fn shuffled(&mut self) -> Vec<usize> {
         let mut members = self.members();
         for last in (1..members.len()).rev() {
             members.swap(last, self.rng.index(last + 1));
@@ -144,7 +151,7 @@ impl Session<'_> {
     }
 
     /// Starts a host with an empty disk, and makes it a member. The other lists stay as they are.
-    fn add(&mut self, at: usize) -> Outcome {
+    pub(super) fn add(&mut self, at: usize) -> Outcome {
         self.write_configuration(at, true);
         self.simulation.start(at);
         self.change(Change::Add, at)?;
@@ -153,7 +160,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn remove(&mut self, at: usize) -> Outcome {
+    pub(super) fn remove(&mut self, at: usize) -> Outcome {
         self.change(Change::Remove, at)?;
         self.simulation.members.retain(|member| *member != at);
         self.stop(at)
@@ -190,7 +197,7 @@ impl Session<'_> {
         if removed { self.remove(healthy) } else { Ok(()) }
     }
 
-    fn wipe(&mut self, at: usize) {
+    pub(super) fn wipe(&mut self, at: usize) {
         self.kill(at);
         self.simulation.history.note(&self.name(at), "loses its disk");
         self.simulation.disks[at].replace();
@@ -199,7 +206,7 @@ impl Session<'_> {
     /// Kills these members, and starts them with empty disks. A member keeps its configuration if
     /// it is a pod, or if its list has the address of a member that keeps a record. Otherwise it
     /// gets the current list and `join_existing`, because it trusts only the peers on its list.
-    fn restart_wiped(&mut self, wiped: &[usize]) {
+    pub(super) fn restart_wiped(&mut self, wiped: &[usize]) {
         let kept: Vec<usize> =
             self.members().into_iter().filter(|at| !wiped.contains(at)).collect();
         wiped.iter().for_each(|at| self.wipe(*at));
@@ -301,7 +308,7 @@ impl Session<'_> {
             let operator = self.operator();
             operator.hosts[at].groups = operator.groups.clone();
             self.simulation.start(at);
-            self.wait(&format!("{} to be ready", self.name(at)), |session| session.is_ready(at))?;
+            self.await_ready(at)?;
         }
         Ok(())
     }

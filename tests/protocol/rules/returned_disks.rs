@@ -1,0 +1,105 @@
+//! Rules D2 and V17 of `src/properties.md`: a disk that a record has replaced takes a new id. The
+//! node `a` runs on such a disk, and its own record still names it.
+
+use std::time::Duration;
+
+use crate::support::bench::*;
+use hustings::message::Reason;
+use hustings::node::Output;
+use hustings::record::Record;
+use hustings::types::DiskId;
+
+const OTHER_DISK: DiskId = DiskId(77);
+
+fn record_naming(disk: DiskId, term: u64, index: u64) -> Record {
+    let mut record = record_of("abc", term, index);
+    record.members[0].disk = disk;
+    record
+}
+
+/// Delivers a record from the leader `b`, which has committed it.
+fn commit(a: &mut Bench, record: Record) -> Output {
+    let (b, id) = (a.peer("b"), record.id);
+    a.ask(&b, id.term.0, append_entries(Some(record), Some(id)))
+}
+
+fn disk(a: &Bench) -> DiskId {
+    a.node.hard_state().disk
+}
+
+/// Returns `a` after it has taken a new id in term 2, and that id was admitted.
+fn readmitted() -> Bench {
+    let mut a = abc().start();
+    commit(&mut a, record_naming(OTHER_DISK, 2, 3));
+    a.tick();
+
+    let record = record_naming(disk(&a), 2, 4);
+    commit(&mut a, record.clone());
+    commit(&mut a, record);
+    assert!(!a.node.is_amnesiac());
+    a
+}
+
+#[test]
+fn a_replaced_disk_takes_a_new_id_and_votes_after_its_admission_and_quarantine() {
+    let mut a = readmitted();
+    assert!(![disk_of("a"), OTHER_DISK].contains(&disk(&a)));
+    assert_eq!(verdict(&a.pre_vote("b", 3, id(2, 4))), refused(Reason::RestartQuarantine));
+
+    a.pass(PROMISE);
+    assert_eq!(verdict(&a.request_vote("c", 2, id(2, 4))), refused(Reason::Amnesiac));
+    assert!(verdict(&a.request_vote("c", 3, id(2, 4))).is_granted());
+}
+
+/// A leader of any release admits a disk that calls itself amnesiac, under the id that it sends.
+#[test]
+fn a_replaced_disk_never_asks_for_admission_under_its_old_id() {
+    let mut a = abc().slow_disk().start();
+    a.heartbeat("b", 2);
+    let first = commit(&mut a, record_naming(OTHER_DISK, 2, 3));
+
+    // The write of term 2 ends while the new id is still waiting for its own.
+    a.persisted();
+    let second = a.heartbeat("b", 2);
+    for from in [&reply(&first).from, &reply(&second).from] {
+        assert_eq!((from.disk, from.amnesiac), (disk_of("a"), false));
+    }
+    assert_eq!(acked(&second).0, Duration::ZERO);
+
+    a.tick();
+    a.persisted();
+    let from = reply(&a.heartbeat("b", 2)).from.clone();
+    assert!(from.amnesiac && from.disk != disk_of("a"));
+}
+
+/// The record may be lost with its leader, and this disk may then be needed for a quorum.
+#[test]
+fn a_disk_keeps_its_id_while_its_replacement_is_not_committed() {
+    let mut a = abc().start();
+    a.append("b", 2, record_naming(OTHER_DISK, 2, 3));
+    a.wait(ET_MAX * 4);
+    assert_eq!(disk(&a), disk_of("a"));
+
+    assert!(verdict(&a.request_vote("c", 4, id(3, 3))).is_granted());
+    commit(&mut a, record_of("abc", 4, 4));
+    assert!(disk(&a) == disk_of("a") && !a.node.is_amnesiac());
+}
+
+#[test]
+fn a_new_disk_keeps_its_id_while_the_record_names_the_lost_one() {
+    let mut a = abc().amnesiac().start();
+    commit(&mut a, record_naming(OTHER_DISK, 2, 3));
+    assert_eq!(disk(&a), disk_of("a"));
+}
+
+#[test]
+fn a_process_takes_one_new_id_in_each_term() {
+    let mut a = readmitted();
+    let renewed = disk(&a);
+
+    commit(&mut a, record_naming(OTHER_DISK, 2, 5));
+    assert_eq!(disk(&a), renewed);
+
+    commit(&mut a, record_naming(OTHER_DISK, 3, 6));
+    assert_ne!(disk(&a), renewed);
+}
