@@ -37,6 +37,7 @@ class Setup:
     has_sidecar: bool = False
     # In seconds. None leaves the default of 2 s.
     tolerance: int | None = None
+    congestion_control: str = "cubic"
 
 
 @dataclass
@@ -51,7 +52,7 @@ class Term:
 class Cluster:
     def __init__(self, programs: Sequence[str], setup: Setup, folder: Path) -> None:
         self.setup = setup
-        self.network = Network(len(MEMBERS), setup.round_trip)
+        self.network = Network(len(MEMBERS), setup.round_trip, setup.congestion_control)
         self.terms: list[Term] = []
         self.members: dict[int, subprocess.Popen[str]] = {}
         self.sidecars: dict[int, subprocess.Popen[bytes]] = {}

@@ -29,6 +29,7 @@ TUNSETIFF = 0x400454CA
 TUN_WITHOUT_HEADER = 0x1001
 IPV4_WITHOUT_OPTIONS = 0x45
 SYN = 0x02
+SUBNET = "10.77.0.0/24"
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
@@ -60,7 +61,7 @@ def in_background(function: Callable[..., object], *arguments: object) -> None:
 
 
 class Network:
-    def __init__(self, hosts: int, round_trip: float) -> None:
+    def __init__(self, hosts: int, round_trip: float, congestion_control: str = "cubic") -> None:
         self.fault: Fault | None = None
         # The most by which this machine was too busy to deliver a packet on time.
         self.lag = 0.0
@@ -71,6 +72,8 @@ class Network:
         for host in range(hosts):
             _in_new_thread(self._add_host)
             script = f"link set lo up\naddr add {address(host)}/24 dev wire\nlink set wire up\n"
+            # A namespace would inherit this machine's algorithm, which changes the results.
+            script += f"route replace {SUBNET} dev wire congctl {congestion_control}\n"
             command = [*self.enter(host), "ip", "-batch", "-"]
             subprocess.run(command, input=script, text=True, check=True)
         in_background(self._carry)

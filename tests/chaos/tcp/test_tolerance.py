@@ -20,6 +20,7 @@ CELLS = {
 def test_a_disturbance_within_the_tolerance_stops_no_work(cell, has_tls):
     round_trip, disturbance = CELLS[cell]
     with running_cluster(PROGRAMS, Setup(round_trip, has_tls)) as cluster:
+        # The first trial meets new connections, and the others those that a disturbance has left.
         stops = [stops_work(cluster, disturbance) for _ in range(4)]
 
     assert not any(stops), f"this machine delayed a packet by {cluster.network.lag:.2f} s at most"
