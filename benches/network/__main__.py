@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import argparse
+import itertools
 import os
 import statistics
 import sys
 import time
-from concurrent.futures import ProcessPoolExecutor
+from collections import defaultdict
+from multiprocessing.pool import AsyncResult, Pool
 from pathlib import Path
+from typing import NamedTuple
 
 TESTS = Path(__file__).resolve().parents[2] / "tests"
 sys.path += [str(TESTS / "chaos/tcp"), str(TESTS / "support")]
@@ -18,6 +21,15 @@ from cluster import ETCD, running_cluster
 from handshakes import throttled_starts
 
 START = "throttled-start"
+# In seconds.
+START_INTERVAL = 1
+LAG_MAX = 0.1
+
+
+class Outcome(NamedTuple):
+    # None if the cluster found no leader.
+    figure: float | None
+    lag: float
 
 
 def main() -> None:
@@ -27,7 +39,12 @@ def main() -> None:
 
     print("cell", *systems, sep=" | ")
     if cells := [name for name in names if name != START]:
-        run_side_by_side(cells, systems, options.trials)
+        began, busy_before = time.monotonic(), cpu_seconds()
+        run_side_by_side(cells, systems, options.trials, options.parallel)
+
+        seconds = time.monotonic() - began
+        cores = (cpu_seconds() - busy_before) / seconds
+        print(f"This took {seconds:.0f} s, in which {cores:.2f} cores were busy on average.")
 
     if START in names:
         starts = throttled_starts(list(systems.values()), options.trials)
@@ -41,6 +58,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("systems", nargs="+", help="a `hustings`, two joined by a comma, or etcd")
     parser.add_argument("--cells", nargs="+", choices=[*CELLS, START], help="default: all")
     parser.add_argument("--trials", type=int, default=20)
+    parser.add_argument("--parallel", type=int, default=14, help="the most trials at a time")
     return parser.parse_args()
 
 
@@ -49,30 +67,54 @@ def programs_of(system: str) -> list[str]:
     return [it if it == ETCD else os.path.abspath(it) for it in system.split(",")] * 5
 
 
-def run_side_by_side(cells: list[str], systems: dict[str, list[str]], trials: int) -> None:
-    pairs = [(cell, it) for cell in cells for it in systems if it != ETCD or CELLS[cell].has_etcd]
-    with ProcessPoolExecutor(len(pairs)) as pool:
-        runs = {}
-        for cell, system in pairs:
-            runs[cell, system] = pool.submit(run_cell, cell, systems[system], trials)
+def run_side_by_side(
+    cells: list[str], systems: dict[str, list[str]], trials: int, parallel: int
+) -> None:
+    """Prints a row for each cell. The systems take turns, so that they meet the same load."""
+    # A network ends only with its process, so each trial gets a new one.
+    with Pool(parallel, maxtasksperchild=1) as pool:
+        runs: dict[tuple[str, str], list[AsyncResult[Outcome]]] = defaultdict(list)
+        for cell, _, system in itertools.product(cells, range(trials), systems):
+            if system == ETCD and not CELLS[cell].has_etcd:
+                continue
             # Clusters that start together would slow each other's handshakes.
-            time.sleep(0.4)
+            earlier = sum(map(len, runs.values()))
+            wait = earlier * START_INTERVAL if earlier < parallel else 0
+            runs[cell, system].append(pool.apply_async(run_trial, (cell, systems[system], wait)))
 
         for cell in cells:
-            row = (runs[cell, it].result() if (cell, it) in runs else "" for it in systems)
+            row = (describe([run.get() for run in runs[cell, it]]) for it in systems)
             print(cell, *row, sep=" | ", flush=True)
 
 
-def run_cell(name: str, programs: list[str], trials: int) -> str:
+def run_trial(name: str, programs: list[str], wait: float) -> Outcome:
+    """Starts a new cluster, because a connection that was disturbed before has other timeouts."""
+    time.sleep(wait)
     cell = CELLS[name]
     try:
         with running_cluster(programs, cell.setup) as cluster:
-            figures = summary([cell.trial(cluster) for _ in range(trials)])
-    except TimeoutError as error:
-        return str(error)
+            # Only a delay during the trial matters.
+            cluster.network.lag = 0
+            return Outcome(cell.trial(cluster), cluster.network.lag)
+    except TimeoutError:
+        return Outcome(None, 0)
 
-    lag = cluster.network.lag
-    return figures + (f" (this machine delayed a packet by {lag:.1f} s)" if lag > 0.1 else "")
+
+def describe(outcomes: list[Outcome]) -> str:
+    figures = [it.figure for it in outcomes if it.figure is not None]
+    parts = [summary(figures)] if figures else []
+
+    if leaderless := len(outcomes) - len(figures):
+        parts.append(f"({leaderless} found no leader)")
+    if lags := [it.lag for it in outcomes if it.lag > LAG_MAX]:
+        parts.append(f"(in {len(lags)}, this machine delayed a packet by up to {max(lags):.1f} s)")
+    return " ".join(parts)
+
+
+def cpu_seconds() -> float:
+    """Returns the time for which this machine's cores have been busy since it started."""
+    user, nice, system, _idle, _iowait, *others = Path("/proc/stat").read_text().split()[1:9]
+    return sum(map(int, [user, nice, system, *others])) / os.sysconf("SC_CLK_TCK")
 
 
 def summary(figures: list[float]) -> str:

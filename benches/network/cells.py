@@ -16,6 +16,7 @@ NEAR = Setup()
 NEAR_TLS = Setup(has_tls=True)
 FAR = Setup(round_trip=0.15)
 FAR_TLS = Setup(round_trip=0.15, has_tls=True)
+FAR_TLS_BBR = Setup(round_trip=0.15, has_tls=True, congestion_control="bbr")
 PROXIED_TLS = Setup(has_tls=True, has_sidecar=True)
 
 
@@ -39,9 +40,7 @@ def failover(cluster: Cluster, before: link.Disturbance | None = None) -> float:
 
     began = time.monotonic()
     kill(cluster.members[term.member])
-    successor = _successor(cluster, term)
-    cluster.start(term.member)
-    return successor.began - began
+    return _successor(cluster, term).began - began
 
 
 def healing(cluster: Cluster) -> float:
@@ -86,6 +85,7 @@ CELLS = {
     "far-tls-blackout-1": stops(FAR_TLS, link.blackout, 1),
     "far-tls-blackout-1.25": stops(FAR_TLS, link.blackout, 1.25),
     "far-tls-blackout-1.9": stops(FAR_TLS, link.blackout, 1.9),
+    "far-tls-bbr-blackout-1.9": stops(FAR_TLS_BBR, link.blackout, 1.9),
     "throttled-blackout-1.5": stops(NEAR_TLS, link.throttled_blackout, 1.5),
     "uploads": stops(NEAR, link.uploads, 1, 10),
     "uploads-packet-queue": stops(NEAR, partial(link.uploads, counts_packets=True), 1, 10),
