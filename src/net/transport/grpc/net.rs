@@ -55,7 +55,7 @@ impl Net {
         }
 
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        tune(&socket);
+        limit_segments(&socket);
         socket.connect(to).await.map(Stream::System)
     }
 
@@ -98,24 +98,15 @@ fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
     socket.listen(1024)
 }
 
-/// Sets the TCP options of a socket that will connect, or of a listener, whose connections inherit
-/// them. Errors are ignored: a connection also works without these options.
+/// Limits the segment size in both directions, since the TCP handshake announces it. Errors are
+/// ignored: the limit is only a precaution.
 #[cfg(unix)]
-fn tune(socket: &impl std::os::fd::AsFd) {
-    let socket = socket2::SockRef::from(socket);
-
-    // This limits both directions, since the TCP handshake announces it.
-    let _ = socket.set_tcp_mss(SEGMENT_LEN_MAX);
-
-    // TCP doubles its timeout with each retransmission, so after a blackout it may resend a
-    // heartbeat too late for the lease. With this option, the first six timeouts do not grow while
-    // fewer than four segments are in flight.
-    #[cfg(target_os = "linux")]
-    let _ = socket.set_tcp_thin_linear_timeouts(true);
+fn limit_segments(socket: &impl std::os::fd::AsFd) {
+    let _ = socket2::SockRef::from(socket).set_tcp_mss(SEGMENT_LEN_MAX);
 }
 
 #[cfg(not(unix))]
-fn tune<T>(_: &T) {
+fn limit_segments<T>(_: &T) {
     let _ = SEGMENT_LEN_MAX;
 }
 
@@ -129,12 +120,12 @@ pub(super) enum Listener {
 
 impl Listener {
     fn own(listener: TcpListener) -> Listener {
-        tune(&listener);
+        limit_segments(&listener);
         Listener::Own(listener)
     }
 
     pub(super) fn given(listener: TcpListener) -> Listener {
-        tune(&listener);
+        limit_segments(&listener);
         Listener::Given(listener)
     }
 
@@ -331,26 +322,6 @@ mod tests {
             TcpStream::connect(("127.0.0.1", port)).await.expect("it accepts IPv4");
         }
         assert!(listen_dual_stack(Err(rustix::io::Errno::MFILE.into()), 0).is_err());
-    }
-
-    #[tokio::test]
-    async fn both_ends_of_a_connection_have_linear_timeouts() {
-        let net = Net::default();
-        let own = net.listen("127.0.0.1", 0).await.expect("a free port");
-        let given = Listener::given(TcpListener::bind("127.0.0.1:0").await.expect("a free port"));
-
-        for listener in [own, given] {
-            let address = listener.local_addr().expect("it is bound");
-            let connected = net.connect(address).await.expect("it listens");
-            let accepted = listener.accept().await.expect("a connection waits");
-
-            for end in [connected, accepted] {
-                let Stream::System(stream) = end else { panic!("it is a system socket") };
-                // A kernel may lack the option, as a sandbox's does.
-                let is_linear = socket2::SockRef::from(&stream).tcp_thin_linear_timeouts();
-                assert_ne!(is_linear.ok(), Some(false));
-            }
-        }
     }
 
     #[tokio::test]
