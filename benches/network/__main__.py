@@ -88,7 +88,7 @@ def run_side_by_side(
 
 
 def run_trial(name: str, programs: list[str], wait: float) -> Outcome:
-    """Starts a new cluster, because a connection that was disturbed before has other timeouts."""
+    """Starts a new cluster, so that no earlier trial has disturbed its connections."""
     time.sleep(wait)
     cell = CELLS[name]
     try:
