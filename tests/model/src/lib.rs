@@ -7,6 +7,7 @@
 //! cargo test -p hustings-model                                                    # small bounds, complete, and every fault
 //! cargo run --release -p hustings-model -- --terms 3 --crashes 1                  # 3 servers, 3 terms, 1 crash, complete
 //! cargo run --release -p hustings-model -- --terms 3 --crashes 1 --wipes 1 --records 2          # and a lost disk
+//! cargo run --release -p hustings-model -- --terms 2 --wipes 1 --returns 2 --records 3 --prompt # a disk that returns
 //! ```
 //!
 //! # State
@@ -15,7 +16,14 @@
 //! can come between any two steps, so memory and disk differ while a write is pending.
 //!
 //! A replacement disk is *amnesiac*, and does not vote. A leader *names* it in a record, and it is
-//! *cured* when it learns that this record is committed.
+//! *cured* when it learns that this record is committed. The disk is then *admitted*.
+//!
+//! A wipe sets the former disk aside. That disk can *return*, with the hard state and the id
+//! (generation) that it had, and the disk that it displaces can return later. A returned disk acts
+//! on its own old record until it learns a newer one. An admitted follower *renews* if its newest
+//! record and a committed one both name other disks: it takes a fresh id, keeps its term, vote and
+//! record, and is amnesiac until it is named and cured. A leader never names an id again that was
+//! admitted and then replaced. It may name an id again that was never admitted.
 //!
 //! # Messages
 //! Any message may be lost, delayed indefinitely, duplicated or reordered. A sent message therefore
@@ -35,12 +43,20 @@
 //! A voter may campaign at any time, in any later term: timeouts, pre-votes, transfers, evidence,
 //! promises and quarantines only delay, and every grant may be an early one. A leader proposes a
 //! change or names a disk without being exclusive, and adds a voter without waiting for its acks.
-//! It may also take any step that ends its leadership: campaigning, voting or learning.
+//! It may also take any step that ends its leadership: campaigning, voting or learning. A follower
+//! may renew on the news of any commit, however old.
 //!
 //! # Limits
 //! - There is no time. [`leases`] models promises, leases and exclusivity.
-//! - A replaced disk never returns.
-//! - There are at most five servers, four terms, three records per term and three disks per server.
+//! - A disk returns intact, and a server runs on one disk at a time. Restored backups and two live
+//!   processes with one name are not modelled.
+//! - Naming an id again is safe only if the commit of its first naming can no longer arrive.
+//!   Suppose that a committed record names disk 1, and disk 2 replaces it before it is cured. Disk 1
+//!   returns, a leader names it again, and the old commit then cures it. Both disks can now vote in
+//!   one term. The model finds this with three terms of three records, and either two wipes and one
+//!   return, or one wipe and two returns. [`Setup::catch_up`] prevents it.
+//! - There are at most five servers, four terms, three records per term and three disk ids per
+//!   server. A wipe and a renewal each use an id, so a server renews at most once.
 //! - Among 10⁸ states, two share a 64-bit fingerprint with a probability of about one in 3,700.
 //!   One of them is then not explored.
 
@@ -78,6 +94,11 @@ pub struct Setup {
     pub wipes: u8,
     /// A bit for every server whose disk may be lost.
     pub lost: u8,
+    /// The maximum number of times that a former disk returns. Only a wipe creates a former disk.
+    pub returns: u8,
+    /// Whether a leader names a replaced id again only once that disk has stored the leader's
+    /// newest record. The protocol does not require this: see the [limits](crate#limits).
+    pub catch_up: bool,
     /// The maximum number of voters added or removed.
     pub changes: u8,
     /// Whether followers persist at once. A follower sends nothing until its write completes, so
@@ -152,11 +173,15 @@ pub enum Fault {
     NamedBeforeCommit,
     /// D2: a replacement disk votes in the term in which it was named, or in an earlier one.
     FloorIgnored,
+    /// D2: a disk that renews stays admitted under its fresh id.
+    RenewalKeepsAdmission,
+    /// D2: a leader names an id again that was admitted and then replaced.
+    OldIdReadmitted,
 }
 
 impl Fault {
     /// Every fault.
-    pub const ALL: [Fault; 21] = [
+    pub const ALL: [Fault; 23] = [
         Fault::VolatileVote,
         Fault::VoteBeforeDurable,
         Fault::LeadsBeforeOwnVoteDurable,
@@ -178,6 +203,8 @@ impl Fault {
         Fault::SuccessorCountsNamed,
         Fault::NamedBeforeCommit,
         Fault::FloorIgnored,
+        Fault::RenewalKeepsAdmission,
+        Fault::OldIdReadmitted,
     ];
 }
 
@@ -193,6 +220,8 @@ impl Setup {
             crashes: Some(0),
             wipes: 0,
             lost: 0xff,
+            returns: 0,
+            catch_up: false,
             changes: 0,
             prompt: false,
             symmetry: false,

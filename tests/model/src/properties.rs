@@ -3,6 +3,9 @@
 //! Labels such as S1 are rules of `src/properties.md` in the library. A replacement disk is
 //! *amnesiac*: it may not vote until a committed record *names* it. A *stranger* is a non-member
 //! that forges a record, and *neighbours* are a record and its parent.
+//!
+//! Rules about a disk follow the disk, not its server. A return may therefore lower a server's term
+//! or record, but no write may lower those of a disk, not even the write that renews it.
 
 use std::sync::atomic::Ordering;
 
@@ -62,6 +65,9 @@ pub const DURABLE: &str = "L5 what is committed is durable on a quorum";
 pub const ONE_CHANGE: &str = "L6 one change in flight, and quorums of neighbours meet";
 /// D2.
 pub const NAMED_VOTERS: &str = "D2 an amnesiac does not vote";
+/// The protocol's part of F1. A fencing token grows with the term, so tokens could fall if an
+/// election that begins after a commit could be won in an earlier term.
+pub const NO_STALE_QUORUM: &str = "F1 no quorum of disks is behind a committed term";
 
 /// S13.
 pub const NO_STRANGER: &str = "S13 nobody goes by what a stranger made up";
@@ -85,7 +91,10 @@ const ALWAYS: &[(&str, Condition)] = &[
     (VOTE_STAYS, |_, state| !state.has_broken(Breach::S5)),
     (TERM_COVERS, |_, state| {
         let covers = |hard: Hard| term_of(hard.record) <= hard.term;
-        state.unpack().servers.iter().all(|server| covers(server.memory) && covers(server.disk))
+        state.unpack().servers.iter().all(|server| {
+            let mut aside = server.history.aside.into_iter().flatten();
+            covers(server.memory) && covers(server.disk) && aside.all(covers)
+        })
     }),
     (ONE_CONTENT, |_, state| !state.has_broken(Breach::L1)),
     (RECORD_STAYS, |_, state| !state.has_broken(Breach::L2)),
@@ -95,6 +104,7 @@ const ALWAYS: &[(&str, Condition)] = &[
         !state.has_broken(Breach::L6) && neighbours_meet(protocol, &state.unpack())
     }),
     (NAMED_VOTERS, |_, state| !state.has_broken(Breach::D2)),
+    (NO_STALE_QUORUM, |protocol, state| !has_stale_quorum(&protocol.setup, &state.unpack())),
     (NO_STRANGER, |protocol, state| {
         let forged = |server: &Server| {
             protocol.setup.stranger.is_some() && term_of(server.memory.record) == STRANGERS_TERM
@@ -139,6 +149,44 @@ fn neighbours_meet(protocol: &Protocol, world: &World) -> bool {
         let together = (new.voter_set() | old.voter_set()).count_ones();
         (new.voters() / 2 + 1) + (old.voters() / 2 + 1) > together
     })
+}
+
+/// Whether some record has a quorum of disks that could still vote for it in the newest committed
+/// term, or in an earlier one. Disks that are aside count, as if all of them returned at once.
+fn has_stale_quorum(setup: &Setup, world: &World) -> bool {
+    let Some((term, _)) = committed(setup.terms, world).last() else { return false };
+
+    // No server campaigns with a forged record, which S13 checks.
+    let is_forged = |record| setup.stranger.is_some() && term_of(record) == STRANGERS_TERM;
+    let mut older = world.records().filter(|record| term_of(*record) < term && !is_forged(*record));
+
+    older.any(|record| {
+        let members = setup.members(world, record);
+        let is_stale = |disk: Hard| disk.named != 0 && disk.term < term && disk.record <= record;
+        let stale = (0..setup.servers()).filter(|at| {
+            let disk = world.servers[*at].stored_on(members.generation(*at));
+            members.is_voter(*at) && disk.is_some_and(is_stale)
+        });
+        stale.count() as u32 > members.voters() / 2
+    })
+}
+
+/// Returns the number of servers that run on an admitted disk which has returned, although the
+/// newest committed record names another.
+fn on_replaced_disks(setup: &Setup, world: &World) -> usize {
+    let Some((_, record)) = committed(setup.terms, world).last() else { return 0 };
+    let members = setup.members(world, record);
+
+    let is_replaced = |(at, server): &(usize, &Server)| {
+        let is_named = members.generation(*at) == server.generation;
+        server.is_returned() && server.disk.named != 0 && !is_named
+    };
+    world.servers.iter().enumerate().filter(is_replaced).count()
+}
+
+/// Whether the bounds let a disk return, and leave room for that many records that name a disk.
+fn allows_return(setup: &Setup, namings: u8) -> bool {
+    setup.wipes > 0 && setup.returns > 0 && setup.terms * (setup.records - 1) >= namings
 }
 
 /// The situations to reach: a name, whether the bounds allow it, and its condition.
@@ -274,6 +322,55 @@ const SOMETIMES: &[(&str, Expected, Condition)] = &[
             state.unpack().servers[usize::from(protocol.setup.voters)].role == Role::Leader
         },
     ),
+    (
+        "a disk returns after a committed record replaced it",
+        |setup| allows_return(setup, 1),
+        |protocol, state| on_replaced_disks(&protocol.setup, &state.unpack()) > 0,
+    ),
+    (
+        "a majority runs on returned disks that committed records replaced",
+        |setup| {
+            let quorum = setup.voters / 2 + 1;
+            let losing = (0..setup.voters).filter(|at| setup.lost >> at & 1 == 1).count() as u8;
+            allows_return(setup, quorum) && setup.wipes.min(setup.returns).min(losing) >= quorum
+        },
+        |protocol, state| {
+            on_replaced_disks(&protocol.setup, &state.unpack())
+                > usize::from(protocol.setup.voters / 2)
+        },
+    ),
+    (
+        "a returned disk campaigns under its old id",
+        |setup| allows_return(setup, 0),
+        |_, state| {
+            let campaigns = |server: &Server| server.role == Role::Candidate;
+            state.unpack().servers.iter().any(|server| server.is_returned() && campaigns(server))
+        },
+    ),
+    (
+        "a returned disk renews, and is amnesiac with its record",
+        |setup| allows_return(setup, 1),
+        |_, state| {
+            state.unpack().servers.iter().any(|server| {
+                server.is_renewed() && server.disk.named == 0 && server.disk.record > FIRST
+            })
+        },
+    ),
+    (
+        "a renewed disk is cured",
+        |setup| allows_return(setup, 2),
+        |_, state| {
+            state.unpack().servers.iter().any(|server| server.is_renewed() && server.disk.named > 0)
+        },
+    ),
+    (
+        "the displaced disk returns after the other one has renewed",
+        |setup| allows_return(setup, 1) && setup.returns > 1,
+        |_, state| {
+            let world = state.unpack();
+            world.servers.iter().any(|server| server.is_returned() && server.history.renewed != 0)
+        },
+    ),
 ];
 
 /// Evaluates `SOMETIMES[N]` only until it first holds, since one example is enough.
@@ -287,7 +384,8 @@ fn once<const N: usize>(protocol: &Protocol, state: &State) -> bool {
 
 const ONCE: [Condition; SOMETIMES.len()] = [
     once::<0>, once::<1>, once::<2>, once::<3>, once::<4>, once::<5>, once::<6>, once::<7>,
-    once::<8>, once::<9>, once::<10>, once::<11>,
+    once::<8>, once::<9>, once::<10>, once::<11>, once::<12>, once::<13>, once::<14>, once::<15>,
+    once::<16>, once::<17>,
 ];
 
 /// Returns all properties that apply within the protocol's bounds.

@@ -6,10 +6,13 @@
 //! A replacement disk is *amnesiac*, and does not vote. A leader *names* it in a record, and it is
 //! *cured* when it learns that this record is committed. The field `named` is 0 until then. The
 //! fields `voted_for` and `leader` hold a server's index plus one, or 0 for none.
+//!
+//! A former disk can *return*. If the record has replaced it, it *renews*: it takes a fresh id, and
+//! is amnesiac again.
 
 use crate::state::{
-    DISKS_MAX, FIRST, Members, NONE, RecordId, Role, SERVERS_MAX, Server, State, World, place_of,
-    record_id, term_of,
+    DISKS_MAX, FIRST, Hard, Members, NONE, RecordId, Role, SERVERS_MAX, Server, State, World,
+    place_of, record_id, term_of,
 };
 use crate::{Breach, Fault, Forgery, Setup};
 
@@ -23,7 +26,7 @@ pub enum Change {
     Remove(u8),
     /// Adds a voter.
     Add(u8),
-    /// Replaces a server's lost disk with the given generation (D2).
+    /// Replaces a server's disk with the given generation (D2).
     Name(u8, u8),
 }
 
@@ -68,8 +71,17 @@ pub enum Action {
     Cure(u8),
     /// A server stops and starts again, with what its disk holds.
     Crash(u8),
-    /// A server's disk is lost; it starts with a new one.
+    /// A server's disk is lost or set aside; it starts with a new one.
     Wipe(u8),
+    /// A server stops, sets its disk aside, and starts with a former one.
+    Return {
+        /// The server.
+        server: u8,
+        /// The id of the former disk.
+        generation: u8,
+    },
+    /// A follower whose disk was replaced completes the write that gives the disk a fresh id.
+    Renew(u8),
     /// [`Fault::OlderTermCommitted`]: a leader counts the copies of the record that it inherited.
     CommitInherited(u8),
     /// [`Fault::BackwardAdoption`], [`Fault::AdoptionWithoutTerm`], [`Fault::LeaderAdopts`]: the
@@ -207,15 +219,47 @@ impl Setup {
             steps.push(Action::Crash(name));
         }
 
-        let wipes: u8 = world.servers.iter().map(|server| server.generation).sum();
-        let may_lose = self.lost >> at & 1 == 1;
-        if may_lose && wipes < self.wipes && usize::from(server.generation) + 1 < DISKS_MAX {
-            steps.push(Action::Wipe(name));
-        }
+        self.disk_steps(world, at, steps);
 
         if self.fault == Some(Fault::OlderTermCommitted) && self.may_commit_inherited(world, at) {
             steps.push(Action::CommitInherited(name));
         }
+    }
+
+    fn disk_steps(&self, world: &World, at: usize, steps: &mut Vec<Action>) {
+        let history = &world.servers[at].history;
+        let name = at as u8;
+
+        let may_lose = self.lost >> at & 1 == 1;
+        if may_lose && world.wipes < self.wipes && history.has_fresh_id() {
+            steps.push(Action::Wipe(name));
+        }
+
+        // Disks are kept aside only while the bound allows another return.
+        for generation in (0..DISKS_MAX).filter(|id| history.aside[*id].is_some()) {
+            steps.push(Action::Return { server: name, generation: generation as u8 });
+        }
+
+        if self.may_renew(world, at) {
+            steps.push(Action::Renew(name));
+        }
+    }
+
+    /// An admitted follower renews if its newest record and a committed one both name other disks.
+    /// The follower may know of any commit, however old.
+    fn may_renew(&self, world: &World, at: usize) -> bool {
+        let server = &world.servers[at];
+        if server.role != Role::Follower || server.memory.named == 0 {
+            return false;
+        }
+        if self.returns == 0 || !server.history.has_fresh_id() {
+            return false;
+        }
+
+        let names_another =
+            |record| self.members(world, record).generation(at) != server.generation;
+        let mut committed = world.records().filter(|record| world.is_committed(*record));
+        names_another(server.memory.record) && committed.any(names_another)
     }
 
     /// A leader may campaign too, which implies that it steps down first.
@@ -425,8 +469,8 @@ impl Setup {
         let mut propose = |change| steps.push(Action::Change { leader: at as u8, change });
         for server in 0..self.servers() {
             let name = server as u8;
-            let newest = world.servers[server].generation;
-            (members.generation(server) + 1..=newest)
+            (0..=world.servers[server].history.newest)
+                .filter(|disk| self.may_name(world, at, server, *disk))
                 .for_each(|disk| propose(Change::Name(name, disk)));
 
             if self.changes_made(world) >= self.changes {
@@ -438,6 +482,36 @@ impl Setup {
                 false => propose(Change::Add(name)),
             }
         }
+    }
+
+    /// D2: a leader may name any disk of another server, even one that is gone, because the disk's
+    /// reply may be late. It never names an id again that was admitted and then replaced.
+    fn may_name(&self, world: &World, leader: usize, at: usize, disk: u8) -> bool {
+        let record = world.servers[leader].memory.record;
+        let current = self.members(world, record).generation(at);
+        if at == leader || disk == current {
+            return false;
+        }
+
+        // Without returns, a server uses its disks in the order of their ids.
+        if self.returns == 0 {
+            return disk > current;
+        }
+
+        // Only the leader's own history counts. A deposed leader may name a disk that its successor
+        // has admitted.
+        let was_replaced = world.records().any(|earlier| {
+            world.contains(earlier, record) && self.members(world, earlier).generation(at) == disk
+        });
+        if !was_replaced {
+            return true;
+        }
+
+        let server = &world.servers[at];
+        if server.was_admitted(disk) {
+            return self.fault == Some(Fault::OldIdReadmitted);
+        }
+        !self.catch_up || server.stored_on(disk).is_none_or(|stored| stored.record >= record)
     }
 
     fn changes_made(&self, world: &World) -> u8 {
@@ -490,7 +564,11 @@ impl Setup {
                 server.memory.named = server.memory.term + 1;
             }
             Action::Crash(server) => self.crash(&mut world, usize::from(server)),
-            Action::Wipe(server) => world.wipe(usize::from(server)),
+            Action::Wipe(server) => self.wipe(&mut world, usize::from(server)),
+            Action::Return { server, generation } => {
+                self.return_disk(&mut world, usize::from(server), generation)
+            }
+            Action::Renew(server) => self.renew(&mut world, usize::from(server)),
             Action::CommitInherited(server) => world.commit_inherited(usize::from(server)),
             Action::LearnWrongly { server, record } => {
                 self.learn_wrongly(&mut world, usize::from(server), record)
@@ -659,18 +737,18 @@ impl Setup {
     }
 
     /// Whether the disks that hold the newest record of that leader, lost ones included, are fewer
-    /// than a quorum.
+    /// than a quorum. An ack stands in for a disk only if the model no longer has that disk.
     fn lacks_quorum(&self, world: &World, at: usize) -> bool {
         let leader = &world.servers[at];
         let record = leader.memory.record;
         let members = self.members(world, record);
         let holds = |server: &usize| {
-            let held = &world.servers[*server];
-            let lost = held.generation > members.generation(*server);
-            let acked = leader.heard_from(*server, members.generation(*server)) > place_of(record);
-            let durable =
-                held.generation == members.generation(*server) && held.disk.record >= record;
-            members.is_voter(*server) && ((lost && acked) || durable)
+            let named = members.generation(*server);
+            let durable = match world.servers[*server].stored_on(named) {
+                Some(stored) => stored.record >= record,
+                None => leader.heard_from(*server, named) > place_of(record),
+            };
+            members.is_voter(*server) && durable
         };
         ((0..self.servers()).filter(holds).count() as u32) < members.voters() / 2 + 1
     }
@@ -713,6 +791,59 @@ impl Setup {
         server.adopted = false;
         self.ack(world, at);
     }
+
+    fn wipe(&self, world: &mut World, at: usize) {
+        world.wipes += 1;
+        let generation = world.servers[at].history.take_fresh_id();
+        self.swap_disk(world, at, generation, Hard::default());
+    }
+
+    fn return_disk(&self, world: &mut World, at: usize, generation: u8) {
+        world.returns += 1;
+        let disk = world.servers[at].history.aside[usize::from(generation)].take();
+        self.swap_disk(world, at, generation, disk.expect("only a disk that is aside returns"));
+        self.ack(world, at);
+    }
+
+    /// Restarts a server on `disk`, and sets its present disk aside. A pending write is lost.
+    fn swap_disk(&self, world: &mut World, at: usize, generation: u8, disk: Hard) {
+        let server = &mut world.servers[at];
+        self.remember_admission(server);
+
+        let mut history = server.history;
+        history.aside[usize::from(server.generation)] = Some(server.disk);
+        *server = Server { memory: disk, disk, generation, history, ..Server::default() };
+
+        // Forgetting the disks that can no longer return merges states with the same future.
+        if world.returns == self.returns {
+            for server in &mut world.servers {
+                server.history.aside = [None; DISKS_MAX];
+            }
+        }
+    }
+
+    /// One step, because the fresh id takes effect only once it is durable. A crash before then
+    /// leaves the disk as it was.
+    fn renew(&self, world: &mut World, at: usize) {
+        let server = &mut world.servers[at];
+        self.remember_admission(server);
+
+        server.generation = server.history.take_fresh_id();
+        server.history.renewed |= 1 << server.generation;
+        if self.fault != Some(Fault::RenewalKeepsAdmission) {
+            server.memory.named = 0;
+        }
+
+        // The write checks S5 and L2 against what the disk held under its old id.
+        self.persist(world, at);
+    }
+
+    /// Records whether the id that a server is about to leave was admitted, for `may_name`.
+    fn remember_admission(&self, server: &mut Server) {
+        if self.returns > 0 && server.disk.named != 0 {
+            server.history.admitted |= 1 << server.generation;
+        }
+    }
 }
 
 impl World {
@@ -726,15 +857,27 @@ impl World {
         server.memory.voted_for = at as u8 + 1;
     }
 
-    fn wipe(&mut self, at: usize) {
-        let server = &mut self.servers[at];
-        *server = Server { generation: server.generation + 1, ..Default::default() };
-    }
-
     fn commit_inherited(&mut self, at: usize) {
         let base = self.leaderships[usize::from(self.servers[at].memory.term) - 1].base;
         self.leaderships[usize::from(term_of(base)) - 1].committed = place_of(base) + 1;
         self.break_rule(Breach::L4);
+    }
+
+    /// Returns every record created so far, in ascending order.
+    pub fn records(&self) -> impl Iterator<Item = RecordId> + '_ {
+        let created = self.leaderships.iter().zip(1..).flat_map(|(leadership, term)| {
+            (0..leadership.created).map(move |place| record_id(term, place))
+        });
+        std::iter::once(FIRST).chain(created)
+    }
+
+    /// Whether this is the first record, or its own leader has committed it.
+    #[must_use]
+    pub fn is_committed(&self, record: RecordId) -> bool {
+        match record {
+            NONE | FIRST => record == FIRST,
+            _ => self.leaderships[usize::from(term_of(record)) - 1].committed > place_of(record),
+        }
     }
 
     /// The record that this one replaced.

@@ -1,10 +1,10 @@
-//! The model's state, and its packed form of ten words, which is cheap to hash and to store.
+//! The model's state, and its packed form of fifteen words, which is cheap to hash and to store.
 
 use std::hash::{Hash, Hasher};
 
 /// The maximum number of servers.
 pub const SERVERS_MAX: usize = 5;
-/// The maximum number of successive disks of one server.
+/// The maximum number of disk ids (generations) of one server. A wipe or a renewal uses one.
 pub const DISKS_MAX: usize = 3;
 /// The maximum number of terms.
 pub const TERMS_MAX: usize = 4;
@@ -97,8 +97,10 @@ pub struct Server {
     pub disk: Hard,
     /// Its role.
     pub role: Role,
-    /// The number of disks that it has lost.
+    /// The id of the disk on which it runs. Ids count from 0 in the order of their first use.
     pub generation: u8,
+    /// Its other disks and ids.
+    pub history: DiskHistory,
     /// A candidate's grants (0 or 1), a leader's acks (one more than the place of the record that
     /// is durable there); two bits for each disk of each server.
     pub heard: u32,
@@ -110,6 +112,7 @@ pub struct Server {
 const HEARD: u32 = 2 * (SERVERS_MAX * DISKS_MAX) as u32;
 
 impl Server {
+    /// Packs every field but `history`, which has its own word.
     fn pack(self) -> u64 {
         let memory = self.memory.pack();
         let disk = self.disk.pack();
@@ -137,9 +140,40 @@ impl Server {
             disk: Hard::unpack(bits >> Hard::BITS),
             role,
             generation: (bits >> (at + 2) & 3) as u8,
+            history: DiskHistory::default(),
             heard: (bits >> (at + 4) & ((1 << HEARD) - 1)) as u32,
             adopted: bits >> (at + 4 + HEARD) & 1 == 1,
         }
+    }
+
+    /// Returns the durable state of that disk, if the server runs on it or it can still return.
+    #[must_use]
+    pub fn stored_on(&self, generation: u8) -> Option<Hard> {
+        if generation == self.generation {
+            return Some(self.disk);
+        }
+        self.history.aside[usize::from(generation)]
+    }
+
+    /// Whether the cure of that disk has ever been durable.
+    #[must_use]
+    pub fn was_admitted(&self, generation: u8) -> bool {
+        if generation == self.generation {
+            return self.disk.named != 0;
+        }
+        self.history.admitted >> generation & 1 == 1
+    }
+
+    /// Whether it runs on a disk that has returned, and has not renewed since.
+    #[must_use]
+    pub fn is_returned(&self) -> bool {
+        self.generation < self.history.newest
+    }
+
+    /// Whether the id of its disk comes from a renewal.
+    #[must_use]
+    pub fn is_renewed(&self) -> bool {
+        self.history.renewed >> self.generation & 1 == 1
     }
 
     /// Returns the grant or ack received from that disk.
@@ -165,6 +199,56 @@ impl Server {
 
 fn slot(server: usize, generation: u8) -> u32 {
     2 * (server as u32 * DISKS_MAX as u32 + u32::from(generation))
+}
+
+/// The disks that a server has set aside, and the ids that it has used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct DiskHistory {
+    /// The durable state of each disk that can still return, by id.
+    pub aside: [Option<Hard>; DISKS_MAX],
+    /// The highest id used so far.
+    pub newest: u8,
+    /// A bit for each id that was admitted when the server left it; kept only where disks return.
+    pub admitted: u8,
+    /// A bit for each id that comes from a renewal.
+    pub renewed: u8,
+}
+
+impl DiskHistory {
+    /// The position of the disk with that id. Each disk has one more bit, set if it is present.
+    const fn offset(generation: usize) -> u32 {
+        8 + generation as u32 * (Hard::BITS + 1)
+    }
+
+    fn pack(self) -> u64 {
+        let mut bits = u64::from(self.newest | self.admitted << 2 | self.renewed << 5);
+        for (generation, disk) in self.aside.iter().enumerate() {
+            bits |= disk.map_or(0, |disk| disk.pack() << 1 | 1) << Self::offset(generation);
+        }
+        bits
+    }
+
+    fn unpack(bits: u64) -> DiskHistory {
+        let aside = std::array::from_fn(|generation| {
+            let disk = bits >> Self::offset(generation);
+            (disk & 1 == 1).then(|| Hard::unpack(disk >> 1))
+        });
+
+        let ids = bits as u8;
+        DiskHistory { aside, newest: ids & 3, admitted: ids >> 2 & 7, renewed: ids >> 5 }
+    }
+
+    /// Whether an id is left for a wipe or a renewal.
+    #[must_use]
+    pub fn has_fresh_id(&self) -> bool {
+        usize::from(self.newest) + 1 < DISKS_MAX
+    }
+
+    /// Returns an id that the server has never used.
+    pub fn take_fresh_id(&mut self) -> u8 {
+        self.newest += 1;
+        self.newest
+    }
 }
 
 /// The members of a record: who votes, and which disk of each server counts.
@@ -278,26 +362,38 @@ pub struct World {
     pub leaderships: [Leadership; TERMS_MAX],
     /// The number of crashes so far, if they are limited.
     pub crashes: u8,
+    /// The number of wipes so far.
+    pub wipes: u8,
+    /// The number of times that a disk has returned.
+    pub returns: u8,
     /// A bit for each [`Breach`](crate::Breach) that a step has committed.
     pub broken: u16,
 }
 
 /// A [`World`], packed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct State([u64; SERVERS_MAX + TERMS_MAX + 1]);
+pub struct State([u64; HISTORIES + SERVERS_MAX]);
+
+/// The index of the first [`DiskHistory`]. The words before it hold the servers, the leaderships,
+/// and the counters.
+const HISTORIES: usize = SERVERS_MAX + TERMS_MAX + 1;
 
 impl World {
     /// Returns the packed form.
     #[must_use]
     pub fn pack(&self) -> State {
-        let mut words = [0; SERVERS_MAX + TERMS_MAX + 1];
+        let mut words = [0; HISTORIES + SERVERS_MAX];
         for (at, server) in self.servers.iter().enumerate() {
             words[at] = server.pack();
+            words[HISTORIES + at] = server.history.pack();
         }
         for (at, leadership) in self.leaderships.iter().enumerate() {
             words[SERVERS_MAX + at] = leadership.pack();
         }
-        words[SERVERS_MAX + TERMS_MAX] = u64::from(self.crashes) | u64::from(self.broken) << 8;
+        words[SERVERS_MAX + TERMS_MAX] = u64::from(self.crashes)
+            | u64::from(self.broken) << 8
+            | u64::from(self.wipes) << 24
+            | u64::from(self.returns) << 32;
         State(words)
     }
 
@@ -311,6 +407,9 @@ impl World {
             let mut renamed = *server;
             renamed.memory.voted_for = name(server.memory.voted_for);
             renamed.disk.voted_for = name(server.disk.voted_for);
+            for disk in renamed.history.aside.iter_mut().flatten() {
+                disk.voted_for = name(disk.voted_for);
+            }
             renamed.heard = 0;
             for (from, to) in to.iter().enumerate() {
                 let disks = server.heard >> slot(from, 0) & 63;
@@ -345,6 +444,11 @@ impl State {
         {
             *server = Server::unpack(self.0[at]);
         }
+        for (server, bits) in world.servers.iter_mut().zip(&self.0[HISTORIES..]) {
+            if *bits != 0 {
+                server.history = DiskHistory::unpack(*bits);
+            }
+        }
         for (at, leadership) in
             world.leaderships.iter_mut().enumerate().filter(|(at, _)| self.0[SERVERS_MAX + at] != 0)
         {
@@ -354,6 +458,8 @@ impl State {
         let rest = self.0[SERVERS_MAX + TERMS_MAX];
         world.crashes = rest as u8;
         world.broken = (rest >> 8) as u16;
+        world.wipes = (rest >> 24) as u8;
+        world.returns = (rest >> 32) as u8;
         world
     }
 

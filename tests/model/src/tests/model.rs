@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::properties::{self as ask, HARM};
-use crate::{Fault, Forgery, Protocol, Setup, State, explore};
+use crate::{Action, Breach, Change, Fault, Forgery, Protocol, Setup, State, World, explore};
 use stateright::{Checker, HasDiscoveries, Model};
 
 /// Explores every state within the bounds, and returns their number. Asserts that all invariants
@@ -45,6 +45,45 @@ fn a_lost_disk_and_a_crash_are_safe() {
 fn a_lost_disk_between_any_two_steps_is_safe() {
     let states = complete(Setup { wipes: 1, records: 2, ..Setup::new(2) });
     assert!(states > 500_000, "{states}");
+}
+
+#[test]
+fn a_disk_that_returns_and_the_disk_that_it_displaced_are_safe() {
+    let setup =
+        Setup { wipes: 1, returns: 2, records: 3, prompt: true, symmetry: true, ..Setup::new(2) };
+    let states = complete(setup);
+    assert!(states > 150_000, "{states}");
+}
+
+#[test]
+fn a_return_and_a_crash_between_any_two_steps_are_safe() {
+    let states = complete(Setup {
+        crashes: Some(1),
+        wipes: 1,
+        lost: 0b100,
+        returns: 1,
+        records: 2,
+        candidates: [1, 0b110, 0, 0],
+        ..Setup::new(2)
+    });
+    assert!(states > 300_000, "{states}");
+}
+
+/// Each replacement was committed by a quorum of the former disks, and they still hold that record.
+/// So a candidate with an older record gets no quorum, and one with a newer record does not count
+/// the replaced disk. A majority of restored backups is different (D4): a backup has forgotten.
+#[test]
+fn a_majority_that_goes_back_to_its_former_disks_is_safe() {
+    let states = complete(Setup {
+        wipes: 2,
+        lost: 0b110,
+        returns: 2,
+        records: 3,
+        prompt: true,
+        candidates: [1, 2, 0, 0],
+        ..Setup::new(2)
+    });
+    assert!(states > 1_000_000, "{states}");
 }
 
 #[test]
@@ -124,6 +163,12 @@ fn lost_disk() -> Setup {
     Setup { wipes: 1, records: 2, ..Setup::new(2) }
 }
 
+/// Returns bounds in which the first disk of server 2 returns, and one leader can name two disks.
+fn returned_disk() -> Setup {
+    let candidates = [1, 2, 0, 0];
+    Setup { lost: 0b100, returns: 1, records: 3, prompt: true, candidates, ..lost_disk() }
+}
+
 /// Returns bounds with four voters, so a quorum is three. To keep the search short, `candidates`
 /// has a bit mask for each term of the servers that may campaign in it.
 fn four(terms: u8, changes: u8, candidates: [u8; 4]) -> Setup {
@@ -149,6 +194,8 @@ faults! {
     an_amnesiac_that_votes: AmnesiacVotes, lost_disk();
     a_naming_record_that_counts_itself: NamingCountsItself, lost_disk();
     a_disk_named_before_its_record_is_committed: NamedBeforeCommit, lost_disk();
+    a_renewed_disk_that_stays_admitted: RenewalKeepsAdmission, returned_disk();
+    a_replaced_id_admitted_again: OldIdReadmitted, returned_disk();
     // This bug needs five voters. After the new disk is named, a leader must be elected without
     // that server, and without the rival that its lost disk voted for. With fewer voters, the rest
     // are no quorum. The mask `lost: 16` lets only server 4 lose its disk.
@@ -198,4 +245,73 @@ fn adopting_a_record_without_its_term_violates_s8() {
 #[test]
 fn ignoring_the_vote_floor_alone_is_safe() {
     assert!(!broken(Fault::FloorIgnored, lost_disk(), &HARM));
+}
+
+/// The readmitted disk has missed the terms in which its replacement voted.
+#[test]
+fn admitting_a_replaced_id_again_leaves_a_stale_quorum() {
+    assert!(broken(Fault::OldIdReadmitted, returned_disk(), &[ask::NO_STALE_QUORUM]));
+}
+
+/// An id that was never admitted may be named again. If the commit of its first naming cures it
+/// after that, it votes before the second naming is committed, and so does the disk that it replaces.
+#[test]
+fn a_late_cure_of_an_id_that_is_named_again_breaks_s1() {
+    let setup = Setup { wipes: 2, returns: 1, records: 3, prompt: true, ..Setup::new(3) };
+    let name = |disk| Action::Change { leader: 0, change: Change::Name(2, disk) };
+    let mut world = setup.beginning();
+
+    // Disk 1 of server 2 stores the record that names it, but does not hear of the commit.
+    elect(&setup, &mut world, 0, 1, 1);
+    commit(&setup, &mut world);
+    take(&setup, &mut world, &[Action::Wipe(2), name(1)]);
+    let learn = commit(&setup, &mut world);
+    take(&setup, &mut world, &[learn]);
+
+    // Disk 2 replaces it, and is cured.
+    take(&setup, &mut world, &[Action::Wipe(2), name(2)]);
+    let learn = commit(&setup, &mut world);
+    take(&setup, &mut world, &[learn, Action::Cure(2)]);
+
+    // A term has room for only three records, so server 0 needs another term. Then disk 2 elects
+    // server 1, and disk 1 returns.
+    elect(&setup, &mut world, 0, 1, 2);
+    commit(&setup, &mut world);
+    elect(&setup, &mut world, 1, 2, 3);
+    take(&setup, &mut world, &[Action::Return { server: 2, generation: 1 }]);
+    assert!(!is_enabled(&Setup { catch_up: true, ..setup.clone() }, &world, name(1)));
+
+    take(&setup, &mut world, &[name(1), Action::Cure(2)]);
+    elect(&setup, &mut world, 0, 2, 3);
+    assert!(world.has_broken(Breach::S1));
+}
+
+/// Makes `server` the leader of `term` with the grant of `voter`.
+fn elect(setup: &Setup, world: &mut World, server: u8, voter: u8, term: u8) {
+    let campaign = Action::Campaign { server, term };
+    let vote = Action::Vote { voter, candidate: server };
+    take(setup, world, &[campaign, Action::Persist(server), vote, Action::Lead(server)]);
+}
+
+/// Commits the newest record of server 0 with the ack of server 1. Returns the step by which server
+/// 2 would learn that record.
+fn commit(setup: &Setup, world: &mut World) -> Action {
+    let record = world.servers[0].memory.record;
+    let learn = |server| Action::Learn { server, record };
+    take(setup, world, &[Action::Persist(0), learn(1), Action::Commit(0)]);
+    learn(2)
+}
+
+/// Takes the steps in order, and asserts that the model allows each.
+fn take(setup: &Setup, world: &mut World, steps: &[Action]) {
+    for step in steps {
+        assert!(is_enabled(setup, world, *step), "{step:?} is not enabled in {world:?}");
+        *world = setup.after(world, *step);
+    }
+}
+
+fn is_enabled(setup: &Setup, world: &World, step: Action) -> bool {
+    let mut steps = Vec::new();
+    setup.steps(world, &mut steps);
+    steps.contains(&step)
 }
