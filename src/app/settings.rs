@@ -27,6 +27,7 @@ pub use self::keys::Key;
 pub use self::run::RunSettings;
 use self::value::Value;
 use crate::member::elector::StartWhen;
+use crate::raft::types::pem::without_keys;
 
 /// The longest pause that a leader survives by default: see [`Settings::tolerate_pauses`].
 pub const TOLERATE_PAUSES: Duration = crate::raft::config::TOLERANCE_RECOMMENDED;
@@ -229,9 +230,10 @@ impl Settings {
         value: &Value,
         source: Source,
     ) -> Result<(), SettingsError> {
-        (key.read)(self, value).map_err(|problem| {
-            SettingsError::new(key.name, source.clone(), problem).suggest(key.example)
-        })?;
+        refuse_pasted_key(key, value).and_then(|()| (key.read)(self, value)).map_err(
+            |problem| SettingsError::new(key.name, source.clone(), problem).suggest(key.example),
+        )?;
+
         let origin = Origin { source, spelled: spelled.to_owned(), value: (key.write)(self) };
         self.origins.by_key.insert(key.name, origin);
         Ok(())
@@ -261,6 +263,21 @@ impl Settings {
     fn cite(&self, key: &str) -> String {
         format!("{key} ({})", self.source_of(key))
     }
+}
+
+/// Refuses a private key or a certificate before it is parsed. Later, an error could quote a piece
+/// of it that masking does not recognize, or it could become the name of a directory.
+fn refuse_pasted_key(key: &Key, value: &Value) -> Result<(), String> {
+    // A leader may publish its certificate.
+    let may_be_public =
+        key.name == "advertise" && !value.has_text(|text| text.contains("PRIVATE KEY"));
+    if may_be_public || !value.has_text(|text| without_keys(text) != text) {
+        return Ok(());
+    }
+
+    Err("the value is a key or a certificate, and is not shown. These belong in files, in the \
+         directory that tls names"
+        .to_owned())
 }
 
 impl PartialEq for Origins {

@@ -43,9 +43,10 @@ pub(crate) fn log_and_wait(line: impl FnOnce() + Send + 'static) {
 /// Warns of a mistake in the set-up. The application may not have installed its subscriber yet, and
 /// the warning then goes to standard error, once.
 pub(crate) fn warn_at_start(warning: &str) {
+    let warning = without_passwords(warning);
     if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
         static WRITTEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-        if WRITTEN.lock().insert(warning.to_owned()) {
+        if WRITTEN.lock().insert(warning.clone()) {
             let _ = writeln!(io::stderr(), "hustings: warning: {warning}");
         }
     } else {

@@ -3,6 +3,7 @@
 pub(crate) mod error_marker;
 pub(crate) mod error_text;
 pub(crate) mod passwords;
+pub(crate) mod pem;
 mod text;
 
 use std::fmt;
@@ -46,13 +47,15 @@ fn validate_name(name: &str) -> Result<Text, NameError> {
         return Err(NameError::Empty);
     }
     if name.len() > NAME_LEN_MAX {
-        let start = name.chars().take(20).collect();
+        let start = passwords::address_without_password(name).chars().take(20).collect();
         return Err(NameError::TooLong { len: name.len(), start });
     }
     let forbidden =
         |c: &char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '\\' | '=' | ',');
     match name.chars().find(forbidden) {
-        Some(character) => Err(NameError::Character { name: name.to_owned(), character }),
+        Some(character) => {
+            Err(NameError::Character { name: passwords::without_passwords(name), character })
+        }
         None => Ok(Text::new(name)),
     }
 }

@@ -23,6 +23,7 @@ mod recovery;
 mod rollout;
 mod schedule;
 mod scratch;
+mod secrets;
 mod socket;
 mod start;
 mod stops;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::schedule::{Schedule, TEXT_LEN_MAX};
 use crate::observe::job_table::WallTime;
+use crate::raft::types::passwords::without_passwords;
 
 const JOBS_MAX: usize = 128;
 const NAME_LEN_MAX: usize = 64;
@@ -161,5 +162,5 @@ pub(super) fn is_always_rare(schedule: &Schedule) -> bool {
 }
 
 fn shortened(text: &str) -> String {
-    text.chars().take(TEXT_LEN_MAX).collect()
+    without_passwords(text).chars().take(TEXT_LEN_MAX).collect()
 }

@@ -81,7 +81,8 @@ impl SettingsError {
                 format!("unknown setting; remove it, or use one of {}", names.join(", "))
             }
         };
-        SettingsError::new(&name.chars().take(100).collect::<String>(), origin.clone(), text)
+        let name: String = without_passwords(name).chars().take(100).collect();
+        SettingsError::new(&name, origin.clone(), text)
     }
 
     /// Appends `value` as an example of a valid value.
@@ -107,7 +108,8 @@ impl SettingsError {
     /// Appends `remedy`, followed by a setting in the syntax of this error's source.
     pub(super) fn advise(mut self, remedy: &str, key: &str, value: &str) -> SettingsError {
         if let Some(key) = Key::named(key) {
-            self.text += &format!(". {remedy} {}", self.origin.setting(key, value));
+            let setting = self.origin.setting(key, &without_passwords(value));
+            self.text += &format!(". {remedy} {setting}");
         }
         self
     }

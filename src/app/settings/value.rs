@@ -9,6 +9,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value as Json, json};
 
 use crate::member::elector::StartWhen;
+use crate::raft::types::passwords::{address_without_password, without_passwords};
 
 /// The longest accepted duration. A longer one is most likely a wrong unit: `5M` is five months.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -36,6 +37,16 @@ pub(super) trait Field: Sized {
 pub(super) struct OrOff(pub(super) Option<Duration>);
 
 impl Value {
+    /// Whether any text in the value satisfies `test`.
+    pub(super) fn has_text(&self, test: fn(&str) -> bool) -> bool {
+        match self {
+            Value::Text(text) => test(text),
+            Value::List(items) => items.iter().any(|item| item.has_text(test)),
+            Value::Table(entries) => entries.iter().any(|(_, value)| value.has_text(test)),
+            Value::Null | Value::Fraction(_) => false,
+        }
+    }
+
     fn text(&self) -> Result<&str, String> {
         match self {
             Value::Text(text) if !text.trim().is_empty() => Ok(text.trim()),
@@ -47,8 +58,9 @@ impl Value {
     }
 }
 
-/// Quotes a user's text for an error: escaped, and cut if it is long.
+/// Quotes a user's text for an error: masked, escaped, and cut if it is long.
 pub(super) fn quoted(text: &str) -> String {
+    let text = without_passwords(&address_without_password(text));
     match text.char_indices().nth(200) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
         None => format!("{text:?}"),

@@ -28,10 +28,7 @@ pub(crate) struct Masked<W>(pub(crate) W);
 impl<W: Write> Write for Masked<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Ok(text) = str::from_utf8(bytes) else { return self.0.write(bytes) };
-
-        // The bounds of an argument are known, so more is recognized in it than in other text.
-        let text = REPLACEMENTS.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
-        self.0.write_all(without_passwords(&text).as_bytes()).map(|()| bytes.len())
+        self.0.write_all(mask(text).as_bytes()).map(|()| bytes.len())
     }
 
     fn write_fmt(&mut self, message: fmt::Arguments<'_>) -> io::Result<()> {
@@ -41,6 +38,13 @@ impl<W: Write> Write for Masked<W> {
     fn flush(&mut self) -> io::Result<()> {
         self.0.flush()
     }
+}
+
+/// Masks the passwords in a message that may quote an argument.
+pub(crate) fn mask(text: &str) -> String {
+    // The bounds of an argument are known, so more is recognized in it than in other text.
+    let text = REPLACEMENTS.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
+    without_passwords(&text)
 }
 
 /// Makes every subcommand mask the addresses that it connects to, and the files that it reads. No

@@ -229,7 +229,7 @@ impl Calls {
                 Some(Ok(reply)) => PeerCause::of_wrong_identity(&me, &asked, &reply.from)
                     .filter(|cause| *cause != PeerCause::OtherBootstrap)
                     .unwrap_or(PeerCause::Answers),
-                Some(Err(error)) => PeerCause::of(&error),
+                Some(Err(error)) => PeerCause::of(&error.masked()),
                 None => PeerCause::Silent,
             };
             mail.send(Mail::ConnectionChecked(asked, Box::new(outcome)));
@@ -283,7 +283,8 @@ impl Calls {
         async move {
             let call = transport.call_at(&address, request, deadline);
             let limit = LOOKUP_TIME_MAX + deadline + GRACE;
-            clock.timeout(limit, call).await.unwrap_or(Some(Err(CallError::Timeout)))
+            let outcome = clock.timeout(limit, call).await.unwrap_or(Some(Err(CallError::Timeout)));
+            Some(outcome?.map_err(CallError::masked))
         }
     }
 
@@ -399,7 +400,7 @@ impl HeartbeatSender for ReplyRoute {
                 self.mail.send(Mail::Input(group, Input::Reply(reply)));
                 return;
             }
-            Err(error) => error,
+            Err(error) => error.masked(),
         };
 
         if request.is_heartbeat() {

@@ -9,6 +9,8 @@ use super::{
     Elector, LeadError, Leadership, STATUS_LEN_MAX, StartWhen, StatusError, caller_context,
 };
 use crate::member::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession};
+use crate::raft::types::passwords::without_passwords;
+use crate::raft::types::truncated;
 
 impl Elector {
     /// Use this instead of `Service` if the work is not a future, and you stop it yourself.
@@ -76,7 +78,9 @@ impl Elector {
             return Err(StatusError::TooLong { len: why.len(), max: STATUS_LEN_MAX });
         }
 
-        let command = Command::SetFit { fit, why: why.to_owned() };
+        // The reason is often a health check's error. A mask may be longer than its password.
+        let why = truncated(&without_passwords(why), STATUS_LEN_MAX).to_owned();
+        let command = Command::SetFit { fit, why };
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 

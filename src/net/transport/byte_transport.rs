@@ -242,7 +242,7 @@ fn classify(error: &(dyn Error + 'static)) -> CallError {
 
     for cause in chain(error) {
         if let Some(chosen) = as_call_error(cause) {
-            return chosen;
+            return chosen.masked();
         }
         match io_kind(cause) {
             Some(ConnectionRefused) => return CallError::Refused,

@@ -106,6 +106,13 @@ impl WorkFailure {
         WorkFailure::Error(error_text::without_middle(&text, LOGGED_LEN_MAX).into())
     }
 
+    /// Masks a text that did not come through `of_error`, such as one of `hustings run`.
+    pub(crate) fn mask(&mut self) {
+        if let WorkFailure::Error(text) = self {
+            *text = without_passwords(text).into();
+        }
+    }
+
     /// Shortens the text for the status, the journal and spans.
     pub(crate) fn shorten(&mut self) {
         if let WorkFailure::Error(text) = self {

@@ -3,9 +3,11 @@
 //! A URL in an error is often invalid, because its password is not percent-encoded, and nothing
 //! marks its end. So these rules are heuristics, which would rather hide a host than show a part of
 //! a password. The client packages have the same rules, and `tests/support/passwords.json` has the
-//! cases for all three languages.
+//! cases for all three languages. Only this crate also masks keys and certificates (`pem.rs`).
 
-const MASK: &str = "***";
+use super::pem::without_keys;
+
+pub(super) const MASK: &str = "***";
 /// Client packages up to 0.1.3 mask nothing, and end a word with this where they cut an error.
 const CUT: &str = "…:";
 /// These separate two strings in JSON, or in a list that is printed without spaces.
@@ -15,12 +17,12 @@ const CLOSERS: &str = "'\"`)]}>,.:;\\…";
 /// Parts of the schemes whose paths have no `@`.
 const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
 
-/// Replaces each password in `user:password@host` or `?password=` with `***`. Call it before the
-/// text is shortened. Without a scheme, the host needs a port.
+/// Replaces each password in `user:password@host` or `?password=` with `***`, and each key or
+/// certificate. Call it before the text is shortened. Without a scheme, the host needs a port.
 #[must_use]
 pub fn without_passwords(text: &str) -> String {
     let mut masked = String::with_capacity(text.len());
-    for spaced in text.split_inclusive(|c: char| c.is_ascii_whitespace()) {
+    for spaced in without_keys(text).split_inclusive(|c: char| c.is_ascii_whitespace()) {
         let word = spaced.trim_ascii_end();
         masked += &mask_userinfo(&mask_parameters(word), None);
         masked += &spaced[word.len()..];
@@ -32,7 +34,7 @@ pub fn without_passwords(text: &str) -> String {
 /// and its password may contain spaces.
 #[must_use]
 pub fn address_without_password(address: &str) -> String {
-    mask_userinfo(&mask_parameters(address), Some(""))
+    mask_userinfo(&mask_parameters(&without_keys(address)), Some(""))
 }
 
 /// The meaning of the text that follows a colon.

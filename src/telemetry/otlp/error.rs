@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::settings::InvalidSetting;
+use crate::raft::types::passwords::without_passwords;
 
 /// An error from [`init`](super::init()). Nothing was installed.
 #[derive(thiserror::Error)]
@@ -54,6 +55,6 @@ impl InitError {
 
 impl From<InvalidSetting> for InitError {
     fn from(InvalidSetting { name, value, reason }: InvalidSetting) -> InitError {
-        InitError::Setting { name, value, reason }
+        InitError::Setting { name, value: without_passwords(&value), reason }
     }
 }

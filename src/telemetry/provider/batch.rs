@@ -15,6 +15,7 @@ use super::backlog::Backlog;
 use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 use crate::host::clock::block_on;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::TARGET;
 use crate::telemetry::setup_check::EXPORT_THREAD;
 
@@ -356,7 +357,9 @@ fn setting(name: &str, min: u32) -> Option<u32> {
 /// Exports on this thread. Under Tokio's `block_on`, a blocking client would panic.
 fn export(exporter: &impl SpanExporter, batch: Vec<SpanData>) -> Result<(), String> {
     match catch_unwind(AssertUnwindSafe(|| block_on(exporter.export(batch)))) {
-        Ok(result) => result.map_err(|error| format!("the exporter failed: {error}")),
+        Ok(result) => {
+            result.map_err(|error| without_passwords(&format!("the exporter failed: {error}")))
+        }
         Err(_) => Err("the exporter panicked".to_owned()),
     }
 }

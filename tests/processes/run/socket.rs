@@ -54,6 +54,16 @@ impl Client {
         assert_eq!(self.ask("renew")["state"], "leading");
         fence
     }
+
+    /// Declares a job, leads, and returns the id of the first attempt.
+    pub(super) fn start_job(&mut self, schedule: &str) -> u64 {
+        self.send(
+            &json!({ "v": 1, "op": "job", "name": "backup", "schedule": schedule }).to_string(),
+        );
+        self.read();
+        self.ask("lead");
+        wait_for("an attempt", || self.ask("renew")["start"][0]["id"].as_u64())
+    }
 }
 
 fn start_sidecar(cluster: &mut RunCluster, node: &str, flags: &[&str]) -> Client {

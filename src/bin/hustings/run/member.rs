@@ -11,7 +11,7 @@ use std::time::Duration;
 use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StopReason, Unready};
 use hustings::event::StopCause;
 use hustings::jobs::internal::Plan;
-use hustings::settings::RunSettings;
+use hustings::settings::{RunSettings, SettingsError};
 use hustings::telemetry::{self, Exporter, Init};
 use hustings::{BoxError, ElectorBuilder, Settings};
 
@@ -20,6 +20,7 @@ use super::log;
 use super::socket::{self, Listener, Server, Victims};
 use super::supervisor::Supervisor;
 use super::{Arguments, CommandLine, activation, fail};
+use crate::passwords;
 
 /// The polling interval for changes of membership that send no notification.
 const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
@@ -48,6 +49,11 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let Parts { settings, arguments, plan, builder, mut supervisor, listener } = match parts {
         Ok(parts) => parts,
         Err(error) => {
+            // The journal and the span hide all that the log does. A `SettingsError` masks its
+            // value itself, and its type decides the recorded reason.
+            let is_masked = error.is::<SettingsError>();
+            let error = if is_masked { error } else { passwords::mask(&error.to_string()).into() };
+
             command_line.settings.readable().record_failed_start(&error).await;
             return Err(activation::explain_busy_port(error.to_string()));
         }

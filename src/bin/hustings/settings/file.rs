@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use hustings::Settings;
-use hustings::logging::address_without_password;
+use hustings::logging::{address_without_password, without_passwords};
 use toml::de::{DeTable, DeValue};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -30,8 +30,7 @@ pub(super) fn read(path: &Path) -> Result<Settings, String> {
     }
 
     let table = DeTable::parse(&text).map_err(|error| {
-        let written = text.lines().nth(line(start(&error)) - 1).unwrap_or_default();
-        let written: String = address_without_password(written.trim()).chars().take(100).collect();
+        let written = quotable_line(&text, line(start(&error)));
         format!(
             "{}: invalid TOML in {written:?}: {}. Write each key once, with text in straight quotes: heartbeat = \"500ms\"",
             place(start(&error)),
@@ -56,6 +55,16 @@ pub(super) fn read(path: &Path) -> Result<Settings, String> {
     let settings: Settings = toml::from_str(&text)
         .map_err(|error| format!("{}: {}", place(start(&error)), error.message()))?;
     Ok(settings.in_file(path, |key| offset_of(table.get_ref(), key).map(line)))
+}
+
+/// Returns the start of line `number`, from 1, without secrets.
+fn quotable_line(text: &str, number: usize) -> String {
+    // A line of a pasted key can be recognized only by the lines before it.
+    let lines: Vec<&str> = text.split('\n').take(number).collect();
+    let masked = without_passwords(&lines.join("\n"));
+
+    let line = masked.rsplit('\n').next().unwrap_or_default();
+    address_without_password(line.trim()).chars().take(100).collect()
 }
 
 /// Reads the file as UTF-8, or as UTF-16 with a byte order mark.

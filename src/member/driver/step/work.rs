@@ -44,6 +44,7 @@ impl GroupMut<'_> {
         let others_failed = self.count_others_failed();
         let failure = match &mut run.end {
             WorkEnd::Failed(failure) => {
+                failure.mask();
                 self.log_failure(run.term, Millis(run.ran), failure.clone());
                 failure.shorten();
                 Some(failure.clone())

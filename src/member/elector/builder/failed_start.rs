@@ -18,6 +18,7 @@ use crate::raft::config::Config;
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
 use crate::raft::record::HardState;
+use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
     ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, error_text,
 };
@@ -39,7 +40,7 @@ impl ElectorBuilder {
 
     /// Reports `StartFailed` for each group. Ignores its own errors: the caller has one to return.
     pub(crate) async fn record_failed_start(mut self, reason: &'static str, error: &str) {
-        let error = error_text::without_middle(error, ERROR_LEN_MAX).to_string();
+        let error = error_text::without_middle(&without_passwords(error), ERROR_LEN_MAX);
         let clock = self.clock.clone();
         let (mut members, mut lock) = (Vec::new(), None);
         if let Some(StorageKind::Directory(directory)) = self.storage.take() {

@@ -8,6 +8,7 @@ use opentelemetry::metrics::Counter;
 
 use super::response::Accepted;
 use crate::host::sync::{Mutex, OnceLock};
+use crate::raft::types::passwords::without_passwords;
 use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
 use crate::telemetry::otlp::settings::{Route, Secret};
@@ -214,7 +215,7 @@ impl Reporter {
     /// Returns `text` as one line of limited length, without credentials.
     fn printable(&self, text: &str) -> String {
         let hide = |text: String, secret: &String| text.replace(secret, "***");
-        let text = self.secrets.0.iter().fold(text.to_owned(), hide);
+        let text = self.secrets.0.iter().fold(without_passwords(text), hide);
         text.chars().take(REASON_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
     }
 }

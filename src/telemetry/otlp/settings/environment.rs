@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use crate::raft::types::passwords::without_passwords;
+
 /// A setting that makes exporting impossible, and has no fallback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct InvalidSetting {
@@ -39,6 +41,7 @@ impl<'a> Environment<'a> {
 
     /// Adds a warning for the user, once: a general variable is read for both traces and metrics.
     pub(super) fn note(&mut self, note: String) {
+        let note = without_passwords(&note);
         if !self.notes.contains(&note) {
             self.notes.push(note);
         }

@@ -11,6 +11,7 @@ use super::{Addresses, Learned};
 use crate::host::storage::{Storage, StorageError};
 use crate::host::sync::{Arc, Mutex};
 use crate::raft::record::HardState;
+use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{GroupId, NodeId};
 
 /// The version of the format. Readers ignore fields that they do not know.
@@ -95,6 +96,7 @@ impl WithAddresses {
             Err(_) if self.has_warned => {}
             Err(error) => {
                 self.has_warned = true;
+                let error = without_passwords(&error.to_string());
                 crate::host::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::storage", %error,

@@ -158,7 +158,8 @@ impl Application {
                 self.started_at = now;
                 return Some(ReportKind::CommandStarted);
             }
-            ApplicationEvent::CommandExited(exit) => {
+            ApplicationEvent::CommandExited(mut exit) => {
+                exit.mask();
                 return Some(self.record_exit(now, term, exit));
             }
             ApplicationEvent::CommandFinished => {

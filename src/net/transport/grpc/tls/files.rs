@@ -1,7 +1,7 @@
 //! Reads and parses the PEM texts of the CAs, the certificate and the key.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -11,6 +11,7 @@ use webpki::EndEntityCert;
 use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
 use crate::net::transport::crypto::pem::PemFile;
+use crate::raft::types::passwords::without_passwords;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
@@ -24,7 +25,7 @@ impl Pem {
     pub(super) fn read(directory: &Path) -> Result<Pem, TlsError> {
         let read = |name| {
             let path = directory.join(name);
-            std::fs::read(&path).map_err(|source| TlsError::Read { path, source })
+            std::fs::read(&path).map_err(|source| TlsError::Read { path: masked(path), source })
         };
 
         let authorities = read("ca.crt")?;
@@ -66,6 +67,11 @@ impl Pem {
         }
         Ok(CertifiedKey::new(chain, key))
     }
+}
+
+/// Masks a path that is the key itself, pasted in place of its directory.
+fn masked(path: PathBuf) -> PathBuf {
+    path.to_str().map(without_passwords).map_or(path, PathBuf::from)
 }
 
 /// Returns the index of the certificate with this public key.
