@@ -14,6 +14,8 @@ mod testing {
     #[cfg(all(feature = "jobs", feature = "_sqlite"))]
     mod fenced;
     mod jobs;
+    #[cfg(feature = "jobs")]
+    mod lapses;
     mod lifecycle;
     #[cfg(all(feature = "jobs", feature = "trace"))]
     mod losses;

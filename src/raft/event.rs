@@ -322,7 +322,8 @@ pub enum EventKind {
         cause: LeadershipEnd,
         /// When it began.
         since: Time,
-        /// Whether user work is still running, in which case the promises are not released yet.
+        /// Whether user work is still running, in which case the promises are not released yet. An
+        /// elector counts the attempts of jobs, but not their scheduler.
         work_running: bool,
         /// The voters that did not acknowledge the heartbeats or the no-op, if that is why the
         /// leadership ended.
@@ -334,7 +335,8 @@ pub enum EventKind {
     GuardRevoked {
         /// The reason for the revocation, which the later [`EventKind::LeadershipEnded`] lacks.
         cause: Revocation,
-        /// Whether user work still runs.
+        /// Whether user work still runs. An elector counts the attempts of jobs, but not their
+        /// scheduler.
         work_running: bool,
     },
     /// `Resign` is about to be sent: all of this node's work in `resigned_term` has ended.

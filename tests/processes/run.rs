@@ -9,6 +9,7 @@ mod activation;
 mod cluster;
 mod failures;
 mod journal;
+mod lapses;
 mod launches;
 mod log_lines;
 mod logs;

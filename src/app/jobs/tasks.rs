@@ -5,6 +5,7 @@
 
 use std::future::pending;
 use std::panic::resume_unwind;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -15,7 +16,7 @@ use super::runtime::{has_lost_runtime, while_runtime_lasts};
 use super::scheduler::schedule;
 use super::{Jobs, Run, Work};
 use crate::host::clock::spawn_isolated;
-use crate::member::driver::{self, WorkEnd};
+use crate::member::driver::{self, Session, WorkEnd};
 use crate::member::elector::leadership::mark_spans_dropped;
 use crate::member::elector::work::{Outcome, catch_panic, drive, gives_up, panic_message};
 use crate::member::elector::{BoxError, Leadership, LossCause, WorkFailure};
@@ -24,8 +25,21 @@ use crate::observe::job_table::WallTime;
 /// The longest time between two reports that the scheduler is alive.
 const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
+/// Returns the session to the application if that drops [`run`] to do something else.
+struct BorrowedSession(Arc<Session>);
+
+impl Drop for BorrowedSession {
+    fn drop(&mut self) {
+        // At the deadline, `while_leader` drops the application's code together with the scheduler.
+        if !self.0.lease.has_expired() {
+            self.0.return_to_application();
+        }
+    }
+}
+
 /// Runs the scheduler, and spawns its attempts. A failure is also reported to `lead`.
 pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
+    let _session = BorrowedSession(lead.session.clone());
     let (sender, mut attempts) = unbounded_channel::<Attempt>();
     let (fatal, mut fatal_errors) = unbounded_channel();
     let spawn_attempts = async {
@@ -43,6 +57,7 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
         failed = spawn_attempts => failed,
         never = excuse_waiting(&lead) => never,
     };
+    lead.session.return_to_application();
 
     let error: BoxError = match (fatal_errors.try_recv(), result) {
         (Ok(error), _) => error,

@@ -61,8 +61,8 @@ pub(crate) struct Published {
 struct Work {
     lease: Arc<LeaseCell>,
     guard: Weak<Guard>,
-    /// The log has said that the work runs beyond its lease.
-    overrun_reported: bool,
+    /// The lease has ended, and the log has said so if the application still ran.
+    overrun_checked: bool,
 }
 
 /// The results of the last full step, while only heartbeats have followed: see `step/steady.rs`.
@@ -322,7 +322,7 @@ impl Group {
     pub(super) fn lease_deadline(&self) -> Time {
         let Some(work) = &self.work else { return Time::NEVER };
         let deadline = work.lease.wake_at().min(self.drained_at());
-        if work.overrun_reported { deadline } else { deadline.min(work.lease.end()) }
+        if work.overrun_checked { deadline } else { deadline.min(work.lease.end()) }
     }
 
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
@@ -426,8 +426,12 @@ impl Group {
         let Some(work) = &mut self.work else { return };
         work.lease.tick(now);
 
-        if now >= work.lease.end() && !work.overrun_reported {
-            work.overrun_reported = true;
+        if now < work.lease.end() || work.overrun_checked {
+            return;
+        }
+        work.overrun_checked = true;
+
+        if self.heartbeats.gauges().running_work().runs_application() {
             let group = self.id.clone();
             let term = work.lease.term.0;
             observers.log(move || {

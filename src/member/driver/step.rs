@@ -136,6 +136,7 @@ impl GroupMut<'_> {
         // Discard what the shorter step for heartbeats (`step/steady.rs`) has cached.
         self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
+        self.group.correct_work_running(&mut out.events);
 
         // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);

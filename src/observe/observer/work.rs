@@ -129,6 +129,8 @@ pub(crate) struct Purpose {
     /// Whether it is an attempt of a scheduled run.
     #[cfg_attr(not(feature = "service"), allow(dead_code, reason = "only `Service` reads it"))]
     pub(crate) is_run: bool,
+    /// Whether it only schedules jobs. Their attempts are instances of their own.
+    pub(crate) is_scheduler: bool,
 }
 
 /// An instance of work that reported progress regularly, until `since`.
@@ -330,6 +332,11 @@ impl RunningWork {
 
     pub(crate) fn count(&self) -> usize {
         self.running.lock().len()
+    }
+
+    /// Whether an attempt or plain work runs. A scheduler alone writes nothing that a lease protects.
+    pub(crate) fn runs_application(&self) -> bool {
+        self.running.lock().iter().any(|work| !work.purpose().is_scheduler)
     }
 
     /// The number of calls that work, without the attempts of jobs.

@@ -482,7 +482,8 @@ impl Holder<'_> {
         if self.granted.is_none() {
             Some(WorkEnd::Stopped)
         } else if self.lead.lease_end().is_none() {
-            Some(WorkEnd::Killed)
+            let is_idle = self.jobs.as_ref().is_some_and(RemoteJobs::is_client_idle);
+            Some(if is_idle { WorkEnd::Stopped } else { WorkEnd::Killed })
         } else if self.has_stalled() {
             Some(WorkEnd::Stopped)
         } else if !self.connection.is_open() {

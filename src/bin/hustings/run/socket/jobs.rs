@@ -82,6 +82,11 @@ impl<'a> RemoteJobs<'a> {
         self.scheduler != SchedulerState::Running
     }
 
+    /// Whether the client has reported the end of every attempt that it was given.
+    pub(super) fn is_client_idle(&self) -> bool {
+        self.attempts.values().all(|(_, sent)| *sent == Sent::Nothing)
+    }
+
     pub(super) fn has_scheduled_run(&self) -> bool {
         self.attempts.values().any(|(attempt, _)| attempt.due_ms().is_some())
     }

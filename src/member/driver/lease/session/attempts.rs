@@ -87,7 +87,14 @@ impl Session {
     pub(crate) fn claim_jobs(&self) -> Option<Arc<tokio::sync::OwnedMutexGuard<()>>> {
         let claim = Arc::new(self.lease.scheduler.clone().try_lock_owned().ok()?);
         *self.scheduler.lock() = Arc::downgrade(&claim);
+        self.liveness.purpose().is_scheduler = true;
         Some(claim)
+    }
+
+    /// Counts this session as plain work again, since the application's own code may follow its
+    /// scheduler.
+    pub(crate) fn return_to_application(&self) {
+        self.liveness.purpose().is_scheduler = false;
     }
 
     /// Lets a handover proceed without waiting for the stuck attempts, which `stuck` counts.
