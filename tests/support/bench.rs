@@ -440,6 +440,18 @@ impl Bench {
         self.reply(request, request.term.0, Verdict::Granted, body)
     }
 
+    /// Builds the reply of a disk that is not admitted, and has stored this node's committed record.
+    pub(crate) fn reply_of_new_disk(&self, request: &Request, disk: DiskId) -> Reply {
+        let mut reply = self.ack_reply(request);
+        let from = Arc::make_mut(&mut reply.from);
+        (from.disk, from.amnesiac) = (disk, true);
+
+        if let ReplyBody::Append { durable, .. } = &mut reply.body {
+            *durable = durable.or(self.node.committed().map(|record| record.id));
+        }
+        reply
+    }
+
     pub(crate) fn ack(&mut self, request: &Request) -> Output {
         let reply = self.ack_reply(request);
         self.step(Input::Reply(reply))

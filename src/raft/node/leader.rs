@@ -54,6 +54,8 @@ pub(super) struct Leader {
     /// The first request of this leadership. Replies to earlier ones are ignored.
     first_request: RequestId,
     committed: Option<RecordId>,
+    /// The newest record of this term that is the no-op, or has changed a member.
+    members_since: Option<RecordId>,
     /// A value to replicate (proclaim), which waits until the previous record is committed.
     queued_proposal: Option<Bytes>,
     /// The change of members that is under way (dissertation §4).
@@ -131,6 +133,7 @@ impl Leader {
             followers,
             first_request: common.next_request,
             committed: None,
+            members_since: None,
             queued_proposal: None,
             change: None,
             first_accepted: None,

@@ -50,11 +50,6 @@
 //! - There is no time. [`leases`] models promises, leases and exclusivity.
 //! - A disk returns intact, and a server runs on one disk at a time. Restored backups and two live
 //!   processes with one name are not modelled.
-//! - Naming an id again is safe only if the commit of its first naming can no longer arrive.
-//!   Suppose that a committed record names disk 1, and disk 2 replaces it before it is cured. Disk 1
-//!   returns, a leader names it again, and the old commit then cures it. Both disks can now vote in
-//!   one term. The model finds this with three terms of three records, and either two wipes and one
-//!   return, or one wipe and two returns. [`Setup::catch_up`] prevents it.
 //! - There are at most five servers, four terms, three records per term and three disk ids per
 //!   server. A wipe and a renewal each use an id, so a server renews at most once.
 //! - Among 10⁸ states, two share a 64-bit fingerprint with a probability of about one in 3,700.
@@ -96,9 +91,6 @@ pub struct Setup {
     pub lost: u8,
     /// The maximum number of times that a former disk returns. Only a wipe creates a former disk.
     pub returns: u8,
-    /// Whether a leader names a replaced id again only once that disk has stored the leader's
-    /// newest record. The protocol does not require this: see the [limits](crate#limits).
-    pub catch_up: bool,
     /// The maximum number of voters added or removed.
     pub changes: u8,
     /// Whether followers persist at once. A follower sends nothing until its write completes, so
@@ -177,11 +169,13 @@ pub enum Fault {
     RenewalKeepsAdmission,
     /// D2: a leader names an id again that was admitted and then replaced.
     OldIdReadmitted,
+    /// D2: a leader names an id again before that disk has stored the record that replaced it.
+    NamedBeforeCatchUp,
 }
 
 impl Fault {
     /// Every fault.
-    pub const ALL: [Fault; 23] = [
+    pub const ALL: [Fault; 24] = [
         Fault::VolatileVote,
         Fault::VoteBeforeDurable,
         Fault::LeadsBeforeOwnVoteDurable,
@@ -205,6 +199,7 @@ impl Fault {
         Fault::FloorIgnored,
         Fault::RenewalKeepsAdmission,
         Fault::OldIdReadmitted,
+        Fault::NamedBeforeCatchUp,
     ];
 }
 
@@ -221,7 +216,6 @@ impl Setup {
             wipes: 0,
             lost: 0xff,
             returns: 0,
-            catch_up: false,
             changes: 0,
             prompt: false,
             symmetry: false,

@@ -13,7 +13,7 @@ use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 const USAGE: &str = "\
 usage: hustings-model [--servers 3] [--spare] [--terms 3] [--crashes 0|any] [--wipes 0] [--changes 0] [--records 1]
-                      [--lost MASK] [--returns 0] [--catch-up] [--prompt] [--symmetry] [--witness] [--candidates MASK,..]
+                      [--lost MASK] [--returns 0] [--prompt] [--symmetry] [--witness] [--candidates MASK,..]
                       [--fault NAME] [--harm] [--engine stateright|packed] [--threads 1]
        hustings-model --leases [--terms 3] [--changes 0] [--crashes 0] [--threads 1]
 
@@ -23,7 +23,6 @@ usage: hustings-model [--servers 3] [--spare] [--terms 3] [--crashes 0|any] [--w
   --wipes       how many disks are lost
   --lost        whose disk may be lost, a bit for each server
   --returns     how many times a former disk returns; needs --wipes
-  --catch-up    a replaced disk is named again only once it has stored the leader's newest record
   --changes     how many voters are added or removed
   --records     how many records a leader creates, its no-op included, at most 3
   --prompt      servers that neither stand nor lead write at once
@@ -78,7 +77,6 @@ impl Command {
                 "--wipes" => setup.wipes = number(value()?, 0..=10)?,
                 "--lost" => setup.lost = number(value()?, 0..=255)?,
                 "--returns" => setup.returns = number(value()?, 0..=10)?,
-                "--catch-up" => setup.catch_up = true,
                 "--changes" => setup.changes = number(value()?, 0..=8)?,
                 "--records" => setup.records = number(value()?, 1..=3)?,
                 "--prompt" => setup.prompt = true,

@@ -511,7 +511,10 @@ impl Setup {
         if server.was_admitted(disk) {
             return self.fault == Some(Fault::OldIdReadmitted);
         }
-        !self.catch_up || server.stored_on(disk).is_none_or(|stored| stored.record >= record)
+
+        // Otherwise the commit of its first naming could still cure it.
+        let has_caught_up = server.stored_on(disk).is_none_or(|stored| stored.record >= record);
+        has_caught_up || self.fault == Some(Fault::NamedBeforeCatchUp)
     }
 
     fn changes_made(&self, world: &World) -> u8 {

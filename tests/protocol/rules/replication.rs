@@ -29,9 +29,7 @@ fn has_new_disk(a: &Bench, name: &str) -> bool {
 }
 
 fn ack_from_new_disk(a: &mut Bench, request: &Request) -> Output {
-    let mut reply = a.ack_reply(request);
-    let from = Arc::make_mut(&mut reply.from);
-    (from.disk, from.amnesiac) = (NEW_DISK, true);
+    let reply = a.reply_of_new_disk(request, NEW_DISK);
     a.step(Input::Reply(reply))
 }
 

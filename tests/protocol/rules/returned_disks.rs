@@ -1,11 +1,11 @@
-//! Rules D2 and V17 of `src/properties.md`: a disk that a record has replaced takes a new id. The
-//! node `a` runs on such a disk, and its own record still names it.
+//! Rules D2 and V17 of `src/properties.md`: a disk that a record has replaced takes a new id.
+//! Unless it leads, the node `a` runs on such a disk, and its own record still names it.
 
 use std::time::Duration;
 
 use crate::support::bench::*;
-use hustings::message::Reason;
-use hustings::node::Output;
+use hustings::message::{Reason, ReplyBody};
+use hustings::node::{Input, Output};
 use hustings::record::Record;
 use hustings::types::DiskId;
 
@@ -102,4 +102,25 @@ fn a_process_takes_one_new_id_in_each_term() {
 
     commit(&mut a, record_naming(OTHER_DISK, 3, 6));
     assert_ne!(disk(&a), renewed);
+}
+
+/// The disk may have been named and replaced before it learned of its admission. If it were named
+/// again at once, the late news of that admission would let it vote beside its replacement.
+#[test]
+fn a_leader_names_a_disk_only_once_it_has_stored_the_members() {
+    let mut a = abc().start();
+    a.lead();
+    let no_op = a.last();
+
+    for (stored, is_named) in [(id(1, 1), false), (no_op, true)] {
+        let heartbeats = a.round();
+        a.ack(&heartbeats[1]);
+
+        let mut answer = a.reply_of_new_disk(&heartbeats[0], OTHER_DISK);
+        let ReplyBody::Append { durable, .. } = &mut answer.body else { panic!("{answer:?}") };
+        *durable = Some(stored);
+
+        a.step(Input::Reply(answer));
+        assert_eq!(a.last() > no_op, is_named, "after it has stored {stored}");
+    }
 }

@@ -123,9 +123,7 @@ fn the_promise_of_a_lost_disk_does_not_count_for_the_lease() {
     let [to_b, to_c] = a.round().try_into().expect("two followers");
     a.ack(&to_b);
     let before = a.node.lease().expect("it leads").end;
-    let mut from_new_disk = a.ack_reply(&to_c);
-    let c = std::sync::Arc::make_mut(&mut from_new_disk.from);
-    (c.disk, c.amnesiac) = (hustings::types::DiskId(99), true);
+    let from_new_disk = a.reply_of_new_disk(&to_c, hustings::types::DiskId(99));
     let out = a.step(Input::Reply(from_new_disk));
     assert!(happened(&out, |kind| matches!(kind, EventKind::RecordAppended { .. })));
     assert_eq!(a.node.lease().expect("it leads").end, before, "b's promise alone makes it");
@@ -139,9 +137,7 @@ fn the_promise_of_a_lost_disk_does_not_count_for_the_lease() {
     a.ack(&to_c);
     a.pass(PROMISE / 2 - HEARTBEAT);
     let [_, to_c] = a.round().try_into().expect("two followers");
-    let mut from_new_disk = a.ack_reply(&to_c);
-    let c = std::sync::Arc::make_mut(&mut from_new_disk.from);
-    (c.disk, c.amnesiac) = (hustings::types::DiskId(99), true);
+    let from_new_disk = a.reply_of_new_disk(&to_c, hustings::types::DiskId(99));
     let out = a.step(Input::Reply(from_new_disk));
     assert!(!happened(&out, |kind| matches!(kind, EventKind::RecordAppended { .. })));
 }

@@ -25,6 +25,9 @@ impl Leader {
         let record = Arc::new(record);
         let old = common.hard.record.replace(record.clone());
         common.storage.changed(PersistCause::OwnRecord);
+        if cause != RecordCause::Proclaim {
+            self.members_since = Some(id);
+        }
 
         common.emit(EventKind::RecordAppended { id, parent, cause });
         common.announce_members(old.as_deref());
@@ -172,11 +175,19 @@ impl Leader {
         self.append(common, successor, RecordCause::DiskAdmission);
     }
 
-    /// The first member that replies from another disk than the one in `record`.
+    /// The first member that replies from another disk than the one in `record`, once that disk has
+    /// stored the current members.
+    ///
+    /// An earlier record may have named the disk, before another replaced it. While the disk holds
+    /// nothing newer, a late message about that record's commit could admit it too early.
     fn member_with_new_disk(&self, record: &Record) -> Option<NodeId> {
         self.followers
             .iter()
-            .find(|follower| follower.new_disk.is_some() && record.member(&follower.node).is_some())
+            .filter(|follower| follower.new_disk.is_some())
+            .find(|follower| {
+                follower.new_disk_holds >= self.members_since
+                    && record.member(&follower.node).is_some()
+            })
             .map(|follower| follower.node.clone())
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::distance::RoundTrip;
 use crate::raft::config::Timing;
 use crate::raft::event::LastContact;
-use crate::raft::message::{Reply, RequestId, Willingness};
+use crate::raft::message::{Reply, ReplyBody, RequestId, Willingness};
 use crate::raft::promise::lease_end;
 use crate::raft::quorum::reached;
 use crate::raft::record::{MEMBERS_MAX, Member, Record, RecordId};
@@ -48,6 +48,8 @@ pub(crate) struct Progress {
     pub(super) holds_uncommitted: Option<RecordId>,
     /// The disk that the follower replies from, if the record names another one or none.
     pub(super) new_disk: Option<DiskId>,
+    /// The newest record that `new_disk` has stored.
+    pub(super) new_disk_holds: Option<RecordId>,
     pub(super) willingness: Willingness,
     /// Since when the follower has been continuously willing to lead.
     pub(super) willing_since: Time,
@@ -91,6 +93,7 @@ impl Progress {
             amnesiac: false,
             holds_uncommitted: None,
             new_disk: None,
+            new_disk_holds: None,
             willingness: Willingness::Willing,
             willing_since: Time::NEVER,
             priority: 100,
@@ -125,7 +128,15 @@ impl Progress {
 
             self.amnesiac = from.amnesiac;
             let is_new = !sender.same_disk && (from.amnesiac || !sender.member);
-            self.new_disk = is_new.then_some(from.disk);
+            let new_disk = is_new.then_some(from.disk);
+            if new_disk != self.new_disk {
+                (self.new_disk, self.new_disk_holds) = (new_disk, None);
+            }
+        }
+        if self.new_disk == Some(from.disk)
+            && let ReplyBody::Append { durable, .. } = reply.body
+        {
+            self.new_disk_holds = self.new_disk_holds.max(durable);
         }
 
         sender.same_disk && !from.amnesiac && reply.verdict.is_granted()

@@ -253,11 +253,20 @@ fn admitting_a_replaced_id_again_leaves_a_stale_quorum() {
     assert!(broken(Fault::OldIdReadmitted, returned_disk(), &[ask::NO_STALE_QUORUM]));
 }
 
+#[test]
+fn a_disk_that_returns_before_it_was_cured_is_safe() {
+    let setup = Setup { wipes: 1, returns: 2, records: 3, prompt: true, ..Setup::new(3) };
+    let setup = Setup { lost: 4, candidates: [1, 1, 2, 0], ..setup };
+    let found = explore::search(&Protocol::new(setup), |_, _| {});
+    assert!(found.broken.is_empty() && found.states > 150_000, "{found:?}");
+}
+
 /// An id that was never admitted may be named again. If the commit of its first naming cures it
 /// after that, it votes before the second naming is committed, and so does the disk that it replaces.
 #[test]
-fn a_late_cure_of_an_id_that_is_named_again_breaks_s1() {
-    let setup = Setup { wipes: 2, returns: 1, records: 3, prompt: true, ..Setup::new(3) };
+fn naming_an_id_again_before_it_has_caught_up_breaks_s1() {
+    let correct = Setup { wipes: 2, returns: 1, records: 3, prompt: true, ..Setup::new(3) };
+    let setup = Setup { fault: Some(Fault::NamedBeforeCatchUp), ..correct.clone() };
     let name = |disk| Action::Change { leader: 0, change: Change::Name(2, disk) };
     let mut world = setup.beginning();
 
@@ -279,7 +288,7 @@ fn a_late_cure_of_an_id_that_is_named_again_breaks_s1() {
     commit(&setup, &mut world);
     elect(&setup, &mut world, 1, 2, 3);
     take(&setup, &mut world, &[Action::Return { server: 2, generation: 1 }]);
-    assert!(!is_enabled(&Setup { catch_up: true, ..setup.clone() }, &world, name(1)));
+    assert!(!is_enabled(&correct, &world, name(1)));
 
     take(&setup, &mut world, &[name(1), Action::Cure(2)]);
     elect(&setup, &mut world, 0, 2, 3);

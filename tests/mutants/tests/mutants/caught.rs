@@ -290,6 +290,8 @@ tests! {
     a_replaced_disk_that_keeps_its_id: ReplacedDiskKept, "corrected_mistakes_heal";
     an_old_id_that_is_admitted_again: OldIdReadmitted,
         "protocol::rules::returned_disks::a_replaced_disk_never_asks_for_admission_under_its_old_id";
+    a_disk_named_before_it_has_caught_up: NamedBeforeCatchUp,
+        "protocol::rules::returned_disks::a_leader_names_a_disk_only_once_it_has_stored_the_members";
     a_name_that_two_processes_take_in_turn: RenewalUnlimited,
         "protocol::rules::returned_disks::a_process_takes_one_new_id_in_each_term";
     a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::bootstrap_starts_above_the_term_floor";
