@@ -72,6 +72,16 @@ impl Answer {
         }
     }
 
+    /// Removes the vote of a disk that has none. A replaced disk with an old record still votes.
+    /// Its candidate must not wait for a valid vote, nor its rivals take that candidate for elected.
+    fn discard_vote(&mut self) {
+        if let Answer::Granted { .. } | Answer::Refused { reason: Reason::AlreadyVoted, .. } = self
+        {
+            let reason = Reason::Amnesiac;
+            *self = Answer::Refused { reason, free_at: Time::NEVER, voted_for: None };
+        }
+    }
+
     pub(super) fn is_granted(&self) -> bool {
         matches!(self, Answer::Granted { .. })
     }
@@ -238,12 +248,10 @@ impl Campaign {
         let counts = in_round && from_voter && answer.is_some();
         common.announce_reply(reply, if counts { Counted::Yes } else { Counted::No });
 
-        let is_invalid_vote = reply.verdict.is_granted() && (!from_voter || reply.from.amnesiac);
-        if !in_round || is_invalid_vote {
-            return;
-        }
-        if let Some(answer) = answer {
-            *answer = Answer::of(reply, common.now);
+        let Some(answer) = answer.filter(|_| in_round) else { return };
+        *answer = Answer::of(reply, common.now);
+        if !from_voter || reply.from.amnesiac {
+            answer.discard_vote();
         }
     }
 

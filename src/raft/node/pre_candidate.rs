@@ -17,9 +17,8 @@ use crate::raft::types::{NodeId, Term, Time};
 pub(super) struct PreCandidate {
     campaign: Campaign,
     stage: Stage,
-    /// The number of refusals in this round from disks that the first record lists, but that have
-    /// not stored it yet.
-    bootstrapping: usize,
+    /// The number of `Amnesiac` refusals in this round that show no lost disk of their sender.
+    intact_disks: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +34,7 @@ enum Stage {
 impl PreCandidate {
     /// Returns a pre-candidate without an open round. `start_round` opens the first.
     pub(super) fn new(campaign: Campaign) -> PreCandidate {
-        PreCandidate { campaign, stage: Stage::Learning, bootstrapping: 0 }
+        PreCandidate { campaign, stage: Stage::Learning, intact_disks: 0 }
     }
 
     pub(super) fn deadline(&self) -> Time {
@@ -62,7 +61,7 @@ impl PreCandidate {
             return Next::Stay;
         }
 
-        self.bootstrapping = 0;
+        self.intact_disks = 0;
         // A pre-vote waits for no disk and is free to retry, so its round is shorter than a vote's.
         let timeout = common.attempt_timeout();
         let wait = common.draw(timeout / 5, timeout * 3 / 5);
@@ -90,8 +89,8 @@ impl PreCandidate {
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
                 common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
             }
-            if is_bootstrapping(common, reply) {
-                self.bootstrapping += 1;
+            if is_bootstrapping(common, reply) || objects_to_this_disk(reply) {
+                self.intact_disks += 1;
             }
             if let Some(next) = self.learn(common, reply) {
                 return next;
@@ -270,7 +269,7 @@ impl PreCandidate {
         let quorum = common.quorum();
 
         let amnesiac = self.campaign.round.refused_for(Reason::Amnesiac);
-        if voters - amnesiac.saturating_sub(self.bootstrapping) < quorum {
+        if voters - amnesiac.saturating_sub(self.intact_disks) < quorum {
             // D2: too few admitted disks remain for a quorum, so no leader can admit new ones.
             common.alarm(Alarm::DiskAdmissionImpossible, None);
         }
@@ -318,6 +317,11 @@ fn is_bootstrapping(common: &Common, reply: &Reply) -> bool {
     is_first
         && reply.verdict == Verdict::Refused(Reason::Amnesiac)
         && record.has_voter(&reply.from.node, reply.from.disk)
+}
+
+/// Whether an admitted sender refused because of this node's disk, which its record has replaced.
+fn objects_to_this_disk(reply: &Reply) -> bool {
+    reply.verdict == Verdict::Refused(Reason::Amnesiac) && !reply.from.amnesiac
 }
 
 /// This node's answer to its own pre-vote.

@@ -1,10 +1,12 @@
 //! Rules D2 and V17 of `src/properties.md`: a disk that a record has replaced takes a new id.
 //! Unless it leads, the node `a` runs on such a disk, and its own record still names it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::bench::*;
-use hustings::message::{Reason, ReplyBody};
+use hustings::event::{Alarm, EventKind};
+use hustings::message::{Reason, ReplyBody, Verdict};
 use hustings::node::{Input, Output};
 use hustings::record::Record;
 use hustings::types::DiskId;
@@ -123,4 +125,60 @@ fn a_leader_names_a_disk_only_once_it_has_stored_the_members() {
         a.step(Input::Reply(answer));
         assert_eq!(a.last() > no_op, is_named, "after it has stored {stored}");
     }
+}
+
+/// The condition that follows this alarm pages, and advises a recovery that discards the jobs' state.
+#[test]
+fn refusals_of_a_replaced_disk_are_not_taken_for_lost_disks_of_the_voters() {
+    for are_lost in [false, true] {
+        let mut a = abc().start();
+        let alarms = a.become_pre_candidate().into_iter().map(|request| {
+            let mut refusal = a.reply(&request, 1, refused(Reason::Amnesiac), ReplyBody::None);
+            Arc::make_mut(&mut refusal.from).amnesiac = are_lost;
+            happened(&a.step(Input::Reply(refusal)), |kind| {
+                matches!(kind, EventKind::Alarmed { alarm: Alarm::DiskAdmissionImpossible, .. })
+            })
+        });
+        assert_eq!(alarms.last(), Some(are_lost));
+    }
+}
+
+/// Returns the end of a candidacy of `a`, in which `c` has voted for itself and `b` as given.
+fn candidacy_with(b_disk: DiskId, b_votes_for: &str) -> Output {
+    let mut a = abc().start();
+    let requests = a.become_candidate();
+    let mut answer = |request, disk, voted_for: &str| {
+        let (verdict, voted_for) = match voted_for {
+            "a" => (Verdict::Granted, None),
+            other => (refused(Reason::AlreadyVoted), Some(node(other))),
+        };
+        let body = ReplyBody::Vote {
+            remainder: Duration::ZERO,
+            record: None,
+            leader_hint: None,
+            voted_for,
+        };
+        let mut reply = a.reply(request, 2, verdict, body);
+        Arc::make_mut(&mut reply.from).disk = disk;
+        a.step(Input::Reply(reply))
+    };
+
+    answer(&requests[0], b_disk, b_votes_for);
+    let mut out = answer(&requests[1], disk_of("c"), "c");
+    out.events.extend(a.wait(MS).events);
+    out
+}
+
+#[test]
+fn the_vote_of_a_replaced_disk_is_neither_awaited_nor_counted_for_a_rival() {
+    let winner = |out: Output| {
+        out.events.into_iter().find_map(|event| match event.kind {
+            EventKind::ElectionEnded { evidence, .. } => Some(evidence.lost_to),
+            _ => None,
+        })
+    };
+
+    assert_eq!(winner(candidacy_with(disk_of("b"), "c")), Some(Some(node("c"))));
+    assert_eq!(winner(candidacy_with(OTHER_DISK, "c")), Some(None));
+    assert_eq!(winner(candidacy_with(OTHER_DISK, "a")), Some(None));
 }

@@ -29,7 +29,7 @@ impl Starts {
 
     /// Forgets the incarnation of a disk that was restored from a backup.
     pub(crate) fn forget(&mut self, name: &NodeId, disk: DiskId) {
-        self.incarnations.remove(&(name.clone(), disk));
+        self.incarnations.insert((name.clone(), disk), Incarnation(0));
     }
 
     /// D1: each start has a higher incarnation. D2: a new disk waits at least `least`, the longest

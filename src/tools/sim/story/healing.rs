@@ -76,7 +76,12 @@ fn can_vote(cluster: &Cluster, record: &Record, at: usize) -> bool {
     let Some((node, state)) = cluster.node(at).zip(cluster.durable(at)) else { return false };
 
     let is_admitted = state.votes_above.is_some() && !node.is_amnesiac();
-    let is_named = record.has_voter(&host.name, state.disk) && !host.disk.is_outdated();
+    let is_named = record.has_voter(&host.name, state.disk);
     let is_free = node.promises().quarantine_until() <= host.local(cluster.now());
-    is_admitted && is_named && is_free
+
+    // A backup votes under its old id only if the leader does not recognize it (D4).
+    let mut nodes = (0..cluster.len()).filter_map(|at| cluster.node(at));
+    let is_heard = !host.disk.is_outdated() || nodes.any(|leader| leader.reaches(&host.name));
+
+    is_admitted && is_named && is_free && is_heard
 }
