@@ -150,7 +150,10 @@ impl Swarm {
             self.require_healing(Duration::ZERO)?;
             self.run_for(self.engine.election_timeout)?;
         }
+
+        // A late message of the dead process would look like a second one that runs.
         self.execute(Command::Restore(at))?;
+        self.run_for(micros(self.setting.timing.distance_max()))?;
         self.execute(Command::Start(vec![at]))
     }
 

@@ -92,7 +92,9 @@ impl Session<'_> {
         self.simulation.start(at);
         self.settle()?;
 
+        // A late message of the stopped process would look like a second one that runs.
         self.stop(at)?;
+        self.pause(self.simulation.timing.distance_max())?;
         self.simulation.history.note(&self.name(at), "is restored from a backup");
         self.simulation.disks[at].exchange(backup);
         self.simulation.start(at);
