@@ -41,6 +41,7 @@ mod telemetry {
     mod stops;
     mod traps;
     mod versions;
+    mod voters;
     mod waiting;
     mod waits;
 }

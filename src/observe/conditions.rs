@@ -12,6 +12,18 @@ use serde::Serialize;
 /// From this offset, `clocks_differ` blocks a rollout: a new leader's runs could be overdue.
 pub(crate) const CLOCK_OFFSET_HARMFUL: Duration = Duration::from_secs(10);
 
+/// The cause of a `disk_not_admitted` whose reporter runs on a disk that the record has replaced.
+pub(crate) const CAUSE_REPLACED_DISK: &str = "replaced_disk";
+
+/// The cause of a `disk_not_admitted` that a leader raises for followers on replaced disks.
+pub(crate) const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
+
+/// The words and the advice for that cause. Those of the kind are about the reporter's own disk.
+pub(crate) const FOLLOWER_DISK_WORDS: &str =
+    "a follower cannot vote, because it runs on a disk that the membership record has replaced";
+pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Upgrade that follower, or stop it, empty its data directory and start it again: \
+     up to release 0.1.6, a member on a replaced disk is never admitted. Stop no other member until it is ready.";
+
 /// How urgently a condition needs an operator. A later variant is more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
@@ -92,7 +104,8 @@ kinds! {
     /// The membership record does not list this node.
     NotAMember "not_a_member" Ticket Waits
         "this node is not a member of the cluster: ask the leader to add it",
-    /// The membership record lists another disk for this node, which therefore cannot vote.
+    /// The membership record lists another disk for this node, which therefore cannot vote. A
+    /// leader reports it for followers on replaced disks, which are then the condition's peers.
     DiskNotAdmitted "disk_not_admitted" Ticket Waits
         "this disk has no vote until a leader has admitted it",
     /// A write to this node's storage failed, so it does not vote.

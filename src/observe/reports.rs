@@ -109,7 +109,8 @@ reports! {
         blocks_rollout: bool = "blocks_rollout" "raft.condition.blocks_rollout" Sparse;
         /// the time since the condition began; for `work_silent`, since the last progress
         lasted: Option<Duration> = "lasted_ms" "raft.condition.duration" Plain;
-        /// `expired` for a certificate that has expired, or `socket_lost` for absent work
+        /// `expired` for a certificate that has expired, `socket_lost` for absent work,
+        /// `replaced_disk` for the member's own disk, or `follower_disk` for those of the peers
         cause: Option<String> = "cause" "raft.condition.cause" Plain;
         /// the jobs that the condition concerns, separated by spaces
         jobs: Vec<String> = "jobs" "raft.condition.jobs" Sparse;

@@ -143,7 +143,7 @@ pub struct MemberStatus {
     /// Why that connection is lost. Absent in JSON otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_error: Option<String>,
-    /// Its disk: `unknown`, `good`, `amnesiac` (new, so it may not vote yet), `failed`.
+    /// Its disk: `unknown`, `good`, `amnesiac` (not admitted, so it has no vote), `failed`.
     pub disk: String,
     /// The number of records by which its disk is behind; `None` if unknown.
     pub lag: Option<u64>,

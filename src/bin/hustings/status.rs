@@ -3,6 +3,7 @@
 //! A group's *reporter* is its leader, or else another member that replied. Its view is *partial*
 //! if the others were not queried or cannot be reached from here, so their silence is no fault.
 
+pub(crate) mod disks;
 pub(crate) mod health;
 pub(crate) mod jobs;
 pub(crate) mod partial;
@@ -240,7 +241,7 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
             format!("{}{voter}", status.role),
             status.term.to_string(),
             if status.ready { "yes" } else { "no" }.to_owned(),
-            or_dash(own.map(|own| own.disk.as_str())),
+            or_dash(disks::state(group, status)),
             match status.telemetry.as_ref().and_then(|telemetry| telemetry.exported) {
                 Some(true) => "yes",
                 Some(false) => "no",

@@ -20,6 +20,8 @@ use hustings::types::{ClusterId, GroupId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::status::disks;
+
 /// The concurrent queries to one address.
 const QUERIES_MAX: usize = 4;
 
@@ -105,6 +107,8 @@ pub(crate) struct Group {
     pub(crate) unreachable: BTreeMap<NodeId, (String, CallError)>,
     /// Set if a missing reply does not imply that the member is down.
     pub(crate) partial: Option<PartialView>,
+    /// The members of release 0.1.6 or earlier whose disks the record has replaced.
+    pub(crate) on_replaced_disks: BTreeSet<NodeId>,
 }
 
 /// The reason that only the members at the given addresses replied.
@@ -163,6 +167,8 @@ impl<'a> Surveyor<'a> {
             // A view in which every member replied is complete.
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
+
+        disks::find_replaced(&mut survey);
 
         // Omit an address with the port of an unreachable member: it is assumed to be that member.
         survey.unanswered.retain(|(address, _)| {

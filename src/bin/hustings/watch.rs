@@ -17,8 +17,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Verdict;
-use super::status::health::{Health, describe_rating};
-use super::status::{jobs, partial, several_leaders, work};
+use super::status::health::{Health, Problem, describe_rating};
+use super::status::{disks, jobs, partial, several_leaders, work};
 use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
 pub(crate) use change_log::ChangeLog;
 
@@ -178,6 +178,9 @@ fn facts(survey: &Survey) -> Facts {
                 let subject = format!("{name} {node} {}", condition.kind);
                 facts.insert(subject, condition_fact(name, status, condition));
             }
+            if let Some(problem) = disks::unreported_problem(group, node) {
+                facts.insert(format!("{name} {node} {}", problem.code), problem_fact(problem));
+            }
         }
         for node in group.absent() {
             let state = match (group.partial, group.unreachable.get(node)) {
@@ -226,6 +229,18 @@ fn condition_fact(group: &str, status: &Status, condition: &ConditionStatus) -> 
         suffix: format!(" [{}]", describe_rating(rating)),
         remedy: Some(advice.clone()),
         ..Fact::new(topic, message.clone())
+    }
+}
+
+/// Shows a problem like the condition that a member of a later release would report.
+fn problem_fact(problem: Problem) -> Fact {
+    let Problem { severity, blocks_rollout, text, remedy, .. } = problem;
+    let code = severity.map(Severity::code);
+    Fact {
+        fields: json!({ "severity": code, "blocks_rollout": blocks_rollout, "advice": remedy }),
+        rating: severity.map(|severity| (severity, blocks_rollout)),
+        remedy,
+        ..Fact::new(Topic::Condition, text)
     }
 }
 

@@ -13,8 +13,10 @@
 //!
 //! This file only stores the rows. `peers/state.rs`, `contact.rs` and `reach.rs` maintain the part
 //! of their name, and `followers.rs` the last two. `links.rs` reads what followers report of each
-//! other. The functions at the end list the members.
+//! other, and `admission.rs` decides whose disk has a vote. The functions at the end list the
+//! members.
 
+mod admission;
 mod contact;
 mod followers;
 pub(super) mod links;
@@ -25,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(super) use admission::Admission;
 pub(super) use reach::ROUND_TRIPS_MAX;
 pub(crate) use state::PeerHistory;
 

@@ -263,7 +263,7 @@ fn condition_status(
     now: Time,
     has_custom_transport: bool,
 ) -> ConditionStatus {
-    let mut advice = condition.kind.advice();
+    let mut advice = condition.advice();
     if has_custom_transport
         && matches!(condition.kind, ConditionKind::NoQuorum | ConditionKind::TooFar)
     {

@@ -65,6 +65,8 @@ pub struct MemberState {
     pub lag: Option<u64>,
     /// The state of the member's disk.
     pub disk: DiskState,
+    /// Whether this follower's disk is not admitted, and does not ask to be.
+    pub(crate) has_replaced_disk: bool,
     /// The estimated duration of the member's latest awaited write. For another member it includes
     /// processing time.
     pub disk_latency: Option<Duration>,
@@ -95,7 +97,8 @@ pub enum DiskState {
     Unknown,
     /// The disk works.
     Good,
-    /// The disk has not been admitted: the record does not name it, so the member does not vote.
+    /// The disk is not admitted, so the member does not vote. It is new, an outdated copy, or one
+    /// that the record has replaced with another.
     Amnesiac,
     /// A write failed: the member refuses votes until its storage has started over.
     Failed,

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS};
 pub use crate::observe::conditions::{ConditionKind, Severity};
 use crate::observe::observer::ClockOffset;
 use crate::raft::config::Timing;
@@ -316,15 +317,29 @@ impl fmt::Display for PeerState {
 }
 
 impl Condition {
-    /// The words of its kind, unless a lower severity stands for another case.
+    /// The words of its kind, unless its cause or a lower severity stands for another case.
     pub(crate) fn words(&self) -> &'static str {
         match (self.kind, self.severity) {
             (ConditionKind::NoLeader, Severity::Ticket) => {
                 "the group has a leader, but the link between it and this node is broken"
             }
             (ConditionKind::WorkStuck, Severity::Ticket) => "the tokio runtime is blocked",
+            _ if self.is_of_follower_disks() => FOLLOWER_DISK_WORDS,
             _ => self.kind.words(),
         }
+    }
+
+    /// The advice of its kind, unless its cause has another.
+    pub(crate) fn advice(&self) -> String {
+        if self.is_of_follower_disks() {
+            FOLLOWER_DISK_ADVICE.to_owned()
+        } else {
+            self.kind.advice()
+        }
+    }
+
+    fn is_of_follower_disks(&self) -> bool {
+        self.cause == Some(CAUSE_FOLLOWER_DISK)
     }
 }
 
@@ -333,7 +348,12 @@ impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.words())?;
         for (at, peer) in self.peers.iter().enumerate() {
-            write!(f, "{}{peer}", if at == 0 { ": " } else { "; " })?;
+            f.write_str(if at == 0 { ": " } else { "; " })?;
+            if self.is_of_follower_disks() {
+                write!(f, "{}", peer.node)?;
+            } else {
+                write!(f, "{peer}")?;
+            }
         }
         if self.detail.is_empty() { Ok(()) } else { write!(f, " ({})", self.detail) }
     }

@@ -25,8 +25,8 @@ pub struct PeerGauges {
     /// A `Time`, or zero for `None`.
     last_contact: AtomicU64,
     votes: AtomicBool,
-    /// Its last reply showed a disk that has failed, is stalled or is not admitted.
-    has_disk_fault: AtomicBool,
+    /// Its last reply was a refusal, or showed a disk that is stalled or is not admitted.
+    is_barred: AtomicBool,
     gaps: AtomicU64,
     /// Seconds, as the bits of an `f64`.
     clock_offset: AtomicU64,
@@ -89,11 +89,11 @@ impl PeerGauges {
 
     #[cfg(any(feature = "telemetry", feature = "sim"))]
     pub(super) fn can_vote(&self) -> bool {
-        self.votes() && !self.has_disk_fault.load(Ordering::Relaxed)
+        self.votes() && !self.is_barred.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_disk_fault(&self, has_fault: bool) {
-        self.has_disk_fault.store(has_fault, Ordering::Relaxed);
+    pub(crate) fn set_barred(&self, is_barred: bool) {
+        self.is_barred.store(is_barred, Ordering::Relaxed);
     }
 
     pub(crate) fn set_clock_offset(&self, offset: ClockOffset) {

@@ -119,6 +119,11 @@ impl Node {
         self.common.is_amnesiac()
     }
 
+    /// Whether the node has found its disk to be outdated, and has not taken a new disk id yet.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.common.newer_start.known_since.is_some()
+    }
+
     /// Returns the reason why the node stopped; `None` while it runs.
     #[must_use]
     pub fn stopped(&self) -> Option<StopCause> {

@@ -188,6 +188,7 @@ fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact
 
 fn details(condition: &reports::Condition, names: &mut Names) -> Fact {
     let clocks = condition.clocks_ahead_ms.iter().filter_map(|word| word.split_once('='));
+    let peers = condition.peers.iter().filter_map(|word| word.split_once('='));
     Fact::ConditionDetails(Box::new(ConditionDetails {
         condition: names.get(&condition.kind),
         holds: condition.holds,
@@ -196,6 +197,7 @@ fn details(condition: &reports::Condition, names: &mut Names) -> Fact {
         blocks_rollout: condition.blocks_rollout,
         lasted: condition.lasted,
         cause: condition.cause.as_ref().map(|cause| names.get(cause)),
+        peers: peers.map(|(node, _)| names.get(node)).collect(),
         jobs: condition.jobs.iter().map(|job| names.get(job)).collect(),
         blocked_jobs: condition.blocked_jobs.iter().map(|job| names.get(job)).collect(),
         clocks_ahead_ms: clocks

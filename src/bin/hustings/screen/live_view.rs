@@ -45,7 +45,7 @@ while no member reports a problem. The jobs' lanes follow it, the worst first.
   role   leader, follower, or a candidate that is requesting votes
   heard  when the leader last heard from the member
   ready  whether the member can take part in elections
-  disk   good, or why it cannot vote; amnesiac means that it lost its votes
+  disk   good, or why it cannot vote; amnesiac means that it is not admitted
   work   whether the application's work is running on the member
   note   the application's status text, or why the member does not answer
 
@@ -471,7 +471,7 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
         status.term.to_string(),
         heard,
         if status.ready { "yes" } else { "no" }.to_owned(),
-        own.map_or("-", |own| own.disk.as_str()).to_owned(),
+        status::disks::state(group, status).unwrap_or("-").to_owned(),
         status.working.clone(),
         own.and_then(|own| own.says.clone()).unwrap_or_default(),
     ]

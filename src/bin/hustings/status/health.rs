@@ -15,7 +15,7 @@ use hustings::trace::explain::Status as GroupStatus;
 use hustings::trace::printable;
 use serde_json::{Value, json};
 
-use super::{partial, several_leaders, voters};
+use super::{disks, partial, several_leaders, voters};
 use crate::survey::{Group, format_age};
 
 const LINK_REMEDY: &str =
@@ -238,7 +238,10 @@ fn outside_view(group: &Group) -> Vec<Problem> {
         problems.extend(cut_off_from_leader(group, &status.node));
         problems.extend(other_leader(group, status));
         problems.extend(unestablished_leader(status));
-        if let Some(reason) = &status.unready {
+        if group.on_replaced_disks.contains(&status.node) {
+            // Its own reason would promise an admission.
+            problems.extend(disks::unreported_problem(group, &status.node));
+        } else if let Some(reason) = &status.unready {
             let text = format!("{} is not ready: {}", status.node, printable(reason));
             // A member whose driver does not answer lists no members, and raises no conditions.
             problems.push(match status.members.is_empty() && status.conditions.is_empty() {

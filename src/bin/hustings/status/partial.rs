@@ -7,6 +7,7 @@ use hustings::status::{MemberStatus, Status};
 use hustings::trace::printable;
 use serde_json::{Value, json};
 
+use super::disks;
 use super::health::{Problem, describe_rating};
 use crate::survey::{Group, PartialView, format_age};
 
@@ -115,7 +116,7 @@ pub(super) fn problem(group: &Group, node: &NodeId) -> Option<Problem> {
     let (Status { node: by, .. }, member) = member_view(group, node)?;
     let silence = match (contact(group, node), member.heard_ms) {
         (Contact::Unknown, _) => return None,
-        (Contact::Recent, _) => return problem_in_contact(member),
+        (Contact::Recent, _) => return problem_in_contact(group, member),
         (Contact::Lost, Some(ms)) => format!("for {}", format_age(ms)),
         (Contact::Lost, None) => format!("since {by} started"),
     };
@@ -124,11 +125,16 @@ pub(super) fn problem(group: &Group, node: &NodeId) -> Option<Problem> {
     Some(Problem::outage("unreachable", Some(node), text).with_remedy(UNREACHABLE_REMEDY))
 }
 
-fn problem_in_contact(member: &MemberStatus) -> Option<Problem> {
+fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
     let MemberStatus { node, disk, .. } = member;
     let without_vote = format!("{node} does not vote: its disk is {disk}");
     let text = match disk.as_str() {
-        "amnesiac" => return Some(inferred(ConditionKind::DiskNotAdmitted, node, &without_vote)),
+        "amnesiac" => {
+            // The general remedy is to wait, and the leader's condition has a better one.
+            let mut problem = inferred(ConditionKind::DiskNotAdmitted, node, &without_vote);
+            problem.remedy.take_if(|_| disks::leader_reports_replaced(group));
+            return Some(problem);
+        }
         "failed" => return Some(inferred(ConditionKind::StorageFailed, node, &without_vote)),
         _ if !member.voter => format!("{node} is not a voter yet"),
         _ if member.willingness.as_deref() == Some("work_running") => {
@@ -154,8 +160,9 @@ fn marked_condition(node: &NodeId, says: &str) -> Option<Problem> {
     Some(inferred(ConditionKind::JobUndeclared, node, &text))
 }
 
-/// Gives a condition the default rating of its kind, since its member cannot be asked.
-fn inferred(kind: ConditionKind, node: &NodeId, text: &str) -> Problem {
+/// Gives a condition the default rating of its kind, since its member cannot be asked or does not
+/// report it.
+pub(super) fn inferred(kind: ConditionKind, node: &NodeId, text: &str) -> Problem {
     let rating = describe_rating((kind.severity(), kind.blocks_rollout()));
     Problem {
         code: kind.code().to_owned(),

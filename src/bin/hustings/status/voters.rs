@@ -4,8 +4,8 @@ use hustings::NodeId;
 use hustings::observer::ConditionKind;
 use hustings::trace::printable;
 
-use super::has_condition;
 use super::partial::{self, Contact};
+use super::{disks, has_condition};
 use crate::survey::Group;
 
 /// Returns `Voters: 3, needed 2, spare 1`, a sentence if no voter or no worker is spare, and the broken links.
@@ -127,11 +127,10 @@ fn counts_for_quorum(group: &Group, node: &NodeId) -> bool {
 }
 
 fn can_vote(group: &Group, node: &NodeId) -> bool {
-    let mut conditions = group.statuses.get(node).into_iter().flat_map(|it| &it.conditions);
-    let is_barred =
-        conditions.any(|it| matches!(&*it.kind, "disk_not_admitted" | "storage_failed"));
-    let has_left = group.statuses.get(node).is_some_and(|it| it.role == "stopped");
-    contact(group, node) == Contact::Recent && !is_barred && !has_left
+    let has_left = group.statuses.get(node).is_some_and(|it| {
+        it.role == "stopped" || has_condition(it, ConditionKind::NotAMember.code())
+    });
+    contact(group, node) == Contact::Recent && !disks::bars_voting(group, node) && !has_left
 }
 
 /// Whether the member answers this tool or, in a partial view, the member that was asked.

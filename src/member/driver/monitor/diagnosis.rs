@@ -8,6 +8,7 @@ mod anomalies;
 mod certificates;
 mod conditions;
 mod discovery;
+mod disks;
 mod jobs;
 mod links;
 mod readiness;
@@ -334,7 +335,7 @@ impl Diagnosis {
         self.reports.has_finished = idle_reason == Some(NoWork::Finished);
 
         let mut findings =
-            self.symptoms.findings(node, peers, &self.anomalies, self.discovery.holders());
+            self.symptoms.findings(now, node, peers, &self.anomalies, self.discovery.holders());
         findings.extend(self.certificates.findings());
         findings.extend(self.jobs.findings());
         findings.extend(self.silence.finding(now));

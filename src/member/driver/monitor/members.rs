@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::driver::lease::guard::SessionId;
-use crate::member::driver::peers::{Peers, links, members};
+use crate::member::driver::peers::{Admission, Peers, links, members};
 use crate::member::driver::policy::standby::Standby;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
 use crate::raft::event::{Event, EventKind, Role};
@@ -271,6 +271,7 @@ impl MemberMonitor {
             durable,
             lag,
             disk,
+            has_replaced_disk: last.is_some_and(|last| last.admission == Admission::Replaced),
             disk_latency: last.and_then(|last| last.disk_latency),
             willingness: node.willingness_of(name),
             works: None,
@@ -304,10 +305,8 @@ impl MemberMonitor {
         if *name == node.config().node {
             let disk = if self.own.has_disk_failed {
                 DiskState::Failed
-            } else if node.is_amnesiac() {
-                DiskState::Amnesiac
             } else {
-                DiskState::Good
+                Admission::own(node).disk_state()
             };
             return (Some(node.role()), Some(true), disk);
         }
@@ -326,6 +325,10 @@ impl MemberMonitor {
         let recent = last.is_some_and(|last| {
             !last.is_lost && now.since(last.received_at) < node.timing().election_timeout_min
         });
-        (role, expects_contact.then_some(recent), last.map_or(DiskState::Unknown, |last| last.disk))
+        (
+            role,
+            expects_contact.then_some(recent),
+            last.map_or(DiskState::Unknown, |last| last.disk()),
+        )
     }
 }

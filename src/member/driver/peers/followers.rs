@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use super::{Peers, is_member, members};
+use super::{Admission, Peer, Peers, is_member, members};
 use crate::member::driver::policy::target::Obstacle;
 use crate::observe::observer::{ClockOffset, Gauges};
 use crate::raft::event::{Event, EventKind, Role};
-use crate::raft::message::{Reason, Reply, ReplyBody, Request, Verdict, Willingness};
+use crate::raft::message::{Reply, ReplyBody, Request, Willingness};
 use crate::raft::node::{Node, Output};
 use crate::raft::types::{Incarnation, NodeId, Term, Time};
 
@@ -28,6 +28,12 @@ impl Streak {
     }
 }
 
+impl Peer {
+    fn is_admitted(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.admission == Admission::Admitted)
+    }
+}
+
 impl Peers {
     /// Returns the follower's streak, if it is unbroken and of the current term.
     pub(crate) fn streak(&self, now: Time, node: &Node, name: &NodeId) -> Option<&Streak> {
@@ -40,7 +46,8 @@ impl Peers {
         let ReplyBody::Append { willingness, .. } = reply.body else { return };
         let from = &reply.from;
         // The follower reports that it is willing to lead, and its disk is admitted.
-        let is_fit = Obstacle::reported_as(willingness).is_none() && !from.amnesiac;
+        let is_admitted = self.row(&from.node).is_some_and(Peer::is_admitted);
+        let is_fit = Obstacle::reported_as(willingness).is_none() && is_admitted;
         if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
             if let Some(peer) = self.row_mut(&from.node) {
                 peer.streak = None;
@@ -76,15 +83,17 @@ impl Peers {
         gap_min: Duration,
     ) -> Option<Duration> {
         let ReplyBody::Append { willingness, .. } = reply.body else { return None };
-        let gauges = self.row(&reply.from.node)?.gauges.as_ref()?;
+        let peer = self.row(&reply.from.node)?;
+        let gauges = peer.gauges.as_ref()?;
         if let Some(offset) = clock_offset {
             gauges.set_clock_offset(offset);
         }
 
-        gauges.set_disk_fault(
-            reply.from.amnesiac
+        // A follower that refuses heartbeats, as with a failed disk, refuses votes too.
+        gauges.set_barred(
+            !peer.is_admitted()
                 || willingness == Willingness::StorageStalled
-                || reply.verdict == Verdict::Refused(Reason::StorageError),
+                || !reply.verdict.is_granted(),
         );
 
         let silence = now.since(gauges.record_contact(now));

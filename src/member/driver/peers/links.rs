@@ -12,6 +12,7 @@ use super::state::LastState;
 use super::{Peers, members};
 use crate::member::driver::connections::Connections;
 use crate::member::driver::policy::standby::Standby;
+use crate::observe::observer::DiskState;
 use crate::raft::event::Role;
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::node::Node;
@@ -88,7 +89,9 @@ impl Peers {
 
     /// On a leader: whether the followers' reports show that none of them could replace it.
     pub(crate) fn lacks_connected_successor(&self, node: &Node) -> bool {
-        let followers = other_followers(node);
+        let can_vote =
+            |name: &&NodeId| self.last_state(name).is_none_or(|it| it.disk() == DiskState::Good);
+        let followers = other_followers(node).filter(can_vote);
         let needed = quorum(members(node).filter(|(_, votes)| *votes).count());
         let is_connected = |name: &NodeId| {
             let state = self.last_state(name);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::admission::{Admission, listed_disk};
 use super::{Peers, is_member, links, other_members};
 use crate::member::driver::policy::backoff::RECENT;
 use crate::observe::observer::DiskState;
@@ -13,7 +14,7 @@ use crate::raft::message::{
 };
 use crate::raft::node::{Input, Node};
 use crate::raft::record::{MEMBERS_MAX, RecordId};
-use crate::raft::types::{Incarnation, NodeId, Term, Time};
+use crate::raft::types::{DiskId, Incarnation, NodeId, Term, Time};
 
 #[derive(Debug)]
 pub(crate) struct LastState {
@@ -30,7 +31,10 @@ pub(crate) struct LastState {
     has_called: bool,
     /// The newest record that the member has stored.
     pub(crate) durable: Option<RecordId>,
-    pub(crate) disk: DiskState,
+    pub(crate) admission: Admission,
+    /// The disk that the record names for it, while this node leads.
+    pub(super) listed_disk: Option<DiskId>,
+    has_disk_failed: bool,
     pub(crate) disk_latency: Option<Duration>,
     pub(crate) status: Option<Arc<str>>,
     /// The voters that it cannot reach: the entries of its mark (`links.rs`).
@@ -54,6 +58,10 @@ pub(crate) struct PeerHistory {
 }
 
 impl LastState {
+    pub(crate) fn disk(&self) -> DiskState {
+        if self.has_disk_failed { DiskState::Failed } else { self.admission.disk_state() }
+    }
+
     pub(super) fn is_heard(&self, now: Time, node: &Node) -> bool {
         !self.is_lost && now.since(self.received_at) <= node.config().timing.election_timeout_max
     }
@@ -114,7 +122,7 @@ impl Peers {
     /// On a leader: whether the member would accept leadership now. It must have a good disk, be
     /// past its wait after a restart (`Quarantined`), and be a voter in contact (`reaches`).
     pub(crate) fn can_lead(&self, node: &Node, name: &NodeId) -> bool {
-        self.last_state(name).is_some_and(|state| state.disk == DiskState::Good)
+        self.last_state(name).is_some_and(|state| state.disk() == DiskState::Good)
             && node.willingness_of(name) != Some(Willingness::Quarantined)
             && node.reaches(name)
     }
@@ -169,11 +177,10 @@ impl Peers {
         match (&reply.verdict, reply.kind) {
             (Verdict::Granted, RequestKind::AppendEntries | RequestKind::RequestVote) => {
                 state.role = Some(Role::Follower);
-                state.disk =
-                    if reply.from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };
+                state.has_disk_failed = false;
             }
             (Verdict::Refused(Reason::Stopping), _) => state.role = Some(Role::Stopped),
-            (Verdict::Refused(Reason::StorageError), _) => state.disk = DiskState::Failed,
+            (Verdict::Refused(Reason::StorageError), _) => state.has_disk_failed = true,
             _ => {}
         }
 
@@ -209,6 +216,8 @@ impl Peers {
         let known = self.last_state(&from.node);
         let is_steady =
             known.is_some_and(|it| it.incarnation == from.incarnation && it.is_heard(now, node));
+        let former_admission = known.map(|it| it.admission);
+        let listed_disk = known.map_or_else(|| listed_disk(node, &from.node), |it| it.listed_disk);
         if known.is_none() {
             if !is_member(node, &from.node) {
                 return None;
@@ -218,8 +227,12 @@ impl Peers {
             }
         }
 
-        // A follower's report of this member counts only while the leader hears it.
-        self.contact_changed |= !is_steady && node.role() == Role::Leader;
+        // A leader's conditions depend on this member's disk. And a follower's report of this
+        // member counts only while the leader hears it.
+        let admission = Admission::of_peer(node, from, listed_disk);
+        let has_changed = !is_steady || former_admission != Some(admission);
+        self.contact_changed |= has_changed && node.role() == Role::Leader;
+
         let state = self.row_or_insert(&from.node).state.get_or_insert(LastState {
             received_at: now,
             heard_since: now,
@@ -230,7 +243,9 @@ impl Peers {
             role: None,
             has_called: false,
             durable: None,
-            disk: DiskState::Unknown,
+            admission,
+            listed_disk,
+            has_disk_failed: false,
             disk_latency: None,
             status: None,
             unreached: None,
@@ -239,13 +254,9 @@ impl Peers {
             restarted_at: None,
         });
 
-        // Only a granted request (see `record_reply`) or a restart clears a disk failure.
-        let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
-        if !failed {
-            state.disk = if from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };
-        }
-
         if state.incarnation != from.incarnation {
+            // Only a restart or a granted request (see `record_reply`) clears a disk failure.
+            state.has_disk_failed = false;
             state.status = None;
             state.unreached = None;
             state.restarted_at = Some(now);
@@ -255,6 +266,7 @@ impl Peers {
             state.is_lost = false;
         }
         state.received_at = now;
+        state.admission = admission;
         state.priority = from.priority;
         state.incarnation = from.incarnation;
         Some(state)

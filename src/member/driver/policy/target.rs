@@ -23,6 +23,8 @@ pub(crate) enum Obstacle {
     Failed,
     /// It may not vote yet: it is in its restart quarantine, or its disk is new.
     Starting,
+    /// It may not vote, because the record has replaced its disk with another.
+    ReplacedDisk,
     Stopping,
     /// Its disk has stalled or failed.
     Storage,
@@ -67,6 +69,7 @@ impl Obstacle {
         // A disk problem overrides the member's own report. An amnesiac disk is not yet admitted.
         match (member.disk, member.willingness) {
             (DiskState::Failed, _) => Some(Obstacle::Storage),
+            _ if member.has_replaced_disk => Some(Obstacle::ReplacedDisk),
             (DiskState::Amnesiac, _) => Some(Obstacle::Starting),
             (_, None) => Some(Obstacle::Silent),
             (_, Some(willingness)) => Obstacle::reported_as(willingness),
@@ -108,6 +111,9 @@ impl Obstacle {
                 "had work that failed in the last ten minutes: fix the cause that `hustings status` shows, then restart the member or wait"
             }
             Obstacle::Starting => "has just started: wait until it is ready",
+            Obstacle::ReplacedDisk => {
+                "runs on a replaced disk, and cannot vote: `hustings status` has the remedy"
+            }
             Obstacle::Stopping => "is stopping: start it again",
             Obstacle::Storage => "has a disk that is stalled or has failed: check its storage",
             Obstacle::WorkRunning => {

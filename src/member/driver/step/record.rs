@@ -109,6 +109,7 @@ impl GroupMut<'_> {
 
         if !out.events.is_empty() {
             peers.sync_members(now, node);
+            peers.sync_listed_disks(node);
         }
 
         diagnosis.record_output(now, node, out);

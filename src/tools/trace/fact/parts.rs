@@ -197,8 +197,9 @@ pub struct ConditionDetails {
     pub(in crate::tools::trace) blocks_rollout: bool,
     /// The time since it began. Older records lack it.
     pub(in crate::tools::trace) lasted: Option<Duration>,
-    /// `expired` for a certificate, or `socket_lost` for absent work.
+    /// A code for a case with its own remedy, such as `expired` for a certificate.
     pub(in crate::tools::trace) cause: Option<Name>,
+    pub(in crate::tools::trace) peers: Box<[Name]>,
     pub(in crate::tools::trace) jobs: Box<[Name]>,
     /// The overdue jobs that wait for their own previous run.
     pub(in crate::tools::trace) blocked_jobs: Box<[Name]>,

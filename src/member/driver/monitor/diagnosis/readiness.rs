@@ -5,7 +5,7 @@
 //! that a rolling restart adds may be unable to elect until more members have restarted, so it must
 //! not make this member unready and block their restarts.
 
-use crate::member::driver::peers::Peers;
+use crate::member::driver::peers::{Admission, Peers};
 use crate::net::transport::Unready;
 use crate::observe::observer::PeerCause;
 use crate::raft::event::Role;
@@ -134,7 +134,7 @@ impl Readiness {
         if other_timing {
             return Some(Unready::OtherTiming);
         }
-        if node.is_amnesiac() || member.disk != disk {
+        if Admission::own(node) != Admission::Admitted {
             return Some(Unready::DiskNotAdmitted);
         }
         if !member.voter {
@@ -146,7 +146,9 @@ impl Readiness {
 
         match node.committed() {
             None => Some(Unready::RecordUnknown),
-            Some(committed) if !committed.has_voter(me, disk) => Some(Unready::DiskNotAdmitted),
+            Some(committed) if !committed.has_member(me, disk) => Some(Unready::DiskNotAdmitted),
+            // The promotion of an added member is not committed yet.
+            Some(committed) if !committed.has_voter(me, disk) => Some(Unready::NotAVoter),
             Some(_) => (!self.quorum_reached).then_some(Unready::QuorumUnreached),
         }
     }

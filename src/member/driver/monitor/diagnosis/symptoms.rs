@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::anomalies::Anomalies;
 use super::conditions::{Finding, REPORT_EVERY};
+use super::disks;
 use super::readiness::is_listed;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::monitor::stalls;
@@ -159,13 +160,14 @@ impl Symptoms {
     /// Returns all conditions that hold now. `holders`: the nodes known to have a record.
     pub(super) fn findings(
         &self,
+        now: Time,
         node: &Node,
         peers: &Peers,
         anomalies: &Anomalies,
         holders: &[NodeId],
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        findings.extend(self.membership(node, peers, holders));
+        findings.extend(self.membership(now, node, peers, holders));
         findings.extend(self.storage_failure());
         findings.extend(self.slowness(node));
         findings.extend(self.stalled_replication(node));
@@ -259,8 +261,14 @@ impl Symptoms {
         Some(finding.since(Some(since)).after(grace).with_detail(detail))
     }
 
-    /// Returns the condition, if any, that keeps this node from being a voting member.
-    fn membership(&self, node: &Node, peers: &Peers, holders: &[NodeId]) -> Option<Finding> {
+    /// Returns the condition, if any, that keeps this node, or a follower of it, from voting.
+    fn membership(
+        &self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+        holders: &[NodeId],
+    ) -> Option<Finding> {
         let timing = node.timing();
         match &node.hard_state().record {
             None if node.config().join_existing || self.is_rejected => Some(
@@ -290,14 +298,7 @@ impl Symptoms {
             Some(_) if !is_listed(node) || self.is_rejected => {
                 Some(Finding::new(ConditionKind::NotAMember))
             }
-            Some(_) if node.is_amnesiac() => {
-                // A leader will admit the disk, so the peers matter only without one.
-                let leaderless = node.leader().is_none();
-                let states = if leaderless { peers.unresponsive_or_all(node) } else { Vec::new() };
-                let grace = timing.election_timeout_max * 2;
-                Some(Finding::new(ConditionKind::DiskNotAdmitted).after(grace).about(states))
-            }
-            Some(_) => None,
+            Some(_) => disks::finding(now, node, peers),
         }
     }
 

@@ -37,7 +37,7 @@ pub enum Cause {
     NoQuorum,
     /// The evidence does not determine the cause.
     Unknown,
-    /// A member came back with an empty disk, or with an older copy of its own.
+    /// A member came back with an empty disk, an older copy of its own, or one that was replaced.
     LostDisk,
     /// Names, addresses, certificates or timing of the members do not fit together.
     Misconfigured,

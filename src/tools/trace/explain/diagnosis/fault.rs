@@ -64,6 +64,7 @@ pub(crate) enum Remedy {
     FindKiller,
     StopCopies(Name),
     RestoreNoBackup(Name),
+    KeepOneDirectory(Name),
     CheckHost(Name),
     CheckAddresses,
     CheckTransport,

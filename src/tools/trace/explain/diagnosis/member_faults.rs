@@ -481,9 +481,10 @@ impl<'h> IncidentContext<'h> {
 }
 
 fn lost_disk(node: &Name, process: &Process, at: Moment, sign: Sign) -> Fault {
-    let mut finding = Fault::new(Cause::LostDisk, &[node], at, sign);
-    if process.is_outlived {
-        finding.remedy = Remedy::RestoreNoBackup(node.clone());
-    }
-    finding
+    let remedy = match Disk::of(process) {
+        Disk::Empty => Remedy::General,
+        Disk::OldCopy => Remedy::RestoreNoBackup(node.clone()),
+        Disk::Replaced => Remedy::KeepOneDirectory(node.clone()),
+    };
+    Fault::new(Cause::LostDisk, &[node], at, sign).with_remedy(remedy)
 }

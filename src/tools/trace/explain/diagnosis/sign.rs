@@ -238,6 +238,8 @@ pub(crate) enum Sign {
 pub(crate) enum Disk {
     Empty,
     OldCopy,
+    /// The member had run on this directory, and then been admitted on another.
+    Replaced,
 }
 
 /// The last that the others saw of a silent member.
@@ -276,6 +278,12 @@ pub(crate) struct Failures {
 
 impl Disk {
     pub(crate) fn of(process: &Process) -> Disk {
-        if process.is_outlived { Disk::OldCopy } else { Disk::Empty }
+        if process.has_replaced_disk {
+            Disk::Replaced
+        } else if process.is_outlived {
+            Disk::OldCopy
+        } else {
+            Disk::Empty
+        }
     }
 }

@@ -1,13 +1,13 @@
 //! The text and JSON of a group's state at the end of the evidence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::table_advice;
+use super::remedies::{as_step, table_advice};
 use super::words::list;
-use crate::observe::conditions::{ConditionKind, Severity};
+use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_ADVICE, Severity};
 use crate::tools::trace::explain::diagnosis::{DownApplications, Health, Status};
 use crate::tools::trace::explain::timeline::{Reported, iso, spoken};
 use crate::tools::trace::{Name, plain, printable};
@@ -52,6 +52,10 @@ impl Health {
     }
 
     pub(super) fn remedy_for(&self, condition: &Reported) -> Option<String> {
+        if condition.is_of_follower_disks {
+            return Some(as_step(FOLLOWER_DISK_ADVICE.to_owned(), condition.affected()));
+        }
+
         let kind = ConditionKind::from_code(&condition.code)?;
         // The member that reports a difference need not be the one that is wrong.
         let nodes = match kind {
@@ -63,10 +67,19 @@ impl Health {
         Some(table_advice(kind, nodes))
     }
 
-    /// Returns the newest report of each condition, by code.
+    /// Returns the newest report of each condition, by code. A replaced disk comes before a new
+    /// one, because waiting does not help it.
     pub(super) fn newest_reports(&self) -> BTreeMap<&str, &Reported> {
         let detailed = self.reported.iter().filter(|it| it.details.is_some());
-        self.reported.iter().chain(detailed).map(|it| (&*it.code, it)).collect()
+        let replaced = self.reported.iter().filter(|it| it.is_of_follower_disks);
+        self.reported.iter().chain(detailed).chain(replaced).map(|it| (&*it.code, it)).collect()
+    }
+
+    /// Names the members that have the condition's problem.
+    fn affected_by(&self, code: &Name) -> String {
+        let reports = self.reported.iter().filter(|it| it.code == *code);
+        let nodes = Vec::from_iter(BTreeSet::from_iter(reports.flat_map(Reported::affected)));
+        if nodes.is_empty() { "a follower".to_owned() } else { list(&nodes) }
     }
 
     /// Returns the JSON representation.
@@ -148,7 +161,7 @@ impl fmt::Display for Health {
                 (true, None) => f.write_str("; the clocks differ")?,
                 _ if *code == ConditionKind::NoLeader.code() && *nodes == self.apart => {}
                 _ if is_of_job_table(code) => write!(f, "; {}", plain(code))?,
-                _ => write!(f, "; {} on {}", plain(code), list(nodes))?,
+                _ => write!(f, "; {} on {}", plain(code), self.affected_by(code))?,
             }
         }
         f.write_str(".")

@@ -154,6 +154,10 @@ impl Fault {
                 "do not restore the data directory of {node} from a backup or snapshot: a copy \
                  lacks the later votes."
             ),
+            Remedy::KeepOneDirectory(node) => format!(
+                "find out why {node} ran on another data directory before, such as a late mount \
+                 or a wrong `data` path: a disk loses its vote when another is admitted."
+            ),
             Remedy::CheckHost(node) => format!(
                 "check on the host of {node} why its process ended. If it still runs, look for a \
                  firewall or proxy that refuses connections."
@@ -204,7 +208,10 @@ impl Fault {
 
 /// Returns the remedy in the table of conditions, as a step for these members.
 pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> String {
-    let mut advice = kind.advice();
+    as_step(kind.advice(), nodes)
+}
+
+pub(super) fn as_step(mut advice: String, nodes: &[Name]) -> String {
     advice.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
     if nodes.is_empty() { advice } else { format!("on {}: {advice}", list(nodes)) }
 }

@@ -2,7 +2,7 @@
 
 use super::jobs::describe_losses;
 use super::words::list;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_WORDS};
 use crate::tools::trace::explain::diagnosis::{
     Check, Disk, Doubt, Failures, LostStep, OwnRecords, Sign, Silence,
 };
@@ -234,6 +234,7 @@ pub(super) fn describe_condition(condition: &Reported, end: Moment) -> String {
             format!("{work} on {node} reported no progress for {lasted} after {}", from.clock())
         }
         Some(details) => format!("{node} reports: {}", details.text),
+        None if condition.is_of_follower_disks => format!("{node} reports: {FOLLOWER_DISK_WORDS}"),
         None => format!("{node} reports: {}", kind.map_or(plain(code), |it| it.words().into())),
     }
 }
@@ -278,6 +279,7 @@ fn describe_disk(disk: Disk) -> &'static str {
     match disk {
         Disk::Empty => "without its stored state",
         Disk::OldCopy => "with an old copy of its data",
+        Disk::Replaced => "on a disk that another had replaced",
     }
 }
 

@@ -116,6 +116,7 @@ codes! {
     /// An alarm, a condition, or the reason why a member did not reach a peer.
     pub(crate) enum Problem {
         Amnesiac = "amnesiac",
+        NotAVoter = "not_a_voter",
         AnsweredByAnother = "answered_by_another", // The wrong member replied to a call.
         ClusterExists = "cluster_exists",
         Closed = "connection_closed",

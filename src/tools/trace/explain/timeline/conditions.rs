@@ -6,9 +6,9 @@ use super::event::Event;
 use super::members::Members;
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
-use crate::observe::conditions::{ConditionKind, Severity};
+use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
 use crate::tools::trace::fact::ConditionDetails;
-use crate::tools::trace::{Fact, Name};
+use crate::tools::trace::{Fact, Name, Role};
 
 /// One condition of one process. A change of its details begins another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub(crate) struct Reported {
     pub(crate) until: Option<Moment>,
     /// Whether a later report ended or replaced it, as opposed to the end of the member's process.
     pub(crate) is_cleared: bool,
+    /// Whether a leader reports the replaced disks of followers, and no problem of its own.
+    pub(crate) is_of_follower_disks: bool,
     /// `None` if only signs of life (the periodic status reports) list it.
     pub(crate) details: Option<Box<ConditionDetails>>,
 }
@@ -61,6 +63,7 @@ pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
                     severity: severity(&event.record.fact, code),
                     until: None,
                     is_cleared: false,
+                    is_of_follower_disks: is_of_follower_disks(&event.record.fact, code),
                     details: details.cloned(),
                 });
             }
@@ -87,7 +90,26 @@ fn severity(report: &Fact, code: &Name) -> Severity {
     }
 }
 
+fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
+    match report {
+        Fact::ConditionDetails(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
+        // A leader's own disk is admitted.
+        Fact::Alive(sign) => {
+            sign.role == Role::Leader && *code == ConditionKind::DiskNotAdmitted.code()
+        }
+        _ => false,
+    }
+}
+
 impl Reported {
+    /// Returns the members that have the problem. A sign of life does not name the followers.
+    pub(crate) fn affected(&self) -> &[Name] {
+        if !self.is_of_follower_disks {
+            return std::slice::from_ref(&self.node);
+        }
+        self.details.as_ref().map_or(&[], |it| &it.peers)
+    }
+
     pub(crate) fn is(&self, kind: ConditionKind) -> bool {
         self.code == kind.code()
     }

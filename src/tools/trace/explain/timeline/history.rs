@@ -284,12 +284,31 @@ impl History {
 
     /// Whether the last answer of `node` to a request for votes in that time blamed its own disk.
     pub(crate) fn refuses_for_storage(&self, node: &Name, from: Moment, until: Moment) -> bool {
-        let mut events = self.during(from, until).iter().rev();
-        let reason = events.find_map(|event| match &event.record.fact {
-            Fact::VoteCounted { voter, reason, .. } if voter == node => Some(reason),
+        let answer = self.last_answer(node, from, until);
+        answer.is_some_and(|(_, reason)| reason == Problem::StorageError)
+    }
+
+    /// Whether the voter `node` last told another voter that it has no vote. Its record then names
+    /// another disk for it.
+    pub(crate) fn refuses_for_replaced_disk(
+        &self,
+        node: &Name,
+        from: Moment,
+        until: Moment,
+    ) -> bool {
+        self.last_answer(node, from, until).is_some_and(|(candidate, reason)| {
+            reason == Problem::NotAVoter && self.members.voters(until).contains(candidate)
+        })
+    }
+
+    /// Returns the candidate that `node` answered last in that time, and the reason that it gave.
+    fn last_answer(&self, node: &Name, from: Moment, until: Moment) -> Option<(&Name, Problem)> {
+        self.during(from, until).iter().rev().find_map(|event| match &event.record.fact {
+            Fact::VoteCounted { voter, reason, .. } if voter == node => {
+                Some((event.node(), Problem::of(reason)))
+            }
             _ => None,
-        });
-        reason.is_some_and(|reason| Problem::of(reason) == Problem::StorageError)
+        })
     }
 
     /// Returns the members that have records.

@@ -7,6 +7,7 @@ use super::codes::{Problem, Reason};
 use super::event::Event;
 use super::moment::Moment;
 use super::thinned::ThinnedLoop;
+use crate::observe::conditions::CAUSE_REPLACED_DISK;
 use crate::tools::trace::{Fact, Name, Role};
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It
@@ -27,9 +28,11 @@ pub(crate) struct Process {
     pub(super) had_work: bool,
     /// Whether its start is recorded. If not, it may have run long before `first`.
     pub(crate) has_start: bool,
-    /// Whether it runs on an empty disk, or on an older copy of its own.
+    /// Whether it runs on an empty disk, on an older copy of its own, or on a replaced one.
     pub(crate) has_lost_disk: bool,
-    /// Whether it learned of a later start of its data directory.
+    /// Whether it reported that the record had replaced its disk with another.
+    pub(crate) has_replaced_disk: bool,
+    /// Whether it learned of a later start of its data directory, or of a disk that replaced it.
     pub(crate) is_outlived: bool,
     /// Whether it learned that another process runs under its name.
     pub(crate) is_duplicate: bool,
@@ -66,6 +69,7 @@ impl Process {
             had_work: false,
             has_start: false,
             has_lost_disk: false,
+            has_replaced_disk: false,
             is_outlived: false,
             is_duplicate: false,
             is_journal: false,
@@ -134,6 +138,10 @@ impl Process {
             }
             Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
                 self.has_lost_disk = true;
+            }
+            Fact::ConditionDetails(it) if it.cause.as_deref() == Some(CAUSE_REPLACED_DISK) => {
+                self.has_lost_disk = true;
+                self.has_replaced_disk = true;
             }
             Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
                 self.is_outlived |= Problem::of(alarm) == Problem::Outlived;

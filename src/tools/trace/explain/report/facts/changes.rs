@@ -117,7 +117,9 @@ fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Proc
 /// Describes what `process` has that `former` had not. A setting counts if both recorded it.
 fn differences(former: &Process, process: &Process) -> String {
     let mut found = Vec::new();
-    if process.has_lost_disk {
+    if process.has_replaced_disk {
+        found.push("a disk that another had replaced".to_owned());
+    } else if process.has_lost_disk {
         found.push("an empty disk or an older copy".to_owned());
     }
     for (name, value) in &process.settings {

@@ -50,13 +50,18 @@ pub(super) fn table(
 
     let mut able = 0; // The voters that run, can vote and are in contact.
     for member in members.iter_mut().filter(|it| it.presence == Presence::Running) {
-        let mut own = state.reported.iter().filter(|it| it.node == *member.node);
+        let mut own = state.reported.iter().filter(|it| it.affected().contains(member.node));
         let bars_voting = [DiskNotAdmitted, StorageFailed, NotAMember];
         if let Some(condition) = own.find(|it| bars_voting.iter().any(|kind| it.is(*kind))) {
             member.note = format!("cannot vote: {}", plain(&condition.code));
         } else if state.leader.is_none() && history.refuses_for_storage(member.node, from, state.at)
         {
             member.note = "cannot vote: storage error".to_owned();
+        } else if state.leader.is_none()
+            && history.refuses_for_replaced_disk(member.node, from, state.at)
+        {
+            // Release 0.1.6 and earlier raise no condition, and no leader is left to do so.
+            member.note = format!("cannot vote: {}", plain(DiskNotAdmitted.code()));
         } else if !state.missing.contains(member.node) {
             able += 1;
         } else if member.note.is_empty() {
@@ -68,6 +73,12 @@ pub(super) fn table(
             member.remedy = state.work.needs_action().then(|| UNDRAIN.to_owned());
         }
     }
+
+    // The evidence may begin after the leader's report that names the follower.
+    if state.reported.iter().any(|it| it.affected().is_empty()) {
+        able = usize::saturating_sub(able, 1);
+    }
+
     let needed = voters.len() / 2 + 1;
     let mut title = format!("Voters: {}, needed {needed}", voters.len());
     // The records do not have each follower's connections, from which `status` counts.
