@@ -302,29 +302,19 @@ async fn why_finds_an_old_member_by_its_refusals_once_the_leader_has_gone() {
     }
 }
 
-/// The member may take a new disk id after two election timeouts, so the checks come before that.
 #[tokio::test]
-async fn a_member_reports_its_replaced_disk_at_once() {
+async fn a_returned_disk_is_counted_again_and_is_not_taken_for_a_backup() {
     let mut cluster = Cluster::start(3, &["main", "other"]).await;
-    cluster.restart_n1("empty").await;
-    cluster.ready().await;
-
-    cluster.restart_n1("1").await;
-    let began = Instant::now();
-    cluster.condition(1).await;
-    assert!(began.elapsed() < steady().election_timeout_max);
-
-    until_told("the leader sees it", async || cluster.disk_of_n1(0).await == "amnesiac").await;
-    assert_eq!(cluster.disk_of_n1(1).await, "amnesiac");
-    for group in cluster.groups {
-        for text in cluster.why_says(group, &["DEGRADED", "spare 0"]).await {
-            assert_eq!(voters_without_vote(&text), ["n1"], "{text}");
-        }
+    for disk in ["empty", "1"] {
+        cluster.restart_n1(disk).await;
+        cluster.ready().await;
     }
 
-    let parts = ["a disk that another had replaced"];
-    for text in cluster.why_says("main", &parts).await {
-        assert!(!text.contains("backup"), "{text}");
+    for group in cluster.groups {
+        let parts = ["HEALTHY", "spare 1", "a disk that another had replaced"];
+        for text in cluster.why_says(group, &parts).await {
+            assert!(!text.contains("backup") && !text.contains("storage"), "{text}");
+        }
     }
 }
 

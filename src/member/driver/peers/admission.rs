@@ -26,9 +26,10 @@ impl Admission {
         let me = node.identity();
         let listed = disk_in_record(node, &me.node);
 
-        // A suspended node calls itself amnesiac before it has a new disk id to be admitted with.
+        // A disk is pending only under its new id, once that is stored.
+        let has_old_id = !me.amnesiac || node.is_suspended();
         match Admission::new(false, me.disk, listed) {
-            Admission::Replaced if node.is_suspended() => Admission::Replaced,
+            Admission::Replaced if has_old_id => Admission::Replaced,
             _ => Admission::new(node.is_amnesiac(), me.disk, listed),
         }
     }

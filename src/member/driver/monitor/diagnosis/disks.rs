@@ -11,7 +11,7 @@ use crate::raft::types::Time;
 /// Returns the finding for a node that its record lists.
 pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
     // A new disk is usually admitted within a few heartbeats, so it gets a grace period. An outdated
-    // or replaced disk stays without a vote for longer than that period, and gets none.
+    // or replaced disk is a mistake that the operator should see, and gets none.
     let finding = Finding::new(ConditionKind::DiskNotAdmitted);
     let finding = match Admission::own(node) {
         Admission::Admitted => return of_followers(now, node, peers),
