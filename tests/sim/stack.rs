@@ -43,6 +43,14 @@ fn a_sole_voter_adds_a_member_that_is_more_than_six_heartbeats_away() {
     assert!(report.violation.is_none(), "{report}");
 }
 
+/// One voter runs under another cluster's name, and the leader was elected less than an election
+/// timeout before it crashes.
+#[test]
+fn a_new_leader_counts_no_voter_that_has_not_answered_it() {
+    let (report, _) = stack::operate(50_000_000_447, Detail::Hash);
+    assert!(report.violation.is_none(), "{report}");
+}
+
 /// Shrinking produces a script only for a seed that violates a property.
 #[test]
 fn shrinking_a_passing_seed_gives_no_story() {

@@ -25,7 +25,8 @@ pub struct PeerGauges {
     /// A `Time`, or zero for `None`.
     last_contact: AtomicU64,
     votes: AtomicBool,
-    /// Its last reply was a refusal, or showed a disk that is stalled or is not admitted.
+    /// It has not answered this leader yet. Or its last reply was a refusal, or showed a disk that is
+    /// stalled or is not admitted.
     is_barred: AtomicBool,
     gaps: AtomicU64,
     /// Seconds, as the bits of an `f64`.
@@ -104,6 +105,7 @@ impl PeerGauges {
     pub(crate) fn track_follower(&self, now: Time, votes: bool) {
         self.votes.store(votes, Ordering::Relaxed);
         if self.heard().is_none() {
+            self.set_barred(true);
             self.record_contact(now);
         }
     }

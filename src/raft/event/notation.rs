@@ -171,7 +171,7 @@ descriptions! {
         AbsurdTerm "implausible term",
         WrongCluster "wrong cluster",
         DuplicateNode "duplicate node",
-        Outlived "stale copy of a data directory",
+        Outlived "stale copy of a data directory, or a replaced one",
         UnknownNode "unknown node",
         ForeignRecord "membership record from unknown members",
         DifferentTiming "different timing",

@@ -239,7 +239,7 @@ codes! {
         DuplicateNode "duplicate_node",
         /// A node runs on an outdated copy of its disk: an older image was restored, or two
         /// processes run on copies of the disk. Its messages are refused until it has a new disk
-        /// id, or has stopped.
+        /// id, or has stopped. A node also raises this for a disk that the record has replaced.
         Outlived "outlived",
         /// A node that is not a member was refused.
         UnknownNode "unknown_node",

@@ -8,6 +8,7 @@
 //! them as a script that reproduces the run exactly.
 
 use std::fmt;
+use std::time::Duration;
 
 mod chaos;
 mod draw;
@@ -171,6 +172,8 @@ struct Swarm {
     engine: Engine,
     chaos: Chaos,
     script: Vec<Command>,
+    /// The longest lease grant of any wrong timing so far.
+    wrong_lease: Duration,
 }
 
 /// A rule was violated, which ends the run.
@@ -191,7 +194,8 @@ impl Swarm {
         let Ok(engine) = Engine::new(&setting, detail) else {
             unreachable!("the names are valid");
         };
-        (Swarm { setting, environment, engine, chaos, script: Vec::new() }, setup)
+        let (script, wrong_lease) = Default::default();
+        (Swarm { setting, environment, engine, chaos, script, wrong_lease }, setup)
     }
 
     /// Executes a command, and adds it to the script.

@@ -86,7 +86,8 @@ impl Engine {
         let applies =
             self.can_elect() && self.is_calm_except_for_slow_disks() && write <= WRITE_MAX;
         let (slow_terms_max, writes_max) = self.slow_election_limits();
-        let longest = if applies { limit + write * writes_max } else { limit };
+        let delay = write * writes_max + self.excess_quarantine();
+        let longest = if applies { limit + delay } else { limit };
 
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
         let start = self.cluster.now();
@@ -120,6 +121,16 @@ impl Engine {
         } else {
             self.figures.settled = self.figures.settled.or(recovery_time);
         }
+    }
+
+    /// V1: how long a restart quarantine that an earlier, longer timing has left outlasts a usual one.
+    fn excess_quarantine(&self) -> Duration {
+        let excess = self.cluster.hosts.iter().filter_map(|host| {
+            let until = host.process.as_ref()?.node.promises().quarantine_until();
+            let left = until.since(host.local(self.cluster.now()));
+            left.checked_sub(host.config.timing.promise_max)
+        });
+        excess.max().unwrap_or_default()
     }
 
     /// V1: the most terms and writes of an election on slow disks. Distant voters can begin a new

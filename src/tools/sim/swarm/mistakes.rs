@@ -45,12 +45,13 @@ impl Swarm {
         Ok(())
     }
 
-    /// V17: every voter can vote soon. `lease` is the longest lease of any earlier timing.
-    pub(super) fn require_healing(&mut self, lease: Duration) -> Result<(), Violated> {
+    /// V17: every voter can vote soon.
+    pub(super) fn require_healing(&mut self) -> Result<(), Violated> {
         // A term uses its leader's timing, and a misconfigured host may lead.
         let strays = self.setting.misconfigured.iter().filter_map(|it| it.timing.as_ref());
         let timings = strays.chain([&self.setting.timing]);
-        let limit = timings.map(|timing| healing_max(timing, lease)).max().unwrap_or_default();
+        let limit =
+            timings.map(|timing| healing_max(timing, self.wrong_lease)).max().unwrap_or_default();
         self.execute(Command::Require(Require::Healed(limit)))
     }
 
@@ -106,14 +107,14 @@ impl Swarm {
             if is_hasty {
                 self.pause_briefly(rng)?;
             } else {
-                self.require_healing(Duration::ZERO)?;
+                self.require_healing()?;
             }
         }
 
         // Other faults could make the members forget that a backup is outdated (D4).
         if rng.chance(0.3) && !(is_hasty && mistake == Mistake::Restore) {
             self.disturb_and_calm()?;
-            self.require_healing(Duration::ZERO)?;
+            self.require_healing()?;
         }
 
         for at in targets {
@@ -122,7 +123,7 @@ impl Swarm {
                 self.execute(Command::Return(*at))?;
                 self.execute(Command::Start(vec![*at]))?;
             }
-            self.require_healing(Duration::ZERO)?;
+            self.require_healing()?;
         }
         Ok(())
     }
@@ -147,7 +148,7 @@ impl Swarm {
     fn restore_backup(&mut self, at: usize) -> Result<(), Violated> {
         if self.leader() != Some(at) {
             self.restart(at)?;
-            self.require_healing(Duration::ZERO)?;
+            self.require_healing()?;
             self.run_for(self.engine.election_timeout)?;
         }
 
@@ -183,7 +184,7 @@ impl Swarm {
         rng: &mut Rng,
     ) -> Result<(), Violated> {
         let wrong = wrong_settings(rng).timing().clone();
-        let lease = wrong.promise_max;
+        self.wrong_lease = self.wrong_lease.max(wrong.promise_max);
         self.roll_out(wrong, targets, rng)?;
 
         if rng.chance(0.3) {
@@ -196,7 +197,7 @@ impl Swarm {
         let targets = (0..cluster.len()).filter(|at| cluster.node(*at).is_some_and(is_wrong));
         let targets: Vec<usize> = targets.collect();
         self.roll_out(self.setting.timing.clone(), &targets, rng)?;
-        self.require_healing(lease)
+        self.require_healing()
     }
 
     fn roll_out(

@@ -120,7 +120,7 @@ impl Swarm {
         self.execute(Command::Require(Require::LeaderElected("V11", election_timeout * 3)))?;
         self.execute(Command::Require(Require::LeaderKept("V8", election_timeout * 12)))?;
         self.execute(Command::Require(Require::DisksAdmitted(election_timeout * 10)))?;
-        self.require_healing(Duration::ZERO)?;
+        self.require_healing()?;
         self.execute(Command::Require(Require::LeaderKnown))?;
         self.execute(Command::Require(Require::MemoryBounded))
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::findings::Findings;
-use super::process::{Process, When};
+use super::process::{Process, When, mark_continuations};
 use super::thinned::Thinned;
 use super::{Alarm, Report};
 use crate::tools::trace::explain::Reason;
@@ -394,6 +394,7 @@ impl Group {
 
     pub(super) fn judge(mut self, cluster: Name, group: Name) -> Report {
         let mut findings = std::mem::take(&mut self.findings);
+        mark_continuations(&mut self.processes);
         for process in &mut self.processes {
             self.gaps.entry(process.who.node.clone()).or_default().extend(process.find_gaps());
         }

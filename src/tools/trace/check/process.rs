@@ -27,6 +27,8 @@ pub(super) struct Process {
     /// The event count of each `repeated` line, keyed by its monotonic end time in nanoseconds.
     repeated: BTreeMap<u64, u64>,
     is_journal: bool,
+    /// Whether its events directly follow those that it recorded under its former disk id.
+    is_continuation: bool,
     terms_seen: Vec<TermState>,
     writes: VecDeque<Write>,
     /// The log entries that it took over from voters as a candidate.
@@ -115,6 +117,7 @@ impl Process {
             accounted: Ranges::default(),
             repeated: BTreeMap::new(),
             is_journal: record.source.span.is_none(),
+            is_continuation: false,
             terms_seen: Vec::new(),
             writes: VecDeque::new(),
             adopted: BTreeSet::new(),
@@ -291,6 +294,7 @@ impl Process {
         // A gap directly before or after the term's known events may hide more of them.
         let begins = entry.from_start
             || entry.first <= 1
+            || (self.is_continuation && at == 0)
             || self.accounted.cover(entry.first - 1, entry.first);
         let ends = self.accounted.last() == Some(entry.last)
             || self.accounted.cover(entry.last, entry.last + 1);
@@ -346,5 +350,19 @@ impl Process {
             _ if self.starts.max(other.starts) >= 2 => None,
             _ => (self.who.incarnation == other.who.incarnation).then_some(true),
         }
+    }
+}
+
+/// A process that takes a new disk id counts as two, since each id has its own votes. This marks
+/// each second part that follows the first without a gap.
+pub(super) fn mark_continuations(processes: &mut [Process]) {
+    let end_of = |process: &Process| Some((process.who.start?, process.terms_seen.last()?.last));
+    let journals = processes.iter().filter(|process| process.is_journal);
+    let ends: BTreeSet<_> = journals.filter_map(end_of).collect();
+
+    for process in processes {
+        let before = process.terms_seen.first().and_then(|entry| entry.first.checked_sub(1));
+        process.is_continuation =
+            process.who.start.zip(before).is_some_and(|it| ends.contains(&it));
     }
 }

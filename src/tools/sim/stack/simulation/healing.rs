@@ -140,8 +140,12 @@ impl Simulation {
         };
         let Some(member) = self.listed_voter(process) else { return false };
 
-        let is_ready = elector.readiness().reason.is_none_or(|it| it == Unready::WorkPanicked);
-        let can_vote = is_ready && self.disks[process.at].is_admitted_as(&process.group, &member);
+        // Readiness covers all groups, so only these two reasons are taken from it.
+        let reason = elector.readiness().reason;
+        let waits = matches!(reason, Some(Unready::RestartQuarantine | Unready::DiskNotAdmitted));
+        let takes_part = !waits && elector.view().leader.is_some();
+
+        let can_vote = takes_part && self.disks[process.at].is_admitted_as(&process.group, &member);
         let names_remedy =
             || elector.conditions().iter().any(|it| it.kind == ConditionKind::OtherCluster);
         !can_vote && !names_remedy()

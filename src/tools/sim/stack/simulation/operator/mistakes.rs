@@ -153,12 +153,14 @@ impl Session<'_> {
         // The leader needs an election timeout to miss a member.
         let (main, members) = (GroupId::default(), self.members());
         let were_ready = members.iter().all(|at| self.is_ready(*at));
+        let first_term = self.simulation.history.highest_term();
         self.pause(self.simulation.timeouts(3) / 2)?;
         let Some(leader) = self.leader(&main).filter(|_| self.works(&main)) else { return Ok(()) };
 
         self.operator().actions.count(Action::CompareSpare);
         let counted = self.simulation.reported_voters(leader.at);
-        if were_ready && counted != members.len() {
+        let has_heard_all = were_ready && self.simulation.history.highest_term() == first_term;
+        if has_heard_all && counted != members.len() {
             let text = format!("{counted} of {} ready members are counted", members.len());
             self.simulation.history.report("spare", text);
         }
