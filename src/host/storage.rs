@@ -16,6 +16,10 @@ pub mod contract;
 pub mod file;
 pub mod memory;
 
+/// The error of a storage that keeps the default of [`Storage::start_over`].
+pub(crate) const CANNOT_START_OVER: &str =
+    "this storage cannot recover from a failed write: restart the node";
+
 /// Up to this many groups have a file each and start over separately. More share a file, and
 /// therefore its syncs and failures.
 pub(crate) const SEPARATE_GROUPS_MAX: usize = 8;
@@ -73,9 +77,7 @@ pub trait Storage: Send + 'static {
     /// keeps the default, which always fails: its node takes part again after a restart.
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         let _ = states;
-        Err(StorageError::Other(
-            "this storage cannot recover from a failed write: restart the node".to_owned(),
-        ))
+        Err(StorageError::Other(CANNOT_START_OVER.to_owned()))
     }
 
     /// Loads the text that [`Storage::save_addresses`] saved last; `None` if there is none.

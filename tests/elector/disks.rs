@@ -1,7 +1,9 @@
 //! Tests how a cluster detects and recovers from lost or failing disks. Uses real files and drivers
 //! on an in-memory network.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::electors::{self, steady, stop};
@@ -11,11 +13,13 @@ use crate::support::waiting::{patiently, until};
 use hustings::config::{FENCE_FLOOR_MAX, Timing};
 use hustings::elector::{Condition, Elector, ElectorBuilder, Health};
 use hustings::event::{Event, EventKind};
+use hustings::record::HardState;
 use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{read, recover};
 use hustings::storage::memory::VolatileStorage;
+use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::ClusterId;
+use hustings::types::{ClusterId, GroupId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -268,4 +272,43 @@ async fn a_returned_directory_votes_again_in_every_group() {
         until("b and c elect leaders", || b.iter().all(has_leader)).await;
         stop(b.iter().chain(&c)).await;
     }
+}
+
+/// A storage with only the required methods.
+#[derive(Debug, Clone, Default)]
+struct PlainStorage(Arc<Mutex<BTreeMap<GroupId, HardState>>>);
+
+impl Storage for PlainStorage {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        Ok(self.0.lock().unwrap().get(group).cloned())
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.0.lock().unwrap().extend(states.iter().cloned());
+        Ok(())
+    }
+}
+
+/// V17: a new disk id needs no `start_over`, since no write has failed.
+#[tokio::test]
+async fn a_returned_storage_that_cannot_start_over_votes_again() {
+    let machines = Machines::new();
+    let start = async |storage: &PlainStorage| {
+        let builder = Elector::builder().cluster("test").node("c").members(["a", "b", "c"]);
+        let builder = builder.transport(machines.network.transport(&node("c")));
+        let builder = (machines.place)(builder).timing(steady()).storage(storage.clone());
+
+        let c = builder.start().await.expect("it starts");
+        until("c can vote", || c.readiness().is_ready()).await;
+        c
+    };
+    let others = [machines.start("a", |it| it).await, machines.start("b", |it| it).await];
+
+    let own = PlainStorage::default();
+    for storage in [&own, &PlainStorage::default(), &own] {
+        let c = start(storage).await;
+        until("all are ready", || others.iter().all(|it| it.readiness().is_ready())).await;
+        c.shutdown().await;
+    }
+    stop(&others).await;
 }

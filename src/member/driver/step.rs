@@ -175,7 +175,8 @@ impl GroupMut<'_> {
         if let Some(Persist { write, state, afresh }) = persist {
             let group = self.group.index;
             let id = self.group.id.clone();
-            self.io.writer.write(Job { group, id, write, state, afresh }, &self.io.mail);
+            let is_intact = self.group.node.resets_intact_storage();
+            self.io.writer.write(Job { group, id, write, state, afresh, is_intact }, &self.io.mail);
         }
     }
 

@@ -85,6 +85,7 @@ async fn waiting_writes_share_one_sync() {
         write: WriteId(write),
         state: HardState::new(DiskId(1), Timing::default().promise_max),
         afresh: false,
+        is_intact: false,
     };
 
     writer.write(job(1), &mail);

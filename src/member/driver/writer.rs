@@ -23,7 +23,9 @@ use super::disk_check::DiskCheck;
 use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
 use crate::host::clock::Clock;
-use crate::host::storage::{SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all};
+use crate::host::storage::{
+    CANNOT_START_OVER, SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all,
+};
 use crate::raft::config::Config;
 use crate::raft::event::WriteId;
 use crate::raft::node::Input;
@@ -60,6 +62,8 @@ pub(super) struct Job {
     pub(super) state: HardState,
     /// Use `Storage::start_over`, which writes a new file, as is needed after a failed write.
     pub(super) afresh: bool,
+    /// No write has failed, so a storage that cannot start over may save the state instead.
+    pub(super) is_intact: bool,
 }
 
 /// A queued job. Its completion is always reported, even if the thread dies.
@@ -68,6 +72,7 @@ struct Queued {
     id: GroupId,
     state: HardState,
     afresh: bool,
+    is_intact: bool,
     completion: Completion,
 }
 
@@ -168,10 +173,10 @@ impl Writer {
 
     /// Queues a state. The answer comes as [`Input::Persisted`] or [`Input::PersistFailed`].
     pub(super) fn write(&self, job: Job, mail: &MailSender) {
-        let Job { group, id, write, state, afresh } = job;
+        let Job { group, id, write, state, afresh, is_intact } = job;
         let completion = Completion { group, write, mail: mail.clone(), answered: false };
         // If the send fails, the dropped completion reports the failure.
-        let _ = self.jobs.send(Queued { id, state, afresh, completion });
+        let _ = self.jobs.send(Queued { id, state, afresh, is_intact, completion });
     }
 
     /// Queues a drain or an undrain. The answer comes as [`Mail::DrainSaved`].
@@ -309,9 +314,11 @@ async fn save(
 
     for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
         let afresh = batch.iter().any(|job| job.afresh);
+        let is_intact = batch.iter().all(|job| job.is_intact);
         let (mut completions, states): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|job| (job.completion, (job.id, job.state))).unzip();
-        let write = || if afresh { storage.start_over(&states) } else { storage.save(&states) };
+        let write =
+            || if afresh { start_over(storage, &states, is_intact) } else { storage.save(&states) };
         let running = watch();
         let error = catch_error(write).err();
         drop(running);
@@ -323,6 +330,20 @@ async fn save(
         answered.extend(completions);
     }
     answered
+}
+
+/// Rewrites the states. A new disk id must be stored even by a storage that cannot start over.
+fn start_over(
+    storage: &mut dyn Storage,
+    states: &[(GroupId, HardState)],
+    is_intact: bool,
+) -> Result<(), StorageError> {
+    match storage.start_over(states) {
+        Err(StorageError::Other(text)) if is_intact && text == CANNOT_START_OVER => {
+            storage.save(states)
+        }
+        result => result,
+    }
 }
 
 const SETTLE_FAILED: &str = "the second copy of the state could not be written";
@@ -424,7 +445,13 @@ mod tests {
         };
 
         let state = HardState::new(DiskId(1), Duration::ZERO);
-        drop(Queued { id: GroupId::default(), state, afresh: false, completion: completion(7) });
+        drop(Queued {
+            id: GroupId::default(),
+            state,
+            afresh: false,
+            is_intact: false,
+            completion: completion(7),
+        });
         let answer = mailbox.try_next(&mut quota);
         assert!(
             matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _)))),

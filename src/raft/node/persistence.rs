@@ -6,7 +6,7 @@
 //! After a failed write the disk's content is unknown, and nothing that was in flight counts (E8).
 //! The node continues in memory and resets its storage by rewriting the whole state
 //! ([`Persist::afresh`]). Until that is durable it grants neither votes nor leases. A node that
-//! finds its disk to be an outdated copy takes a new disk id (`starts.rs`), and also resets.
+//! finds its disk outdated or replaced takes a new disk id (`disks.rs`), and also resets.
 
 use std::time::Duration;
 
@@ -96,7 +96,9 @@ impl Common {
 
     /// Completes a pending reset, if any. Returns whether a failed write had caused it.
     fn finish_reset(&mut self) -> bool {
-        let Some(Failure { since, attempts, cause, .. }) = self.storage.failure.take() else {
+        let Some(Failure { since, attempts, cause, has_failed_write, .. }) =
+            self.storage.failure.take()
+        else {
             return false;
         };
 
@@ -104,10 +106,11 @@ impl Common {
         if cause == ResetCause::NewDisk {
             self.refresh_identity();
             self.warn_if_not_voting();
-            return false;
         }
-        self.emit(EventKind::StorageHealed { failed_for: self.now.since(since), attempts });
-        true
+        if has_failed_write {
+            self.emit(EventKind::StorageHealed { failed_for: self.now.since(since), attempts });
+        }
+        cause == ResetCause::WriteFailed
     }
 
     /// E8: records a failed write, after which the disk's content is unknown. Returns false if a
@@ -132,6 +135,7 @@ impl Common {
         self.emit(EventKind::PersistFailed { write, took: self.now.since(since), error });
 
         if let Some(failure) = &mut self.storage.failure {
+            failure.has_failed_write = true;
             // The exponent is capped so that the shift cannot overflow.
             let doubled = RESET_BACKOFF_MIN * (1 << failure.attempts.min(16));
             failure.next_attempt = self.now + doubled.min(RESET_BACKOFF_MAX);
@@ -145,7 +149,9 @@ impl Common {
     /// Schedules a reset, and refuses the requests whose replies were waiting for a write.
     fn schedule_reset(&mut self, cause: ResetCause, delay: Duration) {
         let next_attempt = self.now + delay;
-        self.storage.failure = Some(Failure { since: self.now, attempts: 0, next_attempt, cause });
+        let has_failed_write = cause == ResetCause::WriteFailed;
+        self.storage.failure =
+            Some(Failure { since: self.now, attempts: 0, next_attempt, cause, has_failed_write });
         for held in std::mem::take(&mut self.storage.held) {
             self.refuse(&held.request, Reason::StorageError);
         }

@@ -63,12 +63,14 @@ pub(super) struct Failure {
     pub(super) attempts: u32,
     pub(super) next_attempt: Time,
     pub(super) cause: ResetCause,
+    /// Whether a write has failed, before the reset or during it.
+    pub(super) has_failed_write: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResetCause {
     WriteFailed,
-    /// The node has switched to a new disk id, because its disk was an outdated copy.
+    /// The node has switched to a new disk id, because its disk was outdated or replaced.
     NewDisk,
 }
 

@@ -182,3 +182,21 @@ fn the_vote_of_a_replaced_disk_is_neither_awaited_nor_counted_for_a_rival() {
     assert_eq!(winner(candidacy_with(OTHER_DISK, "c")), Some(None));
     assert_eq!(winner(candidacy_with(OTHER_DISK, "a")), Some(None));
 }
+
+/// The member raises `storage_failed` from the failure of a write until this event.
+#[test]
+fn a_storage_that_fails_while_it_stores_the_new_id_is_reported_healed() {
+    for fails in [false, true] {
+        let mut a = abc().term(2).slow_disk().start();
+        commit(&mut a, record_naming(OTHER_DISK, 2, 3));
+        a.tick();
+        if fails {
+            a.persist_failed();
+            a.tick();
+        }
+
+        let is_healed = |kind: &EventKind| matches!(kind, EventKind::StorageHealed { .. });
+        assert_eq!(happened(&a.persisted(), is_healed), fails);
+        assert_ne!(a.node.identity().disk, disk_of("a"));
+    }
+}

@@ -140,9 +140,10 @@ impl Simulation {
         };
         let Some(member) = self.listed_voter(process) else { return false };
 
-        // Readiness covers all groups, so only these two reasons are taken from it.
-        let reason = elector.readiness().reason;
-        let waits = matches!(reason, Some(Unready::RestartQuarantine | Unready::DiskNotAdmitted));
+        // Readiness covers all groups, so only these reasons are taken from it.
+        let reasons =
+            [Unready::RestartQuarantine, Unready::DiskNotAdmitted, Unready::StorageFailed];
+        let waits = elector.readiness().reason.is_some_and(|reason| reasons.contains(&reason));
         let takes_part = !waits && elector.view().leader.is_some();
 
         let can_vote = takes_part && self.disks[process.at].is_admitted_as(&process.group, &member);
