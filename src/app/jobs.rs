@@ -40,7 +40,7 @@ use plan::Plan;
 pub mod internal {
     pub use super::attempt::{Attempt, Ending};
     pub use super::plan::Plan;
-    pub use super::scheduler::{defers_stop, schedule};
+    pub use super::scheduler::{defers_stop, record_orphaned_attempts, schedule};
 }
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;

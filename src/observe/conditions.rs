@@ -21,8 +21,9 @@ pub(crate) const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
 /// The words and the advice for that cause. Those of the kind are about the reporter's own disk.
 pub(crate) const FOLLOWER_DISK_WORDS: &str =
     "a follower cannot vote, because it runs on a disk that the membership record has replaced";
-pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Upgrade that follower, or stop it, empty its data directory and start it again: \
-     up to release 0.1.6, a member on a replaced disk is never admitted. Stop no other member until it is ready.";
+pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Upgrade that follower if it runs release 0.1.6 or earlier, or empty its data directory. \
+     With a later release, stop any second process that runs under its name, and restart it. \
+     Stop no other member until it is ready.";
 
 /// How urgently a condition needs an operator. A later variant is more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

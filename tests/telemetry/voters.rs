@@ -311,7 +311,7 @@ async fn a_returned_disk_is_counted_again_and_is_not_taken_for_a_backup() {
     }
 
     for group in cluster.groups {
-        let parts = ["HEALTHY", "spare 1", "a disk that another had replaced"];
+        let parts = ["HEALTHY", "spare 1", "a disk that another has replaced"];
         for text in cluster.why_says(group, &parts).await {
             assert!(!text.contains("backup") && !text.contains("storage"), "{text}");
         }

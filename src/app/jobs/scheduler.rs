@@ -59,6 +59,12 @@ struct Scheduler<'a> {
     failure: Option<WorkFailure>,
 }
 
+/// Records that attempts may run on in another process, although the scheduler is told of their end.
+/// `lead` then counts as running work for as long as it is held.
+pub fn record_orphaned_attempts(lead: &Leadership) {
+    lead.session.return_to_application();
+}
+
 /// Sends each attempt to `attempts` when it is to start, until the work is asked to stop or that
 /// channel closes. Returns when every attempt has ended or is stuck, and its outcome is committed
 /// if it can be.

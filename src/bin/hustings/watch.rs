@@ -178,7 +178,8 @@ fn facts(survey: &Survey) -> Facts {
                 let subject = format!("{name} {node} {}", condition.kind);
                 facts.insert(subject, condition_fact(name, status, condition));
             }
-            if let Some(problem) = disks::unreported_problem(group, node) {
+            // Even if the leader reports it too: a fact that disappears reads as an all-clear.
+            if let Some(problem) = disks::replaced_problem(group, node) {
                 facts.insert(format!("{name} {node} {}", problem.code), problem_fact(problem));
             }
         }

@@ -79,3 +79,19 @@ fn a_client_that_does_not_end_its_attempt_is_reported() {
     let claims = claims_of_lapse(cluster, |_| {});
     assert!(claims.contains(&CLAIMS[2]) && claims.contains(&CLAIMS[3]), "{claims:?}");
 }
+
+#[test]
+fn an_attempt_that_its_client_has_not_ended_still_runs_when_the_leadership_ends() {
+    let (cluster, mut client) = sidecar();
+    client.start_job("1s");
+    MEMBERS[1..].iter().for_each(|node| cluster.signal(node, Signal::STOP));
+
+    // The client keeps its lease for as long as the member has one.
+    wait_for("the end of the lease", || client.ask("renew")["state"] != "leading");
+
+    let is_end = |line: &&str| line.contains("leadership_ended") && line.contains("lease_lapsed");
+    let end = wait_for("the end of the leadership", || {
+        cluster.read("a/hustings.journal").lines().rfind(is_end).map(str::to_owned)
+    });
+    assert!(end.contains(CLAIMS[3]), "{end}");
+}

@@ -59,8 +59,13 @@ pub(super) fn bars_voting(group: &Group, node: &NodeId) -> bool {
 }
 
 /// Returns the problem of a member on a replaced disk, unless its leader reports it.
-pub(crate) fn unreported_problem(group: &Group, node: &NodeId) -> Option<Problem> {
-    if !group.on_replaced_disks.contains(node) || leader_reports_replaced(group) {
+pub(super) fn unreported_problem(group: &Group, node: &NodeId) -> Option<Problem> {
+    replaced_problem(group, node).filter(|_| !leader_reports_replaced(group))
+}
+
+/// Returns the problem of a member on a replaced disk.
+pub(crate) fn replaced_problem(group: &Group, node: &NodeId) -> Option<Problem> {
+    if !group.on_replaced_disks.contains(node) {
         return None;
     }
 

@@ -12,7 +12,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
-use hustings::jobs::internal::{defers_stop, schedule};
+use hustings::jobs::internal::{defers_stop, record_orphaned_attempts, schedule};
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::{AbortHandle, JoinSet};
@@ -161,6 +161,9 @@ impl Holder<'_> {
     async fn serve(mut self, process: &Process) -> WorkEnd {
         self.lead.report_work(WorkEvent::Renewed);
         let end = self.run(process).await;
+        if end == WorkEnd::Killed {
+            record_orphaned_attempts(self.lead);
+        }
         if self.requested_at.is_some() {
             self.connection.send(&Response::Idle);
         }

@@ -134,3 +134,13 @@ fn a_new_disk_in_one_group_is_not_taken_for_a_replaced_one_in_another() {
     assert!(admitted.contains("spare 1") && waiting.contains("spare 0"), "{text}");
     assert!(!text.contains(REPLACED_REMEDY), "{text}");
 }
+
+#[test]
+fn watch_gives_no_all_clear_when_the_leader_begins_to_report_a_replaced_disk() {
+    let mut log = ChangeLog::default();
+    for leader in [healthy("a"), reporting_leader()] {
+        let survey = survey([group([leader, unready_b("good"), healthy("c")])]);
+        let lines = log.lines(&survey, Duration::ZERO).join("\n");
+        assert!(lines.contains("b cannot vote") && !lines.contains("no longer"), "{lines}");
+    }
+}

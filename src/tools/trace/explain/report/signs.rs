@@ -279,7 +279,7 @@ fn describe_disk(disk: Disk) -> &'static str {
     match disk {
         Disk::Empty => "without its stored state",
         Disk::OldCopy => "with an old copy of its data",
-        Disk::Replaced => "on a disk that another had replaced",
+        Disk::Replaced => "on a disk that another has replaced",
     }
 }
 

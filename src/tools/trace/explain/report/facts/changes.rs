@@ -118,7 +118,7 @@ fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Proc
 fn differences(former: &Process, process: &Process) -> String {
     let mut found = Vec::new();
     if process.has_replaced_disk {
-        found.push("a disk that another had replaced".to_owned());
+        found.push("a disk that another has replaced".to_owned());
     } else if process.has_lost_disk {
         found.push("an empty disk or an older copy".to_owned());
     }
