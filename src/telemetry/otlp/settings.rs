@@ -123,7 +123,7 @@ impl Resolved {
         let mut env = Environment::new(&variable);
         let disabled = env.boolean("OTEL_SDK_DISABLED").unwrap_or(false);
         if disabled {
-            env.note("OTEL_SDK_DISABLED=true".to_owned());
+            env.note("OTEL_SDK_DISABLED=true");
         }
 
         let mut route = |signal: Signal| {

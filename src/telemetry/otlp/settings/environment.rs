@@ -40,8 +40,8 @@ impl<'a> Environment<'a> {
     }
 
     /// Adds a warning for the user, once: a general variable is read for both traces and metrics.
-    pub(super) fn note(&mut self, note: String) {
-        let note = without_passwords(&note);
+    pub(super) fn note(&mut self, note: impl AsRef<str>) {
+        let note = without_passwords(note.as_ref());
         if !self.notes.contains(&note) {
             self.notes.push(note);
         }
