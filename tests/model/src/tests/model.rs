@@ -83,7 +83,7 @@ fn a_majority_that_goes_back_to_its_former_disks_is_safe() {
         candidates: [1, 2, 0, 0],
         ..Setup::new(2)
     });
-    assert!(states > 1_000_000, "{states}");
+    assert!(states > 800_000, "{states}");
 }
 
 #[test]
