@@ -59,7 +59,7 @@ struct Scheduler<'a> {
     failure: Option<WorkFailure>,
 }
 
-/// Records that attempts may run on in another process, although the scheduler is told of their end.
+/// Records that attempts may still be running in a client process after the scheduler ends them.
 /// `lead` then counts as running work for as long as it is held.
 pub fn record_orphaned_attempts(lead: &Leadership) {
     lead.session.return_to_application();
