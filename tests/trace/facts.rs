@@ -150,3 +150,12 @@ fn a_crash_that_no_member_saw_has_a_range_of_time() {
     assert!(column(&table("power_loss.journal", "changes"), "what").iter().any(is_range));
     assert!(!column(&table("kill_follower.journal", "changes"), "what").iter().any(is_range));
 }
+
+/// The leader heard m1 for 17 ms after its last record, and nobody found its port closed.
+#[test]
+fn a_crash_is_not_listed_before_its_range_of_time() {
+    let rows = table("crash_after_last_record.journal", "changes");
+    let is_crash = |row: &&Value| row["what"].as_str().unwrap().contains("between 12:42:23.444");
+
+    assert_eq!(rows.iter().find(is_crash).expect("a crash")["at"], "2027-01-03T12:42:23.444Z");
+}

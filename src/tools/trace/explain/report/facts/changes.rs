@@ -223,9 +223,13 @@ impl Change {
 }
 
 impl Process {
-    /// Returns the time of its last record or, after a crash, when a peer found its port closed.
+    /// Returns the time of its last record. After a crash, it is when a peer found its port closed,
+    /// or else the last time at which it is known to have run.
     pub(super) fn ended_at(&self) -> Moment {
-        self.refused_at.filter(|_| !self.is_stopped).unwrap_or(self.last)
+        if self.is_stopped || (self.is_incomplete && self.refused_at.is_none()) {
+            return self.last;
+        }
+        self.refused_at.unwrap_or(self.last.max(self.heard_at))
     }
 
     /// `next` is the start of the process that replaced it.
