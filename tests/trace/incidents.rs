@@ -113,6 +113,18 @@ fn a_wiped_member_with_a_wrong_peer_list_is_misconfigured() {
     assert!(found.contains(&"misconfigured b".to_owned()), "{found:?}");
 }
 
+/// c runs with `--volatile`: after a restart in one recording, and from the start in the other.
+#[test]
+fn a_volatile_member_among_stored_ones_is_misconfigured() {
+    for sample in ["restarted_volatile.journal", "one_volatile.journal"] {
+        let (_, review) = whole(sample);
+
+        assert_eq!(findings(&review)[0], "misconfigured c", "{review}");
+        assert!(review.brief().contains("c has volatile storage"), "{review}");
+        assert!(review.advice().contains("in place of `--volatile`"), "{review}");
+    }
+}
+
 #[test]
 fn why_opens_with_cluster_date_zone_and_state() {
     let brief = whole("wiped_majority.journal").1.brief();

@@ -65,6 +65,7 @@ pub(crate) enum Remedy {
     StopCopies(Name),
     RestoreNoBackup(Name),
     KeepOneDirectory(Name),
+    StoreState,
     CheckHost(Name),
     CheckAddresses,
     CheckTransport,

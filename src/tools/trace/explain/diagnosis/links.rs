@@ -36,12 +36,19 @@ const ALARMS: [Problem; 6] = [
 const CONDITIONS: [Problem; 4] =
     [Problem::WrongAddress, Problem::OtherCluster, Problem::OtherBootstrap, Problem::ClusterExists];
 
+/// Stored incarnations count up from 1. A volatile one is the Unix time in nanoseconds.
+const VOLATILE_INCARNATION_MIN: u64 = 1_000_000_000_000_000_000;
+
 /// Two members, in the order of their names unless stated otherwise.
 type Link<'h> = (&'h Name, &'h Name);
 
 impl<'h> IncidentContext<'h> {
     /// Finds a misconfiguration or an expired certificate, from call errors and alarms.
     pub(crate) fn misconfiguration(&self) -> Option<Fault> {
+        if let Some(mixed) = self.mixed_storage() {
+            return Some(mixed);
+        }
+
         // By problem and reporter: the peers that it is about.
         let mut evidence: BTreeMap<(Problem, &Name), BTreeSet<&Name>> = BTreeMap::new();
         let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
@@ -87,6 +94,24 @@ impl<'h> IncidentContext<'h> {
         let report = reports.find(|it| CONDITIONS.contains(&Problem::of(&it.code)));
         let sign = report.map(|it| Sign::Condition(it.clone(), self.until));
         Some(lines.take(3).fold(finding, Fault::and).and(sign))
+    }
+
+    /// Finds a volatile voter that a member with stored state refused. A volatile member forms a
+    /// cluster of its own, so the others report it as `other_bootstrap`, or wait for it forever.
+    fn mixed_storage(&self) -> Option<Fault> {
+        let is_volatile = |incarnation: u64| incarnation >= VOLATILE_INCARNATION_MIN;
+        self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::VoteCast { candidate, candidate_incarnation, granted: false, .. }
+                if candidate_incarnation.is_some_and(is_volatile)
+                    && !is_volatile(event.record.who.incarnation)
+                    && self.voters().contains(candidate) =>
+            {
+                let sign = Sign::Volatile { node: candidate.clone(), peer: event.node().clone() };
+                let finding = self.finding(Cause::Misconfigured, &[candidate], sign);
+                Some(finding.with_remedy(Remedy::StoreState))
+            }
+            _ => None,
+        })
     }
 
     /// A slow first start raises `cluster_exists` too, but there it ends without a restart.

@@ -181,6 +181,11 @@ pub(crate) enum Sign {
     TooFar(Vec<Name>),
     CertificatesExpired(Vec<Name>),
     /// `by` reported a problem, which concerns `peers` if there are any.
+    /// `node` keeps no state on disk, and `peer` does.
+    Volatile {
+        node: Name,
+        peer: Name,
+    },
     ProblemReported {
         by: Name,
         peers: Vec<Name>,

@@ -166,6 +166,9 @@ impl Fault {
                 "check the peer addresses and ports of {members}, and any firewall that rejects \
                  connections."
             ),
+            Remedy::StoreState => format!(
+                "start {members} with a data directory (`--data`) in place of `--volatile`."
+            ),
             Remedy::CheckTransport => CHECK_TRANSPORT.to_owned(),
             Remedy::Of(kind, nodes) => table_advice(*kind, nodes),
             Remedy::AlreadyRemoved => format!(

@@ -133,6 +133,9 @@ impl Sign {
             }
             Sign::Vanished { node, how, records } => describe_silence(node, *how, *records, now),
             Sign::ProblemReported { by, peers, problem } => describe_report(by, peers, problem),
+            Sign::Volatile { node, peer } => format!(
+                "{node} has volatile storage and {peer} has not, so they cannot form one cluster"
+            ),
             Sign::CertificatesExpired(nodes) => {
                 format!("a certificate of {} has expired, and TLS connections fail", list(nodes))
             }
