@@ -4,6 +4,7 @@
 //! `whole` returns a sample's history and the review of its newest incident. `findings` lists that
 //! review's causes, each with its members. A *gap* is a time without work.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hustings::trace::explain::{
@@ -295,4 +296,27 @@ fn restarts_that_do_not_wait_for_readiness_are_an_incident() {
     let (_, review) = whole("hasty_restarts.journal");
     assert!(review.advice().starts_with("wait until a restarted member is ready"), "{review}");
     assert!(!review.brief().contains("No incident"), "{review}");
+}
+
+/// A member that was paused, cut off or down hears of the next leader long after its election.
+#[test]
+fn one_journal_proves_no_longer_gap_than_all_journals() {
+    for sample in ["late_reconnect_after_pause", "cut_leader", "rolling_restart"] {
+        let all = records(&format!("{sample}.journal"));
+        let whole = history(all.clone()).expect("a group");
+
+        for node in BTreeSet::from_iter(all.iter().map(|record| &record.who.node)) {
+            let own = all.iter().filter(|record| record.who.node == *node).cloned();
+            let part = history(own).expect("a group");
+            for term in part.eras().iter().skip(1).map(|era| era.term) {
+                let [part, whole] = [&part, &whole].map(|it| review(it, Wanted::Term(term)));
+                let (Ok(part), Ok(whole)) = (part, whole) else { continue };
+                let least = part.to_json()["gap"]["min_s"].as_f64().unwrap_or_default();
+                let most = whole.to_json()["gap"]["max_s"].as_f64().unwrap_or(f64::MAX);
+
+                // The members' clocks agree only to within a few milliseconds.
+                assert!(least <= most + 0.02, "{sample}, {node}, T{term}\n{part}\n{whole}");
+            }
+        }
+    }
 }

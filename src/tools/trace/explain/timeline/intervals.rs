@@ -8,7 +8,7 @@ use super::incident::{Incident, IncidentKind};
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use crate::tools::trace::Fact;
+use crate::tools::trace::{Ballot, Fact};
 
 /// A stretch of time in which a group was led, leaderless or unobserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,15 +138,12 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
     let (members, from) = (known.members, incident.from);
     // No term lies between the two, and the end of the first is known.
     let has_ended = era(before).is_none_or(|era| era.end.is_some() || era.is_gone);
-    let shows_leader = |event: &Event| {
-        matches!(event.record.fact, Fact::Established { .. } | Fact::LeaderKnown { .. })
-    };
-    let is_witnessed = known.during(until, until).iter().any(shows_leader);
+    let term = era(before).map_or(1, |era| era.term.saturating_add(1));
     if has_ended
-        && is_witnessed
-        && era(after).map(|era| era.term) == Some(era(before).map_or(0, |era| era.term) + 1)
+        && era(after).is_some_and(|era| era.term == term)
+        && let Some(elected) = election_time(known, era(before), term, (from, until))
     {
-        return vec![(from, until)];
+        return vec![(from, elected)];
     }
 
     // A member that is observed without a leader, or is down, is in no leader's quorum. An edge is
@@ -188,4 +185,36 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
         }
     }
     found
+}
+
+/// Returns when the leader of `term` took over, if a member saw that happen. A follower's first
+/// heartbeat alone does not show it: the follower may have been down, paused or cut off till then.
+fn election_time(
+    known: Leaderships<'_>,
+    former: Option<&Era>,
+    term: u64,
+    (from, until): (Moment, Moment),
+) -> Option<Moment> {
+    let at_end = || known.during(until, until).iter().map(|event| &event.record.fact);
+    if at_end().any(|fact| matches!(fact, Fact::Established { .. })) {
+        return Some(until);
+    }
+    if !at_end().any(|fact| matches!(fact, Fact::LeaderKnown { .. })) {
+        return None;
+    }
+
+    // A member that was paused or cut off may answer a request long after the election.
+    let is_in_touch = |event: &Event| {
+        let timeout = known.members.timeout(event.at);
+        known.members.stall_before(event.node(), event.at, timeout).is_none()
+            && former.is_none_or(|era| era.leader != *event.node() || era.lapsed.is_none())
+    };
+    let is_vote = |event: &Event| {
+        matches!(
+            event.record.fact,
+            Fact::VoteCast { ballot: Ballot::Vote, granted: true, term: asked, .. } if asked == term
+        )
+    };
+    let vote = known.during(from, until).iter().find(|event| is_vote(event) && is_in_touch(event));
+    vote.map(|event| event.at)
 }
