@@ -1,5 +1,7 @@
 //! Which of several incidents `why` explains.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use hustings::trace::Fact;
 use hustings::trace::explain::Moment;
 
@@ -93,6 +95,50 @@ async fn a_missing_voter_comes_before_newer_faults_for_15_minutes() {
     let why = newest(&stage);
     assert_explains(&why, Cause::WorkFailed, failed);
     assert!(why.brief().contains(&format!("bring {} back", followers[0])), "{}", why.brief());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_does_not_displace_the_outage_of_the_job_that_it_repairs() {
+    let is_broken = Arc::new(AtomicBool::new(false));
+    let report = Job::scheduled("report", "10s", {
+        let is_broken = is_broken.clone();
+        move |_, _| {
+            let is_broken = is_broken.load(Ordering::Relaxed);
+            async move { if is_broken { Err("no template".into()) } else { Ok(()) } }
+        }
+    });
+    let stage = Stage::start_with(Setup::default(), Some(report)).await;
+    let failed = stage.now();
+    is_broken.store(true, Ordering::Relaxed);
+    stage.wait(SECOND * 25).await;
+
+    // The restart kills a member, which alone would be the newest fault.
+    is_broken.store(false, Ordering::Relaxed);
+    stage.deploy().await;
+    stage.crash(&stage.followers().await[..1], SECOND * 20).await;
+    stage.wait(APART).await;
+    assert_explains(&newest(&stage), Cause::WorkFailed, failed);
+
+    let crashed = stage.now();
+    stage.crash(&stage.followers().await[..1], SECOND * 20).await;
+    assert_explains(&newest(&stage), Cause::Crash, crashed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absence_without_records_counts_as_a_fault_for_15_minutes() {
+    let stage = Stage::start(Setup::default()).await;
+    let followers = stage.followers().await;
+    let paused = pause_follower(&stage, &followers[0]).await;
+    stage.wait(APART).await;
+    let left = stage.now();
+    stage.crash(&followers[1..], SECOND * 20).await;
+    let why = || stage.evidence_without(&followers[1]).why(Wanted::Newest);
+
+    stage.wait(MINUTE * 14 + SECOND * 30).await;
+    assert_explains(&why(), Cause::Unknown, left);
+
+    stage.wait(MINUTE).await;
+    assert_explains(&why(), Cause::Paused, paused);
 }
 
 #[tokio::test(start_paused = true)]

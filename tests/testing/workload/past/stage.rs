@@ -53,6 +53,11 @@ pub(super) struct Stage {
 impl Stage {
     /// Returns a cluster whose nightly run has just succeeded.
     pub(super) async fn start(setup: Setup) -> Stage {
+        Stage::start_with(setup, None).await
+    }
+
+    /// The same, with `extra` beside the workload's jobs.
+    pub(super) async fn start_with(setup: Setup, extra: Option<Job>) -> Stage {
         let directory = tempfile::tempdir().unwrap();
         let journals = BTreeMap::from_iter((0..setup.size).map(|number| {
             let node = format!("node-{number}");
@@ -74,7 +79,8 @@ impl Stage {
             Pace::Reference => (work.consumer(SECOND), work.frequent()),
             Pace::Slow => (work.consumer(SECOND * 5), work.job("frequent", "10s", SECOND / 10)),
         };
-        let jobs = Jobs::new([consumer, frequent, work.nightly(SECOND), work.monthly()]).unwrap();
+        let jobs = [consumer, frequent, work.nightly(SECOND), work.monthly()];
+        let jobs = Jobs::new(jobs.into_iter().chain(extra)).unwrap();
 
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let origin = (Instant::now(), Moment(0).after(wall));
@@ -197,6 +203,19 @@ impl Stage {
 
     /// `skew` can move a record in time, as the error between two clocks does.
     pub(super) fn evidence_with(&self, skew: impl Fn(&mut Record)) -> Evidence {
+        self.read(|record| {
+            skew(record);
+            true
+        })
+    }
+
+    /// Reads the journals of all members but one.
+    pub(super) fn evidence_without(&self, member: &NodeId) -> Evidence {
+        self.read(|record| *record.who.node != *member.as_str())
+    }
+
+    /// `keep` can change a record, and returns whether it counts.
+    fn read(&self, keep: impl Fn(&mut Record) -> bool) -> Evidence {
         self.flush();
         let files = fs::read_dir(self.directory.path()).unwrap().map(|file| file.unwrap().path());
 
@@ -205,7 +224,9 @@ impl Stage {
         for file in BTreeSet::from_iter(files) {
             reader.read_file(file, &mut |record| {
                 let mut record = record.unwrap();
-                skew(&mut record);
+                if !keep(&mut record) {
+                    return;
+                }
                 is_thinned |= matches!(record.fact, Fact::Thinned { .. });
                 if !matches!(record.fact, Fact::HeartbeatGap { .. }) {
                     histories.add(record);
