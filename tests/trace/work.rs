@@ -298,10 +298,13 @@ fn restarts_that_do_not_wait_for_readiness_are_an_incident() {
     assert!(!review.brief().contains("No incident"), "{review}");
 }
 
-/// A member that was paused, cut off or down hears of the next leader long after its election.
+/// A member that was paused, cut off or down hears of the next leader long after its election. A
+/// follower that shuts down has renewed the leader's lease since its last sign of life.
 #[test]
 fn one_journal_proves_no_longer_gap_than_all_journals() {
-    for sample in ["late_reconnect_after_pause", "cut_leader", "rolling_restart"] {
+    for sample in
+        ["late_reconnect_after_pause", "cut_leader", "rolling_restart", "lost_lease_as_request"]
+    {
         let all = records(&format!("{sample}.journal"));
         let whole = history(all.clone()).expect("a group");
 

@@ -523,12 +523,21 @@ impl EraBuilder<'_> {
         let until = era.until.unwrap_or(seen);
         era.led_until = successor.map_or(until, |next| next.min(until)).max(era.since);
 
+        // A follower that shut down without losing the leader may have renewed its lease till then.
+        let renewed = heard
+            .iter()
+            .filter(|(node, _)| era.end.is_none() && !lost.contains_key(*node))
+            .filter_map(|(node, at)| members.process(node, *at))
+            .filter(|it| it.is_stopped && successor.is_none_or(|next| it.last < next))
+            .map(|it| it.last)
+            .fold(era.led_until, Moment::max);
+
         // The work had stopped when its process was found gone, or else when its lease had ended.
         let gone = lost.values().filter(|(_, refused)| *refused && era.is_gone).map(|(at, _)| *at);
         let gone = gone
             .chain(process.and_then(|process| process.refused_at))
             .chain(next_process.map(|it| it.first));
-        let stopped = gone.fold(era.led_until.after(timeout), Moment::min);
+        let stopped = gone.fold(renewed.after(timeout), Moment::min);
         era.finish_work(process, own, stopped);
         era
     }
