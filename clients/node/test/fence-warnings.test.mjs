@@ -4,6 +4,9 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { test } from "node:test";
+import { setTimeout } from "node:timers";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 
 import { enter, transaction } from "hustings/fence";
 import pg from "pg";
@@ -133,6 +136,51 @@ test("a watched pool still calls a connect that instrumentation installs later",
   await pool.query("SELECT 1");
 
   assert.deepEqual(mock.calls.map((call) => call.this), [pool]);
+});
+
+test("a watched pool keeps an earlier spy on its connect", async (t) => {
+  const { pool, enterPublic } = await database(t);
+  t.mock.method(pool, "connect");
+
+  await enterPublic();
+
+  assert.equal(pool.connect.mock.callCount(), 1);
+});
+
+test("a pool that forwards to another one works", async (t) => {
+  const { pool, fenced, enterPublic } = await database(t);
+  await enterPublic();
+  const forward = (name) => (typeof pool[name] === "function" ? pool[name].bind(pool) : pool[name]);
+  const forwarding = new Proxy({}, {
+    has: (_, name) => name in pool,
+    get: (own, name) => (Object.hasOwn(own, name) ? own[name] : forward(name)),
+  });
+
+  const { rowCount } = await fenced(forwarding, (client) => client.query("INSERT INTO orders VALUES (1)"));
+
+  assert.equal(rowCount, 1);
+});
+
+test("blocks that schedule each other are freed", async (t) => {
+  const { pool, fenced, enterPublic } = await database(t);
+  await enterPublic();
+  setFlagsFromString("--expose-gc");
+  const collectGarbage = runInNewContext("gc");
+
+  // The last block counts, because the whole chain is garbage once it has ended.
+  const timers = [];
+  const alive = await new Promise((resolve, reject) => {
+    function tick() {
+      fenced(pool, () => {
+        if (timers.length < 30) return void timers.push(new WeakRef(setTimeout(tick)));
+        collectGarbage();
+        resolve(timers.filter((timer) => timer.deref() !== undefined).length);
+      }).catch(reject);
+    }
+    tick();
+  });
+
+  assert.ok(alive < 10, `${alive} of 30 timers are alive`);
 });
 
 test("no flag of Node makes a nested call fail", () => {

@@ -27,7 +27,8 @@ export class Activity {
 
   end(): void {
     this.#client.off("drain", this.#onDrain);
-    this.#ended.abort();
+    // The default reason has a stack, which would keep the block that has scheduled this one alive.
+    this.#ended.abort("ended");
   }
 
   /**

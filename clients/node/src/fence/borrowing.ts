@@ -107,11 +107,18 @@ function watchForUnfencedUse(pool: Pool): void {
     connect: (...parameters: unknown[]) => unknown;
   };
 
-  function connect(this: unknown, ...parameters: unknown[]): unknown {
-    const block = openBlocks().find((block) => block.pool === pool);
-    if (block !== undefined) warnOfUnfencedUse(block);
-    return original.connect.apply(this, parameters);
-  }
+  // A pool that only forwards to another has no method of its own to wrap.
+  if (typeof original.connect !== "function") return;
+
+  // A proxy keeps the properties of a test's spy, such as `pool.connect.mock`.
+  const connect = new Proxy(original.connect, {
+    apply(_, receiver, parameters): unknown {
+      const block = openBlocks().find((block) => block.pool === pool);
+      if (block !== undefined) warnOfUnfencedUse(block);
+      return Reflect.apply(original.connect, receiver, parameters);
+    },
+    get: (_, name): unknown => Reflect.get(original.connect, name),
+  });
   Reflect.defineProperty(pool, "connect", { value: connect, writable: true, configurable: true });
 }
 

@@ -11,7 +11,7 @@ const NODE_FRAME = /[( ]node:|\((index \d+|<anonymous>)\)$/;
 
 /** The stack at the time of construction. It is formatted only if a warning needs it. */
 export class CallPath {
-  readonly #error: Error;
+  #error: Error | undefined;
   #lines: string[] | undefined;
 
   constructor() {
@@ -36,7 +36,16 @@ export class CallPath {
     return `${this.text}\n  inside the block that was opened\n${block.text}`;
   }
 
+  /**
+   * Call it when the call has ended. A stack keeps the timer that has made the call, and that timer keeps
+   * the block that has set it. So blocks that schedule each other would never be freed.
+   */
+  release(): void {
+    this.#error = undefined;
+  }
+
   get #frames(): string[] {
+    if (this.#error === undefined) return this.#lines ?? [];
     return (this.#lines ??= defaultStackOf(this.#error).split("\n").slice(1));
   }
 }

@@ -176,6 +176,7 @@ export async function listening<T>(session: Session, use: (session: Session) => 
     await session.run("").catch(onError);
     throw error;
   } finally {
+    session.path.release();
     if (session.outer) session.outer.nested = undefined;
     // A lost connection can emit again.
     if (session.lostBy === undefined) session.client.off("error", onError);
