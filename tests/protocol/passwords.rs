@@ -47,6 +47,16 @@ fn keys_are_masked_and_advice_about_them_is_kept() {
     for kept in ["no line starts with < in that file. Copy it", "/MIGRATED/tls", "sha256:a#"] {
         assert_eq!(without_passwords(&expand(kept)), expand(kept));
     }
+
+    // The starts of keys for P-256, P-521 and RSA, of a certificate, and of paths that resemble them.
+    for start in ["MIGHAgEA", "MIHuAgEA", "MIGbMFcG", "MIIEvQIB", "MIIDazCC"] {
+        assert_eq!(without_passwords(&format!("/{start}{}", &LINE[8..])), "/***");
+    }
+    for folder in ["MIGRATIONS", "MIGRATED", "MIGHT", "MIIS"] {
+        let path = format!("/{folder}/customers/europe/production/scheduler/hustings/member/state");
+        assert_eq!(without_passwords(&path), path);
+    }
+
     for piece in ["-----BEGIN ", "<", "MII", "MII ", "<a "] {
         let text = expand(&format!("{}. <#>", piece.repeat(50_000)));
         assert!(without_passwords(&text).ends_with(&expand("<***>")), "{piece}");

@@ -8,9 +8,10 @@ use super::passwords::MASK;
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
-/// The starts of base64 that encodes a whole PEM file, as in a Kubernetes Secret, or DER: a
-/// certificate, or a key for RSA, ECDSA or Ed25519.
-const ENCODED_STARTS: [&str; 6] = ["LS0tLS1CRUdJTi", "MII", "MIG", "MIH", "MHcCAQ", "MC4CAQ"];
+/// The starts of base64 that encodes a whole PEM file, as in a Kubernetes Secret, or a short key
+/// for ECDSA or Ed25519.
+const ENCODED_STARTS: [&str; 3] = ["LS0tLS1CRUdJTi", "MHcCAQ", "MC4CAQ"];
+const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /// A full line of PEM has 64 characters.
 const LINE_LEN_MIN: usize = 60;
 /// A shorter word after a `BEGIN` line is prose, or too little of a key to matter.
@@ -49,9 +50,24 @@ fn is_key_at(text: &[u8], at: usize) -> bool {
     let (before, rest) = text.split_at(at);
     let Some(line) = rest.get(..LINE_LEN_MIN) else { return false };
 
-    ENCODED_STARTS.iter().any(|start| line.starts_with(start.as_bytes()))
+    (ENCODED_STARTS.iter().any(|start| line.starts_with(start.as_bytes())) || starts_long_der(line))
         && line.iter().all(|byte| is_base64(char::from(*byte)))
         && (before.ends_with(b"\\n") || !before.last().is_some_and(u8::is_ascii_alphanumeric))
+}
+
+/// Whether `line` encodes the start of a certificate or a longer key: a DER SEQUENCE, its length,
+/// and an INTEGER or another SEQUENCE. A path such as `MIGRATIONS/…` has only the first two.
+fn starts_long_der(line: &[u8]) -> bool {
+    if !line.starts_with(b"MI") {
+        return false;
+    }
+
+    let digits = line.iter().take(8).map(|digit| ALPHABET.iter().position(|it| it == digit));
+    let bits = digits.fold(0, |bits, digit| bits << 6 | digit.unwrap_or_default() as u64);
+    matches!(
+        bits.to_be_bytes(),
+        [_, _, 0x30, 0x81, _, 0x02 | 0x30, _, _] | [_, _, 0x30, 0x82, _, _, 0x02 | 0x30, _]
+    )
 }
 
 /// Returns the length of the lines of base64 that `text` starts with, or 0. Nothing marks their
