@@ -393,13 +393,13 @@ fn an_invalid_id_in_protobuf_is_reported() {
     };
 
     assert_eq!(read(|span| span.parent_span_id.clear()), "");
+    assert_eq!(read(|span| span.links.push(Link::default())), "");
     for (err, expected) in [
         (read(|span| span.span_id.push(1)), "invalid span id has 9 bytes instead of 8"),
         (read(|span| span.parent_span_id = vec![1; 4]), "invalid span id has 4 bytes"),
         (read(|span| span.trace_id.push(1)), "invalid trace id has 17 bytes"),
         (read(|span| span.trace_id.fill(0)), "invalid trace id: it is all zeros"),
         (read(|span| span.span_id.clear()), "invalid span id: it is missing"),
-        (read(|span| span.links.push(Link::default())), "invalid linked trace id"),
     ] {
         assert!(err.contains(expected), "{expected}: {err}");
     }

@@ -332,7 +332,7 @@ fn an_invalid_id_is_a_flaw_wherever_it_stands() {
     for place in TRACE_ID_PLACES.into_iter().chain(SPAN_ID_PLACES) {
         let mut ids = never_valid.to_vec();
         ids.extend(no_span_ids.iter().filter(|_| SPAN_ID_PLACES.contains(&place)).cloned());
-        ids.extend(absent.iter().filter(|_| place != "parent span id").cloned());
+        ids.extend(absent.iter().filter(|_| ["trace id", "span id"].contains(&place)).cloned());
 
         for span in ids.iter().flat_map(|id| spans_with_id(id, place)) {
             let flaws = flaws_of_spans(&[span.clone(), span.clone()]);
@@ -351,7 +351,7 @@ fn the_ids_that_backends_write_are_valid() {
         "bf92f3577b34da6a3ce929d0e0e4736",
         "AQIDBAUGBwgJCgsMDQ4PEA==",
     ];
-    let of_a_root =
+    let of_no_span =
         [json!(""), Value::Null, json!("0"), json!("0".repeat(16)), json!("AAAAAAAAAAA=")];
 
     let mut spans = Vec::new();
@@ -359,12 +359,11 @@ fn the_ids_that_backends_write_are_valid() {
         let long = of_128_bits.iter().filter(|_| TRACE_ID_PLACES.contains(&place));
         spans.extend(of_64_bits.iter().chain(long).flat_map(|id| spans_with_id(&json!(id), place)));
     }
-    spans.extend(of_a_root.iter().flat_map(|id| spans_with_id(id, "parent span id")));
 
-    // The SDKs keep a link to no span if it has attributes.
-    let [mut linking, _] = spans_with_id(&json!("0".repeat(32)), "linked trace id");
-    linking["links"][0]["attributes"] = json!([{ "key": "reason", "value": { "intValue": "1" } }]);
-    spans.push(linking);
+    // A root has no parent, and SDKs keep a link to an untraced span.
+    for place in ["parent span id", "linked trace id", "linked span id"] {
+        spans.extend(of_no_span.iter().flat_map(|id| spans_with_id(id, place)));
+    }
 
     assert_eq!(flaws_of_spans(&spans), [""; 0]);
 }

@@ -97,19 +97,14 @@ fn check_span(span: &Fields<'_>) -> Result<(), String> {
     references.filter_map(Value::fields).try_for_each(check_reference)
 }
 
-/// Checks a link, or Jaeger's reference to a parent.
+/// Checks a link, or Jaeger's reference to a parent. SDKs write zeros for a link to an untraced span.
 fn check_reference(to: &Fields<'_>) -> Result<(), String> {
-    if to.text("refType") == Some("CHILD_OF") {
-        check_id(to, &TRACE_KEYS, TRACE_BYTES, Presence::Optional, "parent trace id")?;
-        return check_id(to, &SPAN_KEYS, SPAN_BYTES, Presence::Optional, "parent span id");
-    }
-
-    // OpenTelemetry's SDKs keep a link to no span if it has attributes or a trace state.
-    let has_state = to.text("traceState").is_some_and(|state| !state.is_empty());
-    let has_content = has_state || !to.list("attributes").is_empty();
-    let presence = if has_content { Presence::Optional } else { Presence::Required };
-    check_id(to, &TRACE_KEYS, TRACE_BYTES, presence, "linked trace id")?;
-    check_id(to, &SPAN_KEYS, SPAN_BYTES, presence, "linked span id")
+    let (trace, span) = match to.text("refType") {
+        Some("CHILD_OF") => ("parent trace id", "parent span id"),
+        _ => ("linked trace id", "linked span id"),
+    };
+    check_id(to, &TRACE_KEYS, TRACE_BYTES, Presence::Optional, trace)?;
+    check_id(to, &SPAN_KEYS, SPAN_BYTES, Presence::Optional, span)
 }
 
 fn check_id(
