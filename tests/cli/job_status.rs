@@ -6,7 +6,7 @@ use hustings::observer::ConditionKind;
 
 use super::commands::ask;
 use crate::support::ports;
-use crate::support::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until, until_told};
 
 #[tokio::test]
 async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_not() {
@@ -20,8 +20,10 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
 
     // The second run never ends, so that the member keeps leading while `status` asks.
     let first_due = std::sync::OnceLock::new();
+    let (second_run, has_second_run) = tokio::sync::watch::channel(false);
     let report = Job::scheduled("report", "1s", move |_, run| {
         let is_first = *first_due.get_or_init(|| run.due) == run.due;
+        second_run.send_replace(!is_first);
         async move {
             if is_first { Err("no \x1b[2J database".into()) } else { std::future::pending().await }
         }
@@ -40,8 +42,11 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
 
     until("the run gives up", || has(ConditionKind::JobGaveUp) && has(ConditionKind::WorkFailing))
         .await;
-    until("the work runs again", || elector.leadership().is_some()).await;
-    let (exit, out, _) = ask(&["status", &address]).await;
+    until("the second run starts", || *has_second_run.borrow()).await;
+    let (exit, out, _) = until_told("status shows that run", async || {
+        Some(ask(&["status", &address]).await).filter(|(_, out, _)| out.contains("running since"))
+    })
+    .await;
     assert_eq!(exit, 0, "{out}");
     let problems = "; all jobs failed their last attempt; job report gave up";
     assert!(out.lines().next().unwrap().ends_with(problems), "{out}");

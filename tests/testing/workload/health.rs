@@ -176,6 +176,28 @@ async fn one_failed_run_pages_once_and_blocks_no_rollout() {
     assert_eq!(kinds, expected.into());
 }
 
+#[tokio::test(start_paused = true)]
+async fn while_a_later_run_works_only_two_failed_runs_block_a_rollout() {
+    for (failed_runs, blocks_rollout) in [(1, false), (2, true)] {
+        let (due_times, mut seen) = tokio::sync::watch::channel(BTreeSet::new());
+        let job = Job::scheduled("report", "5s", move |_, run| {
+            due_times.send_if_modified(|all| all.insert(run.due));
+            let fails = due_times.borrow().len() <= failed_runs;
+            async move { if fails { Err("no database".into()) } else { std::future::pending().await } }
+        });
+        let cluster = start(builder(), [job.attempts(2)]).await;
+
+        seen.wait_for(|all| all.len() > failed_runs).await.unwrap();
+        sleep(SECOND * 2).await;
+
+        let conditions =
+            cluster.members().into_iter().flat_map(|it| cluster.elector(it).conditions());
+        let failing = conditions.filter(|it| it.kind.code() == "work_failing");
+        let ratings = BTreeSet::from_iter(failing.map(|it| it.blocks_rollout));
+        assert_eq!(ratings, [blocks_rollout].into(), "after {failed_runs} failed runs");
+    }
+}
+
 mod long {
     use super::*;
 

@@ -428,6 +428,8 @@ fn only_single_runs_failed(jobs: &JobSummary, work: &RunningWork) -> bool {
     jobs.declared().any(|(_, entry)| entry.next.is_some())
         && jobs.problem(ConditionKind::JobFailing).is_none()
         && active.all(|(_, entry)| match entry.next {
+            // All failures are earlier ones, so `job_failing` tells whether several runs had them.
+            Some(_) if entry.given_up().is_some() && failures_in_run(entry) == 0 => true,
             Some(_) => entry.failures <= entry.starts(),
             None => entry.failures == 0 && has_moved_for_a_run(jobs, work),
         })
