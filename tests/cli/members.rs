@@ -1,10 +1,11 @@
 //! Admin commands against running members.
 
+use hustings::Elector;
 use hustings::storage::file::recovery;
 
 use super::commands::run;
 use crate::support::site::{Site, lead, ready, start, start_one, stop, voters};
-use crate::support::waiting::{until, until_told};
+use crate::support::waiting::{patiently, until, until_told};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_at_any_one_of_several_leaders_names_them_all() {
@@ -30,12 +31,23 @@ async fn status_at_any_one_of_several_leaders_names_them_all() {
     assert!(!out.contains("follows"), "{out}");
 }
 
+/// Leads until the first handover, and is unfit from then on. A member that stayed willing would
+/// soon get leadership back from an idle successor.
+async fn lead_once(elector: &Elector) {
+    let leadership = patiently(elector.campaign()).await.expect("it leads");
+    let elector = elector.clone();
+    tokio::spawn(async move {
+        leadership.lost().await;
+        elector.set_fit(false, "it has led once").expect("a short reason");
+    });
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_commands_name_their_groups_and_work_through_an_added_member() {
     let (site, groups) = (Site::new(), ["main", "job"]);
     let all = site.three_with(&groups).await;
     lead(&all[1][0]).await;
-    lead(&all[2][1]).await;
+    lead_once(&all[2][1]).await;
     let newcomer = start(site.member(3, &[0, 1, 2]).join_existing(), &groups).await;
     let add = ["add-member", &site.addresses[0], "n3", &site.addresses[3]];
 
