@@ -24,6 +24,9 @@ use crate::tools::trace::sorting::OrderBy;
 const READ_LONGER: &str =
     "read a longer period: this one begins or ends in a loop that the journals have thinned.";
 
+/// A single member opens no port by default, and its records do not show whether it has one.
+const NEEDS_PORT: &str = " A single member has an ADDRESS only with the setting `listen`.";
+
 impl Review {
     /// Returns the report up to its notes. Pass the result to `settled`.
     pub(super) fn lines(&self, length: Length) -> Vec<Line> {
@@ -56,7 +59,7 @@ impl Review {
         lines
     }
 
-    /// Removes the remedies that are repeated or outdated.
+    /// Removes the remedies that are repeated or outdated, and completes those of a single member.
     pub(super) fn settled(&self, mut lines: Vec<Line>, length: Length) -> Vec<Line> {
         remove_repeated_remedies(&mut lines);
 
@@ -67,6 +70,11 @@ impl Review {
             let checks =
                 Vec::from_iter(unknown.map(|fault| Some(Finding::of(fault, self.state.at).advice)));
             lines.retain(|line| !line.text.is_empty() || !checks.contains(&line.remedy));
+        }
+
+        if self.state.is_alone {
+            let remedies = lines.iter_mut().filter_map(|line| line.remedy.as_mut());
+            remedies.filter(|it| it.contains("ADDRESS")).for_each(|it| it.push_str(NEEDS_PORT));
         }
         self.without_outdated_remedies(lines)
     }
