@@ -56,8 +56,8 @@ impl Fence {
     /// resource name lock each other out. It also locks the resource until the transaction ends, so
     /// in PostgreSQL begin with [`postgres_limits_sql`](Fence::postgres_limits_sql) and
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
-    /// indefinitely. [The guide](crate::guide::guarantees) has the whole recipe, the errors to
-    /// retry, and how to reset a wrong fence.
+    /// indefinitely. The manual has [the whole recipe](crate::guide::fences#fence-a-postgresql-write),
+    /// and says how to [reset a wrong fence](crate::guide::guarantees#reset-a-wrong-fence).
     pub const ENTER_SQL: &str = "INSERT INTO raft_fence (resource, newest) SELECT resource, fence \
         FROM (SELECT CAST($1 AS TEXT) AS resource, CAST($2 AS BIGINT) AS fence) AS given \
         WHERE fence - COALESCE((SELECT newest FROM raft_fence WHERE resource = given.resource), 0) <= 274877906944 \
