@@ -180,12 +180,12 @@ pub(crate) enum Sign {
     /// These members measured round trips that are too long for a lease.
     TooFar(Vec<Name>),
     CertificatesExpired(Vec<Name>),
-    /// `by` reported a problem, which concerns `peers` if there are any.
     /// `node` keeps no state on disk, and `peer` does.
     Volatile {
         node: Name,
         peer: Name,
     },
+    /// `by` reported a problem, which concerns `peers` if there are any.
     ProblemReported {
         by: Name,
         peers: Vec<Name>,
