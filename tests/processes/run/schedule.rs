@@ -38,7 +38,8 @@ fn a_shutdown_lets_the_run_finish_and_it_does_not_start_again() {
 fn a_run_that_is_stopped_at_the_drain_limit_starts_again_whatever_it_does() {
     for handler in ["exit 0", ":"] {
         let script = format!("trap 'note stop; {handler}' TERM; {NOTE_RUN}; work");
-        let flags = [&FLAGS[..], &["--drain-limit", "2s"]].concat();
+        // Without a tolerance, a single member waits only about 0.3 s for the report of the drop.
+        let flags = [&FLAGS[..], &["--drain-limit", "2s", "--tolerate-pauses", "2s"]].concat();
         let mut cluster = RunCluster::single(&flags, &script);
         let (due, _) = run(&cluster, 0);
 
