@@ -199,13 +199,16 @@ impl Cluster {
     /// Waits until `why` prints all of `parts` for the group, on journals and on spans.
     async fn why_says(&self, group: &str, parts: &[&str]) -> [String; 2] {
         let deadline = Instant::now() + Duration::from_secs(20);
-        until("why says it", || {
+        loop {
             let texts = self.records().map(|records| why(records, group));
-            let has_all = texts.iter().all(|text| parts.iter().all(|part| text.contains(part)));
-            assert!(has_all || Instant::now() < deadline, "{parts:?}:\n{}", texts.join("\n\n"));
-            has_all.then_some(texts)
-        })
-        .await
+            if texts.iter().all(|text| parts.iter().all(|part| text.contains(part))) {
+                return texts;
+            }
+            assert!(Instant::now() < deadline, "{parts:?}:\n{}", texts.join("\n\n"));
+
+            // Each poll reads all records again, which takes far longer than simulating this time.
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
     }
 }
 
