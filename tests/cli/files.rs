@@ -381,6 +381,10 @@ fn every_command_reports_an_invalid_id() {
     }
 }
 
+fn link_to_trace(id: &[u8]) -> Link {
+    Link { trace_id: id.to_vec(), span_id: vec![1; 8], ..Link::default() }
+}
+
 #[test]
 fn an_invalid_id_in_protobuf_is_reported() {
     let text = plain("otlp.jsonl.gz");
@@ -394,12 +398,14 @@ fn an_invalid_id_in_protobuf_is_reported() {
 
     assert_eq!(read(|span| span.parent_span_id.clear()), "");
     assert_eq!(read(|span| span.links.push(Link::default())), "");
+    assert_eq!(read(|span| span.links.push(link_to_trace(&[1; 8]))), "");
     for (err, expected) in [
         (read(|span| span.span_id.push(1)), "invalid span id has 9 bytes instead of 8"),
         (read(|span| span.parent_span_id = vec![1; 4]), "invalid span id has 4 bytes"),
         (read(|span| span.trace_id.push(1)), "invalid trace id has 17 bytes"),
         (read(|span| span.trace_id.fill(0)), "invalid trace id: it is all zeros"),
         (read(|span| span.span_id.clear()), "invalid span id: it is missing"),
+        (read(|span| span.links.push(link_to_trace(&[1; 4]))), "invalid trace id has 4 bytes"),
     ] {
         assert!(err.contains(expected), "{expected}: {err}");
     }

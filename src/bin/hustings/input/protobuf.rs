@@ -150,17 +150,28 @@ fn check_ids(span: &Span) -> io::Result<()> {
         return Err(invalid_protobuf(&"a span has no trace id"));
     }
 
-    let own = [(&span.trace_id, &span.span_id), (&span.trace_id, &span.parent_span_id)];
-    let linked = span.links.iter().map(|link| (&link.trace_id, &link.span_id));
-    for (trace_id, span_id) in own.into_iter().chain(linked) {
-        for (what, len, expected) in [("trace", trace_id.len(), 16), ("span", span_id.len(), 8)] {
-            if len != 0 && len != expected {
-                let reason = format!("an invalid {what} id has {len} bytes instead of {expected}");
-                return Err(invalid_protobuf(&reason));
-            }
+    check_id("trace", &span.trace_id, 16)?;
+    check_id("span", &span.span_id, 8)?;
+    check_id("span", &span.parent_span_id, 8)?;
+
+    for link in &span.links {
+        // A link may lead to a system whose trace ids have 64 bits.
+        if link.trace_id.len() != 8 {
+            check_id("trace", &link.trace_id, 16)?;
         }
+        check_id("span", &link.span_id, 8)?;
     }
     Ok(())
+}
+
+fn check_id(what: &str, id: &[u8], expected: usize) -> io::Result<()> {
+    match id.len() {
+        len if len == 0 || len == expected => Ok(()),
+        len => {
+            let reason = format!("an invalid {what} id has {len} bytes instead of {expected}");
+            Err(invalid_protobuf(&reason))
+        }
+    }
 }
 
 fn check_len(len: usize, max: usize) -> io::Result<usize> {
