@@ -54,12 +54,14 @@ impl Wait<'_> {
 
     /// In virtual time, polls less often as the wait goes on. The limit applies to virtual time too:
     /// from then on the clock stands still, and only a real thread can make the condition hold.
-    async fn sleep(&self, began: tokio::time::Instant) {
+    async fn sleep(&mut self, began: tokio::time::Instant) {
         self.check();
         if !is_clock_paused() {
             tokio::time::sleep(POLL_INTERVAL).await;
         } else if began.elapsed() < self.timeout {
             tokio::time::sleep(backoff(began.elapsed())).await;
+            // Simulating that time may be slow on a busy machine, and is no hang.
+            self.began = Instant::now();
         } else {
             std::thread::park_timeout(POLL_INTERVAL);
             tokio::task::yield_now().await;
@@ -82,7 +84,7 @@ pub(crate) fn is_clock_paused() -> bool {
 
 /// Polls `holds` until it returns `true` or `Some`. Panics with `what` at the timeout.
 pub(crate) async fn until<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
-    let wait = Wait::begin(what);
+    let mut wait = Wait::begin(what);
     let began = tokio::time::Instant::now();
     loop {
         if let Some(found) = holds().found() {
@@ -97,7 +99,7 @@ pub(crate) async fn until_told<S: CheckResult>(
     what: &str,
     mut holds: impl AsyncFnMut() -> S,
 ) -> S::Found {
-    let wait = Wait::begin(what);
+    let mut wait = Wait::begin(what);
     let began = tokio::time::Instant::now();
     loop {
         if let Some(found) = holds().await.found() {
