@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 /// The timeout of a wait. Only a hang should reach it, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// Returns the timeout, which is short under a mutant because tests are then expected to fail.
 fn patience() -> Duration {
@@ -39,31 +40,46 @@ impl<T> CheckResult for Option<T> {
 struct Wait<'a> {
     what: &'a str,
     began: Instant,
+    /// When the newest check of the condition began.
+    checked: Instant,
     timeout: Duration,
 }
 
 impl Wait<'_> {
     fn begin(what: &str) -> Wait<'_> {
-        Wait { what, began: Instant::now(), timeout: patience() }
+        Wait { what, began: Instant::now(), checked: Instant::now(), timeout: patience() }
     }
 
     fn check(&self) {
-        let Wait { what, began, timeout } = self;
+        let Wait { what, began, timeout, .. } = self;
         assert!(began.elapsed() < *timeout, "not in {timeout:?}: {what}");
     }
 
-    /// In virtual time, polls less often as the wait goes on. The limit applies to virtual time too:
-    /// from then on the clock stands still, and only a real thread can make the condition hold.
+    /// Returns the pause before the next check in real time. A costly check, such as one that starts
+    /// a program, gets a longer pause.
+    fn interval(&self) -> Duration {
+        backoff(self.began.elapsed()).max(10 * self.checked.elapsed()).min(POLL_INTERVAL_MAX)
+    }
+
+    fn block(&mut self) {
+        self.check();
+        std::thread::park_timeout(self.interval());
+        self.checked = Instant::now();
+    }
+
+    /// The limit applies to virtual time too: from then on the clock stands still, and only a real
+    /// thread can make the condition hold.
     async fn sleep(&mut self, began: tokio::time::Instant) {
         self.check();
         if !is_clock_paused() {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(self.interval()).await;
+            self.checked = Instant::now();
         } else if began.elapsed() < self.timeout {
             tokio::time::sleep(backoff(began.elapsed())).await;
             // Simulating that time may be slow on a busy machine, and is no hang.
             self.began = Instant::now();
         } else {
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::park_timeout(POLL_INTERVAL_MIN);
             tokio::task::yield_now().await;
         }
     }
@@ -71,7 +87,7 @@ impl Wait<'_> {
 
 /// Returns a polling interval that adds about 5% to a wait, within limits.
 fn backoff(waited: Duration) -> Duration {
-    (waited / 20).clamp(POLL_INTERVAL, 50 * POLL_INTERVAL)
+    (waited / 20).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
 }
 
 /// Whether the current runtime is in virtual time.
@@ -116,25 +132,22 @@ pub(crate) async fn patiently<T>(what: impl Future<Output = T>) -> T {
 
 /// Like [`until`], but blocks the thread and needs no runtime.
 pub(crate) fn wait_for<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
-    let wait = Wait::begin(what);
+    let mut wait = Wait::begin(what);
     loop {
         if let Some(found) = holds().found() {
             return found;
         }
-        wait.check();
-        std::thread::park_timeout(POLL_INTERVAL);
+        wait.block();
     }
 }
 
-/// Like [`wait_for`], with backoff and twice the timeout: querying another process is costly, and
-/// an alert can take a minute.
+/// Like [`wait_for`], with twice the timeout, because an alert can take a minute.
 pub(crate) fn poll<T>(what: &str, mut holds: impl FnMut() -> Option<T>) -> T {
-    let wait = Wait { what, began: Instant::now(), timeout: 2 * PATIENCE };
+    let mut wait = Wait { timeout: 2 * PATIENCE, ..Wait::begin(what) };
     loop {
         if let Some(found) = holds() {
             return found;
         }
-        wait.check();
-        std::thread::park_timeout(backoff(wait.began.elapsed()));
+        wait.block();
     }
 }

@@ -198,17 +198,25 @@ impl Cluster {
 
     /// Waits until `why` prints all of `parts` for the group, on journals and on spans.
     async fn why_says(&self, group: &str, parts: &[&str]) -> [String; 2] {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        loop {
-            let texts = self.records().map(|records| why(records, group));
-            if texts.iter().all(|text| parts.iter().all(|part| text.contains(part))) {
-                return texts;
-            }
-            assert!(Instant::now() < deadline, "{parts:?}:\n{}", texts.join("\n\n"));
+        until_all_say(parts, || self.records().map(|records| why(records, group))).await
+    }
+}
 
-            // Each poll reads all records again, which takes far longer than simulating this time.
-            tokio::time::sleep(Duration::from_millis(500)).await;
+/// Waits until each of the reports contains all of `parts`.
+async fn until_all_say<const N: usize>(
+    parts: &[&str],
+    reports: impl Fn() -> [String; N],
+) -> [String; N] {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let texts = reports();
+        if texts.iter().all(|text| parts.iter().all(|part| text.contains(part))) {
+            return texts;
         }
+        assert!(Instant::now() < deadline, "{parts:?}:\n{}", texts.join("\n\n"));
+
+        // Each poll reads all records again, which takes far longer than simulating this time.
+        tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
 
@@ -281,10 +289,10 @@ async fn why_does_not_blame_the_leader_if_only_its_signs_of_life_list_the_condit
     *cluster.script.lock().unwrap() = Some((node(1), GroupId::default()));
     cluster.condition(0).await;
 
-    let text = until("a sign of life lists it", || {
+    let [text] = until_all_say(&["DEGRADED"], || {
         let [mut records, _] = cluster.records();
         records.retain(|it| !matches!(it.fact, Fact::Condition { .. } | Fact::ConditionDetails(_)));
-        Some(why(records, "main")).filter(|text| text.contains("DEGRADED"))
+        [why(records, "main")]
     })
     .await;
 
