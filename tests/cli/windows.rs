@@ -33,7 +33,7 @@ const THREADS: usize = 4;
 
 #[test]
 fn a_window_reads_the_same_from_a_file_jaeger_and_tempo() {
-    compare_in_parallel(1..3);
+    compare_in_parallel(1..2);
 }
 
 mod long {

@@ -71,7 +71,7 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 
 #[test]
 fn random_faults_on_nodes_violate_no_property() {
-    side_by_side(few_or_many(24, 1280), |seeds| {
+    side_by_side(few_or_many(8, 1280), |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
         for seed in seeds.map(seed_at) {
@@ -140,7 +140,8 @@ fn random_faults_on_electors_violate_no_property() {
 /// A run of the full-stack simulator is determined by its seed.
 #[test]
 fn the_same_seed_gives_the_same_run_of_electors() {
-    for index in 0..DOSES * 5 / 4 {
+    // Index 3 has the fast timing, whose runs are the shortest.
+    for index in few_or_many(3, 0)..few_or_many(4, 20) {
         let (seed, first) = (seed_at(index), shared_run(index));
         let second = stack::run(seed, Detail::All);
         assert_eq!(

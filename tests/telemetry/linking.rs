@@ -194,7 +194,15 @@ async fn audit_random_faults(seed: u64) {
 fn no_event_is_missing_misplaced_or_unlinked_under_random_faults() {
     match std::env::var("HUSTINGS_SEED") {
         Ok(seed) => audit_random_faults(seed.parse().expect("a number")),
-        Err(_) => (0..16).for_each(audit_random_faults),
+        Err(_) => (0..2).for_each(audit_random_faults),
+    }
+}
+
+mod long {
+    #[test]
+    #[ignore = "slow: .ci/backends runs it"]
+    fn no_event_is_missing_misplaced_or_unlinked_for_many_seeds() {
+        (2..16).for_each(super::audit_random_faults);
     }
 }
 
