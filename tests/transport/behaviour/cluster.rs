@@ -15,7 +15,6 @@ use hustings::{BoxError, Elector, ElectorBuilder, Leadership, NodeId};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinHandle;
 
 use crate::support::electors::{node, shipped};
@@ -39,7 +38,6 @@ pub(super) enum Kind {
 }
 
 pub(super) struct TransportCluster {
-    _turn: SemaphorePermit<'static>,
     kind: Kind,
     timing: Timing,
     directory: TempDir,
@@ -77,12 +75,8 @@ impl TransportCluster {
         kind: Kind,
         timing: Timing,
     ) -> (TransportCluster, usize, [usize; 2]) {
-        // The members of a cluster share one thread. A dozen such threads starve on a small machine.
-        static TURNS: Semaphore = Semaphore::const_new(4);
-
         let spans = InMemorySpanExporter::default();
         let mut cluster = TransportCluster {
-            _turn: TURNS.acquire().await.expect("it is never closed"),
             kind,
             timing,
             directory: tempfile::tempdir().unwrap(),
