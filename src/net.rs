@@ -4,5 +4,7 @@
 //!
 //! Read `transport.rs` first, which defines the trait.
 
+#[cfg(any(feature = "grpc", feature = "otlp"))]
+pub(crate) mod grpc_details;
 pub mod transport;
 pub mod wire;

@@ -534,6 +534,44 @@ async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
     assert!(a.news.try_recv().is_err(), "and was never replaced");
 }
 
+#[cfg(feature = "_test-deps")]
+#[tokio::test]
+async fn error_details_that_are_not_base64_are_ignored() {
+    use http_body_util::{BodyExt as _, Empty};
+
+    for is_in_trailers in [false, true] {
+        let refuse = move |_| async move {
+            let fields =
+                [("grpc-status", "14"), ("grpc-message", "busy"), ("grpc-status-details-bin", "?")];
+            let fields =
+                fields.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            let status = hyper::HeaderMap::from_iter(fields);
+
+            let trailers = std::future::ready(is_in_trailers.then(|| Ok(status.clone())));
+            let mut response =
+                hyper::Response::new(Empty::<bytes::Bytes>::new().with_trailers(trailers));
+            if !is_in_trailers {
+                *response.headers_mut() = status;
+            }
+            std::io::Result::Ok(response)
+        };
+        let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let a = Node::start("a", &[("b", proxy.local_addr().expect("its address"))]).await;
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = proxy.accept().await {
+                let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+                tokio::spawn(
+                    server
+                        .serve_connection(TokioIo::new(stream), hyper::service::service_fn(refuse)),
+                );
+            }
+        });
+
+        let busy = Err(CallError::Unreachable("the peer says busy".to_owned()));
+        until_told("the refusal", async || a.call("b", RequestBody::Resign).await == busy).await;
+    }
+}
+
 // ---- deaths
 // -------------------------------------------------------------------------------------------------------
 

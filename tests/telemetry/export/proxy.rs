@@ -143,6 +143,17 @@ fn a_grpc_error_overrides_the_http_status() {
 }
 
 #[test]
+fn error_details_that_are_not_base64_are_ignored() {
+    if passed_with_deltas() {
+        return;
+    }
+
+    for status in [200, 503] {
+        assert_retried(html(status, &[("grpc-status", "14"), ("grpc-status-details-bin", "?")]));
+    }
+}
+
+#[test]
 fn resource_exhausted_is_retried_if_it_comes_with_429() {
     if passed_with_deltas() {
         return;

@@ -33,6 +33,7 @@ use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use crate::host::sync::{Arc, Mutex};
+use crate::net::grpc_details::{CleanBody, without_malformed_details};
 use crate::net::wire::{Envelope, FRAME_LEN_MAX};
 use crate::observe::observer::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
@@ -301,7 +302,7 @@ pub(super) struct Channel {
 }
 
 impl Service<http::Request<Body>> for Channel {
-    type Response = http::Response<Incoming>;
+    type Response = http::Response<CleanBody<Incoming>>;
     type Error = hyper::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
 
@@ -310,6 +311,7 @@ impl Service<http::Request<Body>> for Channel {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        Box::pin(self.sender.send_request(request))
+        let sent = self.sender.send_request(request);
+        Box::pin(async move { sent.await.map(without_malformed_details) })
     }
 }
