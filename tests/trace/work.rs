@@ -299,12 +299,17 @@ fn restarts_that_do_not_wait_for_readiness_are_an_incident() {
 }
 
 /// A member that was paused, cut off or down hears of the next leader long after its election. A
-/// follower that shuts down has renewed the leader's lease since its last sign of life.
+/// follower that shuts down has renewed the leader's lease since its last sign of life. A leader
+/// whose port is found closed may have led until then.
 #[test]
 fn one_journal_proves_no_longer_gap_than_all_journals() {
-    for sample in
-        ["late_reconnect_after_pause", "cut_leader", "rolling_restart", "lost_lease_as_request"]
-    {
+    for sample in [
+        "late_reconnect_after_pause",
+        "cut_leader",
+        "rolling_restart",
+        "lost_lease_as_request",
+        "crash_beside_copy",
+    ] {
         let all = records(&format!("{sample}.journal"));
         let whole = history(all.clone()).expect("a group");
 

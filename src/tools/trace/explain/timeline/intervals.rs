@@ -154,10 +154,13 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
         let processes = members.processes(node);
         let first = processes.partition_point(|process| process.first <= from).saturating_sub(1);
         let start = processes.first().map_or(until, |process| process.first);
+
+        // A member without records may have run until a peer found its port closed.
         let mut before_start = events.iter().take_while(|event| event.at < start);
-        if before_start.any(|event| event.record.fact.finds_gone(node)) {
-            edges.extend([(from, 1), (start, -1)]);
+        if let Some(gone) = before_start.find(|event| event.record.fact.finds_gone(node)) {
+            edges.extend([(gone.at, 1), (start, -1)]);
         }
+
         let later = processes.iter().enumerate().skip(first);
         for (place, process) in later.take_while(|(_, process)| process.first <= until) {
             edges.extend(
