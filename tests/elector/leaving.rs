@@ -82,6 +82,23 @@ fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
     assert_eq!(barriers.first(), Some(&Duration::ZERO), "{barriers:?}");
 }
 
+/// E4: the program may exit as soon as `while_leader` returns, so the others must know by then.
+#[tokio::test]
+async fn while_leader_returns_only_after_the_others_have_heard_the_resignation() {
+    let network = MemoryNetwork::new(1);
+    network.shape_all(|link| link.delay = Duration::from_millis(5)..Duration::from_millis(10));
+    let electors = members(&network, 3).await;
+    let followers = || electors[1..].iter().filter(|it| it.view().leader == Some(node(0))).count();
+
+    let work = async |_: Leadership| {
+        until("the others know who leads", || followers() == 2).await;
+        Ok(())
+    };
+    patiently(electors[0].while_leader(work)).await.expect("it finishes");
+
+    assert_eq!(followers(), 0);
+}
+
 /// After the signal, the work is polled to its end. The result is `Ok` even if the work fails then.
 #[tokio::test]
 async fn a_signal_ends_the_work_and_then_the_member() {

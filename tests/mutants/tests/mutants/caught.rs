@@ -273,7 +273,7 @@ tests! {
     an_idle_node_that_stands_first: IdleStandsFirst, "protocol::rules::contention::willing_followers_are_ranked_first";
     former_work_that_stands_again: StandsWhileWorking, "protocol::rules::contention::a_node_running_work_of_an_earlier_term_does_not_campaign";
     a_resignation_that_nobody_hears: FarewellNotAwaited,
-        "elector::leaving::an_exit_right_after_the_work_lets_the_successor_start_without_waiting";
+        "elector::leaving::while_leader_returns_only_after_the_others_have_heard_the_resignation";
     draining_work_that_nobody_polls: DrainingWorkNotPolled, "elector::leaving::a_signal_ends_the_work_and_then_the_member";
     silence_that_nobody_notices: SilenceIgnored, "elector::leaving::work_without_progress_is_reported_and_keeps_its_leadership";
     stalled_work_that_stays: StalledWorkStays, "elector::leaving::stalled_work_is_handed_over_if_configured";
