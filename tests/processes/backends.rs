@@ -212,14 +212,14 @@ fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_keeps_the_times_that_the_members_recorded() {
-    let (_jaeger, address, endpoints) = jaeger();
     let http = [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
         ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
     ];
-    for ((ahead, endpoint), variables) in
-        ["a", "b"].into_iter().zip(&endpoints).zip([&[][..], &http])
-    {
+    for (protocol, (ahead, variables)) in [("a", &[][..]), ("b", &http)].into_iter().enumerate() {
+        // Both clusters have the same service names, so a shared Jaeger would mix their elections.
+        let (_jaeger, address, endpoints) = jaeger();
+        let endpoint = &endpoints[protocol];
         let (first, second) = two_elections(endpoint, Some(ahead), variables, |service| {
             jaeger_traces(&address, service)
         });
