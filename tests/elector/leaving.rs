@@ -12,7 +12,7 @@ use hustings::event::{Event, EventKind, Role};
 use hustings::transport::memory::MemoryNetwork;
 use tokio::sync::Notify;
 
-use crate::support::electors::{builder, node};
+use crate::support::electors::{builder, node, shipped};
 use crate::support::virtual_time::{self, members, members_with};
 use crate::support::waiting::{patiently, until};
 
@@ -86,8 +86,8 @@ fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
 #[tokio::test]
 async fn while_leader_returns_only_after_the_others_have_heard_the_resignation() {
     let network = MemoryNetwork::new(1);
-    network.shape_all(|link| link.delay = Duration::from_millis(5)..Duration::from_millis(10));
-    let electors = members(&network, 3).await;
+    network.shape_all(|link| link.delay = Duration::from_millis(60)..Duration::from_millis(70));
+    let electors = members_with(&network, 3, |_, builder| builder.timing(shipped())).await;
     let followers = || electors[1..].iter().filter(|it| it.view().leader == Some(node(0))).count();
 
     let work = async |_: Leadership| {
