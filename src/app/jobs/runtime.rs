@@ -30,7 +30,9 @@ pub(in crate::app) async fn while_runtime_lasts<T>(
             return work.as_mut().poll(context);
         }
 
-        let must_tell = !has_seen_stop && session.stop_token().is_cancelled();
+        // A cancellation fires the stop token too, but work that is about to be dropped needs no poll.
+        let must_tell =
+            !has_seen_stop && session.stop_token().is_cancelled() && session.holds_lease();
         has_seen_stop |= must_tell;
         if !must_tell && has_lost_runtime(lead) {
             return Poll::Pending;

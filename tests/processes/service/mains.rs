@@ -1,8 +1,12 @@
 //! The ways to write a `main` around a `Service`, and what a deploy does to each.
 
 use std::fs::{self, File};
+use std::future::poll_fn;
 use std::io::Write;
 use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, UNIX_EPOCH};
 use std::{env, thread};
 
@@ -240,6 +244,49 @@ fn a_run_that_returns_because_the_runtime_cancelled_its_task_is_no_success() {
         replace(&mut replicas, leader);
         wait_for("its retry", || replicas.path("repeated").exists());
     });
+}
+
+/// Wakes a task, and then holds up the calling thread, as a busy machine may.
+struct PreemptingWaker(Waker);
+
+impl Wake for PreemptingWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.wake_by_ref();
+        thread::sleep(STEP * 3);
+    }
+}
+
+/// Such a poll would show the run that the runtime has cancelled its tasks.
+#[test]
+fn a_run_that_wakes_while_it_is_cancelled_with_its_runtime_is_not_polled() {
+    if is_child() {
+        let job = Job::scheduled("report", "@yearly", async |lead: Leadership, _| {
+            let own = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+            let waker = Waker::from(Arc::new(PreemptingWaker(own)));
+            let token = lead.token().clone();
+            let mut stop = pin!(token.cancelled());
+            assert!(stop.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+
+            fs::write("began", "")?;
+            poll_fn(|_| {
+                assert!(lead.holds_lease(), "polled after its cancellation");
+                Poll::Pending
+            })
+            .await
+        });
+        return main(|service| service.run_jobs([job]));
+    }
+
+    let mut replicas = start("select", "one_thread");
+    let leader = replicas.leader();
+    replicas.order_run(leader, "report");
+    wait_for("the run", || replicas.path("began").exists());
+
+    replicas.signal(leader, Signal::TERM);
+
+    assert!(replicas.wait_for_exit(leader).success());
+    let log = replicas.log(leader);
+    assert!(log.contains("cut off job report") && !log.contains("panicked"), "{log}");
 }
 
 #[test]
