@@ -37,6 +37,8 @@ mod member;
 #[cfg(unix)]
 mod reaper;
 #[cfg(unix)]
+mod removal;
+#[cfg(unix)]
 mod runtime_dir;
 #[cfg(unix)]
 mod signals;

@@ -6,9 +6,8 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
-use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StopReason, Unready};
+use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StopReason};
 use hustings::event::StopCause;
 use hustings::jobs::internal::Plan;
 use hustings::settings::{RunSettings, SettingsError};
@@ -17,13 +16,11 @@ use hustings::{BoxError, ElectorBuilder, Settings};
 
 use super::attempt::RUN_CLEANUP;
 use super::log;
+use super::removal::Removal;
 use super::socket::{self, Listener, Server, Victims};
 use super::supervisor::Supervisor;
 use super::{Arguments, CommandLine, activation, fail};
 use crate::passwords;
-
-/// The polling interval for changes of membership that send no notification.
-const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
 
 /// All that is checked and opened before the elector starts.
 struct Parts {
@@ -71,6 +68,8 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let builder = builder.serve_metrics()?.log_leaders_of_run();
     let victims = Victims::default();
     let builder = if settings.kill_holder { builder.observer(victims.clone()) } else { builder };
+    let removal = Removal::default();
+    let builder = builder.observer(removal.observer());
     let elector = builder.start().await.map_err(|error| error.to_string())?;
 
     let job_names = Arc::new(plan.iter().flat_map(Plan::names).map(str::to_owned).collect());
@@ -94,7 +93,7 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
 
     let mut is_removed = false;
     let until_removed = async {
-        wait_until_removed(&elector).await;
+        removal.wait(&elector).await;
         elector.begin_shutdown(StopReason::Removed);
         is_removed = true;
     };
@@ -214,25 +213,4 @@ fn exporter() -> Result<Option<Exporter>, String> {
 
     let init = Init::new("hustings").without_subscriber().without_default_endpoint();
     telemetry::init(init).map(Some).map_err(|error| error.to_string())
-}
-
-/// Waits until this node is removed from the cluster. A node that has yet to join keeps waiting.
-async fn wait_until_removed(elector: &Elector) {
-    let mut health = elector.watch_health();
-    let node = elector.status().await.node;
-
-    while !elector.members().iter().any(|member| member.node == node)
-        || health.unready() == Some(Unready::NotAMember)
-    {
-        tokio::time::sleep(MEMBERSHIP_TICK).await;
-    }
-
-    loop {
-        match health.unready() {
-            Some(Unready::NotAMember) => return,
-            // A stall hides the other reasons, and its end sends no notification.
-            Some(Unready::Stalled) => tokio::time::sleep(MEMBERSHIP_TICK).await,
-            _ => _ = health.changed().await,
-        }
-    }
 }
