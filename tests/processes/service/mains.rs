@@ -246,7 +246,8 @@ fn a_run_that_returns_because_the_runtime_cancelled_its_task_is_no_success() {
     });
 }
 
-/// Wakes a task, and then holds up the calling thread, as a busy machine may.
+/// Wakes a task, and then holds up the calling thread, as a busy machine may. The sleep is the fault:
+/// the test waits for a poll that must not happen, so it has no condition to wait for.
 struct PreemptingWaker(Waker);
 
 impl Wake for PreemptingWaker {
@@ -256,7 +257,7 @@ impl Wake for PreemptingWaker {
     }
 }
 
-/// Such a poll would show the run that the runtime has cancelled its tasks.
+/// If the run were polled, it could find its tasks cancelled, and panic.
 #[test]
 fn a_run_that_wakes_while_it_is_cancelled_with_its_runtime_is_not_polled() {
     if is_child() {
