@@ -37,7 +37,7 @@ RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
 # The Python packages of these releases, with psycopg. That of 0.1.2 has no shared mode.
 RELEASE_0_1_2, RELEASE_0_1_4 = "9e17abca", "37cb89e8"
-RELEASES = [RELEASE_0_1_2, RELEASE_0_1_4, "a747d448", "fec13e12"]
+RELEASES = [RELEASE_0_1_2, RELEASE_0_1_4, "a747d448", "fec13e12", "dec95525"]
 
 
 class Call:
