@@ -50,7 +50,7 @@ JOBS = Excerpt("# jobs.py", "4-jobs")
 FENCED_JOBS = Excerpt("# jobs.py", "5-fencing")
 POSTGRES_JOBS = Excerpt("# postgres_jobs.py")
 SCHEDULER = Excerpt("# scheduler.py")
-NODE_ORDER = Excerpt("export async function order(")
+NODE_ORDER = Excerpt('VALUES ($1)", [1]')
 SERVE = {"serve.py": "stubs/serve.py"}
 SERVE_NODE = {"serve.mjs": "stubs/serve.mjs"}
 
@@ -318,6 +318,15 @@ NODE = [
         files={**SERVE_NODE, "manual.mjs": NODE_ORDER},
         expected=("row 1",),
         rows=ORDERS,
+    ),
+    Scenario(
+        "node-nested",
+        situations.writing,
+        f"{STANDBY} node serve.mjs pg",
+        files={**SERVE_NODE, "manual.mjs": Excerpt("INSERT INTO audit VALUES (1)")},
+        expected=("row 1",),
+        rows=Rows("SELECT note FROM audit UNION ALL SELECT 'order ' || number FROM orders"),
+        releases=(V0_1_7,),
     ),
     Scenario(
         "node-orms",
