@@ -7,6 +7,7 @@ mod support;
 
 mod sim {
     mod adversary;
+    mod checkpoints;
     mod distance;
     mod graph;
     mod idle;

@@ -17,7 +17,7 @@ use crate::raft::event::{Alarm, Event, EventKind, LostLeader, PersistCause, Role
 use crate::raft::message::{Identity, Instance, Request, RequestBody, RequestId, Willingness};
 use crate::raft::promise::Promises;
 use crate::raft::quorum::quorum;
-use crate::raft::record::{HardState, Member, Record};
+use crate::raft::record::{HardState, Member, Record, RecordId};
 use crate::raft::types::{NodeId, StartId, Term, Time, nanos};
 
 /// The number of raised alarms that are remembered to suppress repeats.
@@ -62,6 +62,8 @@ pub(super) struct Common {
     pub(super) newer_start: NewerStartState,
     /// The term in which this process last took a new id for a replaced disk (`disks.rs`).
     pub(super) renewed_in: Option<Term>,
+    /// The first committed record of this term that names this disk, until the disk is admitted.
+    pub(super) admitting_record: Option<RecordId>,
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
     /// The term of work for which a shutdown does not wait.
@@ -203,6 +205,7 @@ impl Common {
             peers: Vec::new(),
             newer_start: NewerStartState::default(),
             renewed_in: None,
+            admitting_record: None,
             working: None,
             abandoned_work: None,
             defers_stall_resignation: false,

@@ -44,12 +44,20 @@ impl Common {
             return;
         }
         let Some(record) = &self.hard.record else { return };
-        let Some(committed) = &self.committed else { return };
+        if record.id.term != self.hard.term || !record.has_member(&self.config.node, self.hard.disk)
+        {
+            self.admitting_record = None;
+            return;
+        }
 
-        let is_committed = committed.id == record.id && record.id.term == self.hard.term;
+        // V17: wait for the first such record. A slow disk may never catch up with the newest.
+        let committed = self.committed.as_ref().map(|it| it.id).filter(|id| *id == record.id);
+        let first = self.admitting_record.filter(|id| id.term == self.hard.term);
+        self.admitting_record = first.or(committed);
+
         let durable = &self.storage.durable;
-        let is_stored = durable.last == Some(record.id) && durable.disk == self.hard.disk;
-        if is_committed && is_stored && record.has_member(&self.config.node, self.identity.disk) {
+        let is_stored = self.admitting_record.is_some_and(|id| durable.last >= Some(id));
+        if is_stored && durable.disk == self.hard.disk {
             self.hard.votes_above = Some(record.id.term);
             self.storage.changed(PersistCause::DiskAdmission);
         }
@@ -90,6 +98,7 @@ impl Common {
     pub(super) fn take_new_disk_id(&mut self) {
         self.hard.disk = DiskId(self.draw_id());
         self.hard.votes_above = None;
+        self.admitting_record = None;
 
         // Another process under this name may have given a lease grant this long until just now.
         let permitted = self.timing.promise_max.max(self.config.timing.promise_max);

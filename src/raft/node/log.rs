@@ -74,6 +74,22 @@ impl Common {
         }
     }
 
+    /// Applies the commit of the local record, before the leader's `next` replaces it. Under steady
+    /// checkpoints, every message that reports a commit also carries an uncommitted record (V17).
+    pub(super) fn settle_record_before(&mut self, next: &Record, committed: Option<RecordId>) {
+        if committed >= Some(next.id) {
+            return;
+        }
+
+        // A leader appends only to a committed record, so a later commit of its term implies this one.
+        let is_implied = |held: &RecordId| held.term == next.id.term && Some(*held) <= committed;
+        self.learn_committed(self.hard.last().filter(is_implied));
+
+        if next.has_member(&self.config.node, self.hard.disk) {
+            self.admit_disk();
+        }
+    }
+
     /// Binds this node permanently to the cluster whose first record has this hash (S11).
     pub(super) fn join_cluster(&mut self, cluster_hash: ClusterHash) {
         if self.hard.cluster_hash.0 == 0 && cluster_hash.0 != 0 {

@@ -68,12 +68,14 @@ impl Leader {
         if !self.is_established() {
             self.establish(common);
         }
+
+        // V17: a new disk or a membership change (`membership.rs`) may have waited for this commit.
+        // They go first, because an application may always have another value queued.
+        self.replace_lost_disk(common);
+        self.proceed_change(common);
         if let Some(value) = queued_proposal {
             self.proclaim(common, value);
         }
-
-        // A membership change may have waited for this commit (`membership.rs`).
-        self.proceed_change(common);
     }
 
     /// Whether a record of this term is committed, so that user code may run (E8).

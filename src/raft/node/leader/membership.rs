@@ -153,8 +153,9 @@ impl Leader {
             return Some((with(record, non_voter), RecordCause::AddNonVoter));
         };
 
-        // Its disk must be admitted and hold this record, and its lease grant must be in force.
-        let up_to_date = !newcomer.amnesiac && newcomer.durable >= Some(record.id);
+        // Its disk must be admitted and hold the current members, and its lease grant must be in
+        // force. It need not hold the newest proclaimed value, which may change faster than it writes.
+        let up_to_date = !newcomer.amnesiac && newcomer.durable >= self.members_since;
         let in_contact = newcomer.promised_until > common.now;
         if !up_to_date || !in_contact {
             return None;

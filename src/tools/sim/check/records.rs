@@ -274,7 +274,7 @@ impl Records {
     }
 
     /// L6: a new voter has acknowledged this leader's heartbeats as a non-voter, its disk is
-    /// admitted, and it holds the parent record.
+    /// admitted, and it holds a committed record of this term with the members so far.
     fn check_voter(
         &self,
         step: &Step<'_>,
@@ -292,11 +292,13 @@ impl Records {
         );
 
         let held = self.held.get(&(voter.node.clone(), voter.disk));
-        let parent = step.before.state.last();
-        let ready = held.is_some_and(|held| {
-            held.iter().any(|(one, admitted)| *admitted && Some(*one) >= parent)
-        });
-        hold!(ready, "L6", "{} becomes a voter in {id}, but does not hold {parent:?}", voter.node);
+        let is_current = |one: &RecordId| {
+            let has_members = self.contents.get(one).is_some_and(|record| record.members == old);
+            one.term == id.term && self.committed.contains(one) && has_members
+        };
+        let ready = held
+            .is_some_and(|held| held.iter().any(|(one, admitted)| *admitted && is_current(one)));
+        hold!(ready, "L6", "{} becomes a voter in {id}, but does not hold the members", voter.node);
         Ok(())
     }
 
@@ -419,19 +421,17 @@ impl Records {
             return Ok(());
         }
 
-        // After bootstrap, the admission must be durable here, and committed.
+        // After bootstrap, a record of that term that lists the disk must be committed, and durable here.
         let held = disk.durable().and_then(HardState::last);
+        let admits =
+            |id: &&RecordId| id.term == floor && self.contents.get(id).is_some_and(lists_disk);
+        let first = self.committed.iter().filter(admits).min().copied();
         hold!(
-            held >= after.last(),
+            first.is_some(),
             "D2",
-            "is admitted by {:?}, but its disk holds only {held:?}",
-            after.last()
+            "is admitted, but no committed record of {floor} lists its disk"
         );
-        let is_committed = self.committed.iter().any(|id| {
-            let record = self.contents.get(id);
-            record.is_some_and(lists_disk)
-        });
-        hold!(is_committed, "D2", "is admitted, but no committed record lists its disk");
+        hold!(held >= first, "D2", "is admitted by {first:?}, but its disk holds only {held:?}");
         Ok(())
     }
 }

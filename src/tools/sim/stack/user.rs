@@ -154,6 +154,12 @@ impl Process {
         }
     }
 
+    /// Proclaims a value in a task of its own, so that calls overlap.
+    pub(super) fn spawn_checkpoint(&self) {
+        let Some(elector) = self.elector() else { return };
+        self.spawn(async move { drop(elector.proclaim(vec![8; 10]).await) });
+    }
+
     /// Reads the elector's streams, which must end when the member stops.
     fn follow_streams(&self) {
         let Some(elector) = self.elector() else { return };

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::{Swarm, Violated};
 use crate::raft::config::Timing;
 use crate::raft::node::{Input, Node};
@@ -10,6 +12,9 @@ use crate::tools::sim::Death;
 use crate::tools::sim::environment::{healing_max, wrong_settings};
 use crate::tools::sim::rng::Rng;
 use crate::tools::sim::story::command::{Command, LinkChange, Require, all_edges, micros};
+
+/// The least time between two checkpoints, which limits the length of a run.
+const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mistake {
@@ -47,12 +52,43 @@ impl Swarm {
 
     /// V17: every voter can vote soon.
     pub(super) fn require_healing(&mut self) -> Result<(), Violated> {
+        self.execute(Command::Require(Require::Healed(self.healing_limit())))
+    }
+
+    /// V17 for a member on another disk. In half of the seeds, the leader proclaims without pause
+    /// until that disk is admitted.
+    fn require_healing_of(&mut self, at: usize) -> Result<(), Violated> {
+        let Some(environment) = &self.environment else { return Ok(()) };
+        let interval = (environment.distances.round_trip_max() / 4).max(CHECKPOINT_INTERVAL_MIN);
+        let is_busy = Rng::stream(self.setting.seed, "checkpoints").chance(0.5);
+
+        // V17 counts from the time at which there is a leader, and so do the checkpoints.
+        let mut left = self.healing_limit();
+        while is_busy
+            && left >= interval
+            && let Some(leader) = self.leader()
+            && !self.has_admitted_disk(at, leader)
+        {
+            self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"next"))))?;
+            self.run_for(micros(interval))?;
+            left -= micros(interval);
+        }
+        self.execute(Command::Require(Require::Healed(left)))
+    }
+
+    fn has_admitted_disk(&self, at: usize, leader: usize) -> bool {
+        let cluster = &self.engine.cluster;
+        let record = cluster.node(leader).and_then(Node::committed);
+        cluster.node(at).zip(record).is_some_and(|(node, record)| {
+            !node.is_amnesiac() && record.has_member(cluster.name(at), node.identity().disk)
+        })
+    }
+
+    fn healing_limit(&self) -> Duration {
         // A term uses its leader's timing, and a misconfigured host may lead.
         let strays = self.setting.misconfigured.iter().filter_map(|it| it.timing.as_ref());
         let timings = strays.chain([&self.setting.timing]);
-        let limit =
-            timings.map(|timing| healing_max(timing, self.wrong_lease)).max().unwrap_or_default();
-        self.execute(Command::Require(Require::Healed(limit)))
+        timings.map(|timing| healing_max(timing, self.wrong_lease)).max().unwrap_or_default()
     }
 
     /// The chaos phase's action that returns a former disk: that of `preferred`, if it has one.
@@ -107,7 +143,7 @@ impl Swarm {
             if is_hasty {
                 self.pause_briefly(rng)?;
             } else {
-                self.require_healing()?;
+                self.require_healing_of(*at)?;
             }
         }
 
@@ -123,7 +159,7 @@ impl Swarm {
                 self.execute(Command::Return(*at))?;
                 self.execute(Command::Start(vec![*at]))?;
             }
-            self.require_healing()?;
+            self.require_healing_of(*at)?;
         }
         Ok(())
     }

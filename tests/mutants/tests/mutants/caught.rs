@@ -288,6 +288,8 @@ tests! {
     a_deleted_file_that_is_found_and_forgotten: LostFileForgotten,
         "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
     a_replaced_disk_that_keeps_its_id: ReplacedDiskKept, "corrected_mistakes_heal";
+    checkpoints_before_an_admission: CheckpointBeforeAdmission, "busy_leaders_admit_disks";
+    a_commit_that_a_checkpoint_hides: CommitHiddenByCheckpoint, "busy_leaders_admit_disks";
     an_old_id_that_is_admitted_again: OldIdReadmitted,
         "protocol::rules::returned_disks::a_replaced_disk_never_asks_for_admission_under_its_old_id";
     a_disk_named_before_it_has_caught_up: NamedBeforeCatchUp,
@@ -330,6 +332,16 @@ fn corrected_mistakes_heal() {
         for report in [core, stack::operate(seed, Detail::Hash).0] {
             assert!(report.violation.is_none(), "{report}");
         }
+    }
+}
+
+/// V17 while the leader proclaims without pause, which needs a seed with distant members.
+#[test]
+fn busy_leaders_admit_disks() {
+    const MISTAKES: u64 = 50_000_000_000;
+    for seed in MISTAKES..MISTAKES + 24 {
+        let report = swarm::run(seed, Bias::None, Detail::Hash);
+        assert!(report.violation.is_none(), "{report}");
     }
 }
 

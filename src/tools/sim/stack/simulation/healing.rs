@@ -12,6 +12,7 @@ use crate::raft::record::Member;
 use crate::raft::types::GroupId;
 use crate::tools::sim::environment::healing_max;
 use crate::tools::sim::member::MemberSettings;
+use crate::tools::sim::rng::Rng;
 use crate::tools::sim::stack::user::Process;
 
 /// A setting that an operator rolls out by mistake.
@@ -108,8 +109,25 @@ impl Simulation {
             if self.history.violation().is_some() {
                 return;
             }
-            self.run(interval);
+            self.run_with_checkpoints(interval);
             self.check_votes(interval);
+        }
+    }
+
+    /// Runs for `interval`. In half of the seeds with mistakes, the leader proclaims without pause
+    /// while a voter cannot vote.
+    fn run_with_checkpoints(&mut self, interval: Duration) {
+        const CHECKPOINTS: u32 = 10;
+        let is_busy = self.plan.has_mistakes() && Rng::stream(self.seed, "checkpoints").chance(0.5);
+        if !is_busy || !self.processes.iter().flatten().any(|it| self.lacks_vote(it)) {
+            return self.run(interval);
+        }
+
+        for _ in 0..CHECKPOINTS {
+            if let Some(leader) = self.leader().and_then(|at| self.processes[at].as_ref()) {
+                leader.spawn_checkpoint();
+            }
+            self.run(interval / CHECKPOINTS);
         }
     }
 
