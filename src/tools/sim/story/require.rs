@@ -26,6 +26,9 @@ const NEAR_WRITES_MAX: u32 = 5;
 /// the new one, on the leader and then on a quorum.
 const RECORD_WRITES: u32 = 3;
 
+/// V1: the most voters whose election takes no longer for distance and cut links together.
+const SMALL_GROUP_MAX: usize = 5;
+
 /// V1: the terms of any election on a stable network with fast disks.
 pub(crate) const ELECTION_TERMS_MAX: u64 = 4;
 /// V1: the same with slow disks, and with slow disks at a distance for which the timing cannot be
@@ -86,7 +89,7 @@ impl Engine {
         let applies =
             self.can_elect() && self.is_calm_except_for_slow_disks() && write <= WRITE_MAX;
         let (slow_terms_max, writes_max) = self.slow_election_limits();
-        let delay = write * writes_max + self.excess_quarantine();
+        let delay = write * writes_max + self.excess_quarantine() + self.time_for_split_votes();
         let longest = if applies { limit + delay } else { limit };
 
         // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
@@ -131,6 +134,21 @@ impl Engine {
             left.checked_sub(host.config.timing.promise_max)
         });
         excess.max().unwrap_or_default()
+    }
+
+    /// V1: the extra time of a large group whose links are slow, and partly cut. Its rivals do not
+    /// all hear each other, so they cannot agree on an order, and each split vote costs round trips.
+    fn time_for_split_votes(&mut self) -> Duration {
+        let is_large = self.memberships().iter().any(|voters| voters.len() > SMALL_GROUP_MAX);
+        let mut edges = all_edges(self.cluster.len()).into_iter();
+        let near_max = self.election_timeout / 20;
+        let is_far = edges.any(|(from, to)| self.cluster.network.link(from, to).delay.1 > near_max);
+
+        if is_large && is_far && !self.is_fully_connected() {
+            self.election_timeout
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// V1: the most terms and writes of an election on slow disks. Distant voters can begin a new
