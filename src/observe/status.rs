@@ -153,7 +153,8 @@ pub struct MemberStatus {
     /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
     /// member knows its own, and the leader knows everyone's. It begins with `[drained]` or
     /// `[witness]` for such a member, and with `[command_failing]` or `[work_absent]` under those
-    /// conditions. Without another text, it shows `[job_undeclared]` and the jobs.
+    /// conditions. Without another text, it shows `[job_undeclared]` and the jobs. It ends with
+    /// `[restart_quarantine]` while the member may not vote for longer than the present lease.
     pub says: Option<String>,
 }
 

@@ -28,9 +28,10 @@ pub(crate) struct Proxies {
 
 struct Link {
     address: String,
-    upstream: String,
+    upstream: Arc<Mutex<String>>,
     faults: Arc<Faults>,
-    accepted_at: Arc<Mutex<Option<Instant>>>,
+    /// When each connection since the proxy's start was accepted.
+    accepted_at: Arc<Mutex<Vec<Instant>>>,
     task: Option<JoinHandle<()>>,
 }
 
@@ -59,7 +60,7 @@ impl Proxies {
             for (to, upstream) in members.iter().filter(|(to, _)| to != from) {
                 let mut link = Link {
                     address: ports::free(),
-                    upstream: upstream.clone(),
+                    upstream: Arc::new(Mutex::new(upstream.clone())),
                     faults: Arc::default(),
                     accepted_at: Arc::default(),
                     task: None,
@@ -96,8 +97,23 @@ impl Proxies {
     pub(crate) fn are_connected_to(&self, node: &str) -> bool {
         let mut inbound = self.links.iter().filter(|((_, to), _)| to == node);
         inbound.all(|(_, link)| {
-            link.accepted_at.lock().unwrap().is_some_and(|at| at.elapsed() > SETTLED)
+            link.accepted_at.lock().unwrap().last().is_some_and(|at| at.elapsed() > SETTLED)
         })
+    }
+
+    /// Sends the new connections of one link to `upstream`, as after a change of a host name. Open
+    /// connections stay where they are.
+    pub(crate) fn redirect(&self, from: &str, to: &str, upstream: &str) {
+        upstream.clone_into(&mut self.link(from, to).upstream.lock().unwrap());
+    }
+
+    /// Returns the number of connections that one link has accepted.
+    pub(crate) fn connections(&self, from: &str, to: &str) -> usize {
+        self.link(from, to).accepted_at.lock().unwrap().len()
+    }
+
+    fn link(&self, from: &str, to: &str) -> &Link {
+        &self.links[&(from.to_owned(), to.to_owned())]
     }
 
     /// Cuts the links to and from `node`, and heals all others.
@@ -131,8 +147,9 @@ impl Link {
         self.task = Some(runtime.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
-                *accepted_at.lock().unwrap() = Some(Instant::now());
-                connections.spawn(relay(client, upstream.clone(), faults.clone()));
+                accepted_at.lock().unwrap().push(Instant::now());
+                let upstream = upstream.lock().unwrap().clone();
+                connections.spawn(relay(client, upstream, faults.clone()));
             }
         }));
     }

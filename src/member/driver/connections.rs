@@ -11,9 +11,12 @@ use crate::observe::observer::{Connection, PeerCause};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, Time};
 
-const CHECK_EVERY: Duration = Duration::from_secs(5);
+pub(super) const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// The time that the transport has to reconnect before the first check.
 const RECONNECT_TIME: Duration = Duration::from_secs(1);
+/// The least time between two requests for a new connection. The process that answers may be the
+/// right one, on a disk that is about to be admitted.
+const REDIAL_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
@@ -30,6 +33,7 @@ struct Row {
     /// Since when the peer cannot be reached, and the latest reason.
     fault: Option<(Time, PeerCause)>,
     check_at: Option<Time>,
+    next_redial_at: Time,
 }
 
 impl Connections {
@@ -66,6 +70,16 @@ impl Connections {
         }
         row.check_at = Some(now + CHECK_EVERY);
         true
+    }
+
+    /// Returns whether to ask for a new connection to `peer` now, and notes that.
+    pub(super) fn take_redial(&mut self, now: Time, peer: &NodeId) -> bool {
+        let Some(row) = self.rows.get_mut(peer) else { return false };
+        let is_due = now >= row.next_redial_at;
+        if is_due {
+            row.next_redial_at = now + REDIAL_EVERY;
+        }
+        is_due
     }
 
     /// Records the outcome of a check, or of another call.

@@ -9,18 +9,20 @@
 //! | `contact` | a reply, also from a non-member | readiness, conditions |
 //! | `reach` | a reply, or a request of the current leader | reports of lost peers |
 //! | `gauges` | a reply to `AppendEntries`, while this node leads | metrics |
+//! | `signs` | a message from a disk that the record does not list | noticing a second process |
 //! | `streak` | an acknowledgement from a member that can run the work | failback |
 //!
 //! This file only stores the rows. `peers/state.rs`, `contact.rs` and `reach.rs` maintain the part
-//! of their name, and `followers.rs` the last two. `links.rs` reads what followers report of each
-//! other, and `admission.rs` decides whose disk has a vote. The functions at the end list the
-//! members.
+//! of their name, `followers.rs` the gauges and streaks, and `second_process.rs` the signs.
+//! `links.rs` reads what followers report of each other, and `admission.rs` decides whose disk has
+//! a vote. The functions at the end list the members.
 
 mod admission;
 mod contact;
 mod followers;
 pub(super) mod links;
 mod reach;
+mod second_process;
 mod state;
 
 use std::collections::BTreeMap;
@@ -55,6 +57,8 @@ pub(super) struct Peers {
     needs_review: bool,
     /// The last request that the core has sent. Their ids rise.
     newest_request: RequestId,
+    /// On a follower: a digest of the record's disk ids, to notice an admission.
+    listed_disks: Option<u128>,
 }
 
 #[derive(Debug)]
@@ -67,6 +71,8 @@ struct Peer {
     reach: Option<reach::Reach>,
     gauges: Option<Arc<PeerGauges>>,
     streak: Option<followers::Streak>,
+    /// Boxed, because few rows ever have any.
+    signs: Option<Box<second_process::Signs>>,
 }
 
 impl Peers {
@@ -103,6 +109,7 @@ impl Peers {
             reach: None,
             gauges: None,
             streak: None,
+            signs: None,
         });
         self.rows.len() - 1
     }
@@ -110,7 +117,9 @@ impl Peers {
 
 impl Peer {
     fn is_empty(&self) -> bool {
-        let Peer { node: _, state, pending_append, contact, reach, gauges, streak } = self;
+        // Signs concern only members, and the row of a member has a `reach`.
+        let Peer { node: _, state, pending_append, contact, reach, gauges, streak, signs: _ } =
+            self;
         state.is_none()
             && pending_append.is_none()
             && contact.is_none()

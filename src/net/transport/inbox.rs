@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
 use crate::host::clock::Clock;
@@ -51,6 +51,8 @@ pub struct Inbox {
     health: Arc<HealthCell>,
     handler: Arc<HandlerSlot>,
     outgoing: Arc<Mutex<Outgoing>>,
+    /// For each peer, how often the driver has asked for a new connection to it.
+    redials: Arc<watch::Sender<BTreeMap<NodeId, u64>>>,
     setup: Arc<CustomSetup>,
     /// An unauthenticated sender has been logged.
     has_warned: Arc<AtomicBool>,
@@ -113,6 +115,7 @@ impl Inbox {
             health,
             handler: Arc::default(),
             outgoing: Arc::default(),
+            redials: Arc::default(),
             setup: Arc::default(),
             has_warned: Arc::default(),
         };
@@ -314,6 +317,21 @@ impl Inbox {
     /// Cancel safe: a call that is dropped before it returns reports nothing.
     pub async fn peer_connected(&self, peer: NodeId) {
         let _ = self.connections.send(Input::PeerConnected(peer)).await;
+    }
+
+    /// Asks for a new connection to `peer`, because a process without that member's vote has
+    /// answered. Only the built-in transport reacts, even if an application has wrapped it.
+    pub(crate) fn request_redial(&self, peer: &NodeId) {
+        self.redials.send_modify(|counts| *counts.entry(peer.clone()).or_default() += 1);
+    }
+
+    /// Waits for the next [`Inbox::request_redial`] for `peer`.
+    #[cfg(feature = "grpc")]
+    pub(in crate::net::transport) async fn until_redial(&self, peer: &NodeId) {
+        let mut redials = self.redials.subscribe();
+        let before = redials.borrow().get(peer).copied();
+        // This cannot fail, since `self` holds the sender.
+        let _ = redials.wait_for(|counts| counts.get(peer).copied() != before).await;
     }
 
     /// Reports that the transport's established outbound connection to `peer` has ended.

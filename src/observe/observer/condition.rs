@@ -7,7 +7,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS};
+use crate::observe::conditions::{
+    CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, SECOND_PROCESS_ADVICE,
+    SECOND_PROCESS_WORDS,
+};
 pub use crate::observe::conditions::{ConditionKind, Severity};
 use crate::observe::observer::ClockOffset;
 use crate::raft::config::Timing;
@@ -324,6 +327,7 @@ impl Condition {
                 "the group has a leader, but the link between it and this node is broken"
             }
             (ConditionKind::WorkStuck, Severity::Ticket) => "the tokio runtime is blocked",
+            _ if self.is_of_second_process() => SECOND_PROCESS_WORDS,
             _ if self.is_of_follower_disks() => FOLLOWER_DISK_WORDS,
             _ => self.kind.words(),
         }
@@ -331,11 +335,17 @@ impl Condition {
 
     /// The advice of its kind, unless its cause has another.
     pub(crate) fn advice(&self) -> String {
-        if self.is_of_follower_disks() {
+        if self.is_of_second_process() {
+            SECOND_PROCESS_ADVICE.to_owned()
+        } else if self.is_of_follower_disks() {
             FOLLOWER_DISK_ADVICE.to_owned()
         } else {
             self.kind.advice()
         }
+    }
+
+    fn is_of_second_process(&self) -> bool {
+        self.is_of_follower_disks() && !self.blocks_rollout
     }
 
     fn is_of_follower_disks(&self) -> bool {

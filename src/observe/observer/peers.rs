@@ -26,7 +26,7 @@ pub struct PeerGauges {
     last_contact: AtomicU64,
     votes: AtomicBool,
     /// It has not answered this leader yet. Or its last reply was a refusal, or showed a disk that is
-    /// stalled or is not admitted.
+    /// stalled or is not admitted. Or its restart quarantine outlasts the present lease.
     is_barred: AtomicBool,
     gaps: AtomicU64,
     /// Seconds, as the bits of an `f64`.

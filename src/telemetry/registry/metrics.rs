@@ -200,7 +200,7 @@ pub const METRICS: &[Metric] = {
             Gauge,
             "{member}",
             &[],
-            "voters in contact whose disks work and are admitted; 0 except on the leader",
+            "voters in contact whose disks work and are admitted, without those whose restart quarantine outlasts the lease; 0 except on the leader",
         ),
         metric(
             "raft.quorum.contact.age",

@@ -32,6 +32,8 @@ pub struct Plan {
     pub clock_ppm: Vec<i32>,
     /// Members whose work ignores its cancellation.
     pub stubborn: Vec<usize>,
+    /// Members that only vote.
+    pub witnesses: Vec<usize>,
     /// Whether a refused connection proves a death (`trust_connection_refused`).
     pub trusting: bool,
     /// If set, the members are pods of a `StatefulSet`, and this many bootstrap the cluster.
@@ -58,6 +60,7 @@ impl Plan {
             spares: 1,
             clock_ppm: vec![0],
             stubborn: Vec::new(),
+            witnesses: Vec::new(),
             trusting: false,
             founders: None,
             round_trip: Duration::ZERO,
@@ -130,6 +133,7 @@ impl TurmoilCluster {
             disk_takes: plan.disk_takes,
             stubborn: plan.stubborn.contains(&at),
             trusting: plan.trusting,
+            is_witness: plan.witnesses.contains(&at),
             founders: plan.founders,
             timing: timing.clone(),
             tolerance: plan.tolerance,
@@ -305,6 +309,18 @@ impl TurmoilCluster {
             self.used += 1;
         }
         free
+    }
+
+    /// Starts a member on an unused machine with an empty disk, and forgets its old process, which
+    /// keeps running. The member's name moves to the new machine.
+    pub fn start_elsewhere(&mut self, at: usize) {
+        self.places[at].1 = false;
+        assert!(self.move_away(at), "no machine is left");
+
+        let (disk, elector, runtime, leave) = Default::default();
+        let former = self.members[at].clone();
+        self.members[at] = Member { seed: !former.seed, disk, elector, runtime, leave, ..former };
+        self.start(at);
     }
 
     /// Swaps the machines of two stopped members.

@@ -51,6 +51,7 @@ mod tests {
     mod paths;
     mod pauses;
     mod replicas;
+    mod second_process;
     mod seeds;
     mod sockets;
     mod tolerance;

@@ -43,6 +43,7 @@ pub struct Member {
     /// Its work ignores its cancellation: it goes on until it is dropped.
     pub(crate) stubborn: bool,
     pub(crate) trusting: bool,
+    pub(crate) is_witness: bool,
     /// If set, the member is a pod of a `StatefulSet` with this many initial members.
     pub(crate) founders: Option<u32>,
     pub(crate) timing: Timing,
@@ -144,6 +145,9 @@ impl Member {
         }
         if let Some(tolerance) = self.tolerance {
             builder = builder.tolerate_pauses(tolerance);
+        }
+        if self.is_witness {
+            builder = builder.witness();
         }
         if self.trusting {
             builder = builder.trust_connection_refused();

@@ -74,9 +74,12 @@ pub(crate) fn replaced_problem(group: &Group, node: &NodeId) -> Option<Problem> 
     Some(problem.with_remedy(REPLACED_REMEDY))
 }
 
-/// A leader's own disk is admitted, so it raises this condition only for followers.
+/// A leader's own disk is admitted, so it raises this condition only for followers. If it blocks no
+/// rollout, it concerns a second process, and not the follower's own disk.
 pub(super) fn leader_reports_replaced(group: &Group) -> bool {
-    group.leaders().iter().any(|it| has_condition(it, ConditionKind::DiskNotAdmitted.code()))
+    let mut conditions = group.leaders().into_iter().flat_map(|it| &it.conditions);
+    let kind = ConditionKind::DiskNotAdmitted.code();
+    conditions.any(|it| it.kind == kind && it.blocks_rollout != Some(false))
 }
 
 fn own_disk(status: &Status) -> Option<&str> {

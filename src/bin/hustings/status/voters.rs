@@ -3,6 +3,7 @@
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
 use hustings::trace::printable;
+use hustings::transport::Unready;
 
 use super::partial::{self, Contact};
 use super::{disks, has_condition};
@@ -138,7 +139,17 @@ fn can_vote(group: &Group, node: &NodeId) -> bool {
     let has_left = group.statuses.get(node).is_some_and(|it| {
         it.role == "stopped" || has_condition(it, ConditionKind::NotAMember.code())
     });
-    contact(group, node) == Contact::Recent && !disks::bars_voting(group, node) && !has_left
+    contact(group, node) == Contact::Recent
+        && !disks::bars_voting(group, node)
+        && !has_long_quarantine(group, node)
+        && !has_left
+}
+
+/// Whether the voter's restart quarantine outlasts the present lease, and would delay a failover.
+fn has_long_quarantine(group: &Group, node: &NodeId) -> bool {
+    let view = group.statuses.get(node).or(group.reporter()).and_then(|it| it.member(node));
+    let mark = format!("[{}]", Unready::RestartQuarantine.code());
+    view.and_then(|member| member.says.as_deref()).is_some_and(|says| says.ends_with(&mark))
 }
 
 /// Whether the member answers this tool or, in a partial view, the member that was asked.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::peers::{Admission, Peers, links, members};
 use crate::member::driver::policy::standby::Standby;
+use crate::observe::conditions::LONG_QUARANTINE_MARK;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::node::Node;
@@ -35,6 +36,8 @@ struct OwnState {
     /// The text to send if neither the application nor its work has set one.
     fallback: Option<Arc<str>>,
     standby: Option<Standby>,
+    /// The restart quarantine outlasts the present lease, so that a failover would wait for it.
+    has_long_quarantine: bool,
     /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
     status: Option<Arc<str>>,
     /// Follows `status` on its way to the leader, and names the voters that cannot be reached.
@@ -122,11 +125,24 @@ impl MemberMonitor {
         self.update_status();
     }
 
+    /// Marks the status text while the quarantine is too long for this voter to count as spare. That
+    /// follows a restart with a lower `tolerate_pauses`. A member that has no leader reports nothing.
+    pub(crate) fn review_quarantine(&mut self, now: Time, node: &Node) {
+        let is_long =
+            node.leader().is_some() && node.promises().quarantine(now) > node.timing().promise_max;
+        if std::mem::replace(&mut self.own.has_long_quarantine, is_long) != is_long {
+            self.update_status();
+        }
+    }
+
     /// Rebuilds the text to send. A new one is due for the leader and the observers.
     fn update_status(&mut self) {
         let text = self.own.work_statuses.last().map_or(&self.own.app_status, |(_, text)| text);
-        let status =
+        let mut status =
             Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
+        if self.own.has_long_quarantine {
+            status = Some(links::with_mark(&status.unwrap_or_default(), LONG_QUARANTINE_MARK));
+        }
         if self.own.status() == status.as_ref() {
             return;
         }

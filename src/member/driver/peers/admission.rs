@@ -91,6 +91,6 @@ pub(super) fn listed_disk(node: &Node, name: &NodeId) -> Option<DiskId> {
     if node.role() == Role::Leader { disk_in_record(node, name) } else { None }
 }
 
-fn disk_in_record(node: &Node, name: &NodeId) -> Option<DiskId> {
+pub(super) fn disk_in_record(node: &Node, name: &NodeId) -> Option<DiskId> {
     Some(node.hard_state().record.as_ref()?.member(name)?.disk)
 }

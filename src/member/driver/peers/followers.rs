@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Admission, Peer, Peers, is_member, members};
 use crate::member::driver::policy::target::Obstacle;
+use crate::observe::conditions::LONG_QUARANTINE_MARK;
 use crate::observe::observer::{ClockOffset, Gauges};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Reply, ReplyBody, Request, Willingness};
@@ -31,6 +32,11 @@ impl Streak {
 impl Peer {
     fn is_admitted(&self) -> bool {
         self.state.as_ref().is_some_and(|state| state.admission == Admission::Admitted)
+    }
+
+    fn has_long_quarantine(&self) -> bool {
+        let status = self.state.as_ref().and_then(|state| state.status.as_ref());
+        status.is_some_and(|status| status.ends_with(LONG_QUARANTINE_MARK))
     }
 }
 
@@ -92,6 +98,7 @@ impl Peers {
         // A follower that refuses heartbeats, as with a failed disk, refuses votes too.
         gauges.set_barred(
             !peer.is_admitted()
+                || peer.has_long_quarantine()
                 || willingness == Willingness::StorageStalled
                 || !reply.verdict.is_granted(),
         );

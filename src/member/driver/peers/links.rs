@@ -9,18 +9,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::state::LastState;
-use super::{Peers, members};
-use crate::member::driver::connections::Connections;
+use super::{Admission, Peers, members};
+use crate::member::driver::connections::{CHECK_EVERY, Connections};
 use crate::member::driver::policy::standby::Standby;
-use crate::observe::observer::DiskState;
+use crate::observe::observer::{DiskState, PeerCause};
 use crate::raft::event::Role;
-use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::message::{Reason, STATUS_LEN_MAX};
 use crate::raft::node::Node;
 use crate::raft::quorum::quorum;
 use crate::raft::types::{NodeId, Time, truncated};
 
 /// A link counts as broken after this time, which outlasts a restart and a cached DNS answer.
 const BROKEN_AFTER: Duration = Duration::from_secs(30);
+/// The cause that a mark gives for a link on which an unlisted disk answers.
+const UNLISTED_DISK: Reason = Reason::Amnesiac;
 const MARK_START: &str = "[followers_disconnected";
 /// Leaves room for the mark of a member on standby, and for the start of the application's text.
 const MARK_LEN_MAX: usize = STATUS_LEN_MAX - 32;
@@ -36,6 +38,18 @@ pub(crate) struct BrokenLink<'a> {
     pub(crate) counts_at: Time,
 }
 
+impl BrokenLink<'_> {
+    /// Whether the follower reaches a second process in place of the other (`second_process.rs`).
+    pub(crate) fn leads_to_second_process(&self) -> bool {
+        self.cause == UNLISTED_DISK.code()
+    }
+}
+
+/// Describes a link on which an unlisted disk answers, for the status.
+pub(crate) fn unlisted_disk() -> PeerCause {
+    PeerCause::Unreachable("a process on a disk without a vote answers at its address".to_owned())
+}
+
 /// Returns the voters other than this node and its leader.
 pub(crate) fn other_followers(node: &Node) -> impl Iterator<Item = &NodeId> + Clone {
     let voters = members(node).filter(|(_, votes)| *votes).map(|(name, _)| name);
@@ -43,11 +57,20 @@ pub(crate) fn other_followers(node: &Node) -> impl Iterator<Item = &NodeId> + Cl
 }
 
 /// Returns this follower's mark, if it has long been unable to reach another.
-pub(crate) fn mark(now: Time, node: &Node, connections: &Connections) -> Option<String> {
+pub(crate) fn mark(
+    now: Time,
+    node: &Node,
+    peers: &Peers,
+    connections: &Connections,
+) -> Option<String> {
     let mut entries = String::new();
     for peer in other_followers(node) {
-        let Some(cause) = connections.fault(now, peer, BROKEN_AFTER) else { continue };
-        let entry = format!(" {peer}={}", cause.code());
+        let cause = match connections.fault(now, peer, BROKEN_AFTER) {
+            Some(cause) => cause.code(),
+            None if peers.reaches_unlisted_disk(now, peer) => UNLISTED_DISK.code(),
+            None => continue,
+        };
+        let entry = format!(" {peer}={cause}");
         if MARK_START.len() + entries.len() + entry.len() < MARK_LEN_MAX {
             entries += &entry;
         }
@@ -80,8 +103,16 @@ impl Peers {
             let Some(caller) = heard(from).filter(|it| it.unreached.is_some()) else { continue };
             for to in other_followers(node) {
                 let Some((cause, callee)) = caller.fault_of(to).zip(heard(to)) else { continue };
-                let counts_at = caller.heard_since.max(callee.heard_since) + BROKEN_AFTER;
-                links.push(BrokenLink { from, to, cause, counts_at });
+                let heard_since = caller.heard_since.max(callee.heard_since);
+                let link = BrokenLink { from, to, cause, counts_at: heard_since + BROKEN_AFTER };
+
+                // If this leader is answered by an unlisted disk too, the link leads to the right
+                // process. Once that is admitted, the follower's next probe clears its mark.
+                if !link.leads_to_second_process() {
+                    links.push(link);
+                } else if callee.admission == Admission::Admitted {
+                    links.push(BrokenLink { counts_at: heard_since + CHECK_EVERY, ..link });
+                }
             }
         }
         links

@@ -19,11 +19,12 @@ use crate::raft::types::{DiskId, Incarnation, NodeId, Term, Time};
 #[derive(Debug)]
 pub(crate) struct LastState {
     pub(crate) received_at: Time,
-    /// Since when its messages have come without a gap or a restart.
+    /// Since when its messages have come without a gap, a restart or a change of its admission.
     pub(super) heard_since: Time,
     /// The connection to it was lost after its last message.
     pub(crate) is_lost: bool,
     incarnation: Incarnation,
+    pub(super) disk_id: DiskId,
     pub(crate) priority: u8,
     pub(crate) term: Term,
     pub(crate) role: Option<Role>,
@@ -137,6 +138,7 @@ impl Peers {
                 self.record_request(now, node, request);
             }
             Input::Reply(reply) => self.record_reply(now, node, reply),
+            Input::PeerClosed(peer) => self.forget_replies(peer),
             Input::PeerLost { peer, .. } => {
                 if let Some(state) = self.row_mut(peer).and_then(|peer| peer.state.as_mut()) {
                     state.is_lost = true;
@@ -148,6 +150,10 @@ impl Peers {
     }
 
     fn record_request(&mut self, now: Time, node: &Node, request: &Request) {
+        if self.screen_request(now, node, &request.from) {
+            return;
+        }
+
         // A pre-vote carries a term that its sender has not entered.
         let (role, term) = match request.body {
             // No campaign: the sender has no record yet, or only tests whether this node answers.
@@ -238,6 +244,7 @@ impl Peers {
             heard_since: now,
             is_lost: false,
             incarnation: from.incarnation,
+            disk_id: from.disk,
             priority: from.priority,
             term: Term::default(),
             role: None,
@@ -261,7 +268,7 @@ impl Peers {
             state.unreached = None;
             state.restarted_at = Some(now);
         }
-        if !is_steady {
+        if has_changed {
             state.heard_since = now;
             state.is_lost = false;
         }
@@ -269,6 +276,7 @@ impl Peers {
         state.admission = admission;
         state.priority = from.priority;
         state.incarnation = from.incarnation;
+        state.disk_id = from.disk;
         Some(state)
     }
 

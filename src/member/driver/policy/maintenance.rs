@@ -89,7 +89,9 @@ impl Maintenance {
         if let Input::Request { request, .. } = input
             && matches!(request.body, RequestBody::PreVote { .. })
             && node.lease().is_some()
-            && is_member(node, &request.from.node)
+            // A second process under a member's name says nothing of that member's links.
+            && (node.hard_state().record.as_ref())
+                .is_some_and(|record| record.has_member(&request.from.node, request.from.disk))
         {
             self.last_prober = Some((node.term(), request.from.node.clone()));
         }

@@ -14,8 +14,11 @@ use crate::member::driver::error::{LossCause, ProclaimError, ResignError};
 use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::lease::lease_cell::OnHandover;
 use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::peers::links;
 use crate::observe::job_table::is_table;
-use crate::observe::observer::{CollectiveState, HandoverReason, UserCommand, UserCommandKind};
+use crate::observe::observer::{
+    CollectiveState, Connection, HandoverReason, UserCommand, UserCommandKind,
+};
 use crate::raft::node::Input;
 use crate::raft::types::{Term, TraceContext};
 
@@ -120,8 +123,13 @@ impl GroupMut<'_> {
     fn collective_state(&self) -> CollectiveState {
         let mut state = self.member_states();
         for member in &mut state.members {
-            member.address = self.group.peers.state_of(&member.node).address;
-            member.connection = self.io.connections.state(&member.node);
+            let peers = &self.group.peers;
+            member.address = peers.state_of(&member.node).address;
+            member.connection = if peers.reaches_unlisted_disk(state.at, &member.node) {
+                Some(Connection::Lost(links::unlisted_disk()))
+            } else {
+                self.io.connections.state(&member.node)
+            };
         }
         state
     }

@@ -1,6 +1,7 @@
 //! Serves a group's deadline, starts its work, reports its willingness to lead, and sends probes.
 
 use super::{GroupMut, HasLeft};
+use crate::member::driver::group::Group;
 use crate::member::driver::peers::{is_member, links, other_members};
 use crate::raft::message::{Request, RequestBody, RequestId};
 use crate::raft::node::Input;
@@ -139,7 +140,13 @@ impl GroupMut<'_> {
             }
         }
 
-        self.group.members.set_link_mark(links::mark(now, node, &self.io.connections));
+        for peer in self.group.peers.take_disk_probes(now, node) {
+            self.probe(&peer);
+        }
+
+        let Group { node, peers, members, .. } = &mut *self.group;
+        members.set_link_mark(links::mark(now, node, peers, &self.io.connections));
+        members.review_quarantine(now, node);
     }
 
     pub(super) fn probe(&mut self, to: &NodeId) {

@@ -89,6 +89,13 @@ impl GroupMut<'_> {
             peers.record_round_trip(now, reply);
         }
         peers.record_outcome(now, &reply.from.node, cause);
+
+        // The member's address may lead to another process by now.
+        if peers.record_answering_disk(now, node, &reply.from)
+            && self.io.connections.take_redial(now, &reply.from.node)
+        {
+            self.io.inbox.request_redial(&reply.from.node);
+        }
     }
 
     /// Call after the step, before its messages are sent.
@@ -172,6 +179,7 @@ impl GroupMut<'_> {
         if diagnosis.is_due(now) {
             peers.expire_distances(now, diagnosis.leader_stable_at(node));
             members.set_fallback_status(diagnosis.jobs_status_text());
+            members.review_quarantine(now, node);
         }
         diagnosis.update_conditions(now, node, peers, idle_reason)
     }

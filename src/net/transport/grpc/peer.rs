@@ -6,13 +6,14 @@
 //!    handshake. They overlap to replace a lost SYN, but wait for a handshake that is advancing.
 //! 2. **Use** (`watch.rs`). Calls use the connection. If a reply or the server's keepalive is
 //!    overdue, or the peer has connected anew, a ping tests it. Any byte counts as an answer.
-//! 3. **End** (`lifecycle.rs`), in one of four ways:
+//! 3. **End** (`lifecycle.rs`), in one of five ways:
 //!
 //! | the connection | then |
 //! |---|---|
 //! | leaves the ping unanswered | It may only be slow, so it stays in use while a dial runs. A byte on it cancels the dial. Otherwise it ends when the new one is ready, or after a lease. |
 //! | is closed, or is silent while the peer refuses another | One reconnect to the same address tells a crash from a broken connection (`reconnect.rs`). A dial does not wait for it. |
 //! | reaches a wrong peer, or keeps ending early | Its address is tried last, after a pause. |
+//! | is answered by a replaced disk, as the driver reports | It stays in use until a new one is ready, after a new lookup. Its calls may finish. |
 //! | goes to an address that the peer's name has lost | A dial follows. |
 //!
 //! # Times

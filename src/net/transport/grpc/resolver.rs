@@ -106,6 +106,15 @@ impl Resolver {
         });
     }
 
+    /// Starts a lookup unless one is under way, and waits for its end for at most `limit`.
+    pub(super) async fn look_up_again(&self, limit: Duration) {
+        self.expire();
+        self.refresh();
+
+        let lookup = self.state.borrow().last_started;
+        let _ = timeout(limit, self.until(|state| state.last_ended >= lookup)).await;
+    }
+
     /// Makes the next lookup due, because the peer may have moved, unless one is under way.
     pub(super) fn expire(&self) {
         self.state.send_modify(|state| {

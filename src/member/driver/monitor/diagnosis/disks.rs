@@ -1,12 +1,14 @@
 //! The condition `disk_not_admitted`. A member raises it for its own disk. A leader raises it for
-//! followers on replaced disks, because release 0.1.6 and earlier do not.
+//! followers on replaced disks, because release 0.1.6 and earlier do not. It also raises it for a
+//! second process under a follower's name, which cannot know that it was replaced.
 
 use super::conditions::Finding;
-use crate::member::driver::peers::{Admission, Peers};
+use crate::member::driver::peers::{Admission, Peers, other_members};
 use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, CAUSE_REPLACED_DISK};
 use crate::observe::observer::{ConditionKind, PeerCause};
+use crate::raft::event::Role;
 use crate::raft::node::Node;
-use crate::raft::types::Time;
+use crate::raft::types::{NodeId, Time};
 
 /// Returns the finding for a node that its record lists.
 pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
@@ -30,15 +32,44 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> Option<Finding> 
 }
 
 fn of_followers(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
+    let second = of_second_processes(now, node, peers);
     let followers = peers.on_replaced_disks(now, node);
     if followers.is_empty() {
-        return None;
+        return second;
     }
 
-    let states = followers.iter().map(|name| peers.state_with(name, PeerCause::Answers));
-    let finding = Finding::new(ConditionKind::DiskNotAdmitted).about(states.collect());
+    // A member has one condition of each kind, so the other case becomes the detail of this one.
+    let detail = second.map(|it| it.condition.to_string()).unwrap_or_default();
 
     // A follower of a later release asks for admission as soon as it has the committed record.
     let grace = node.timing().election_timeout_max;
-    Some(finding.with_cause(Some(CAUSE_FOLLOWER_DISK)).after(grace))
+    Some(about_followers(peers, &followers).with_detail(detail).after(grace))
+}
+
+/// A second process harms only a follower that reaches it, which `followers_disconnected` rates. So
+/// this finding blocks no rollout. By that, readers tell it from the finding for a replaced disk.
+fn of_second_processes(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
+    if node.role() != Role::Leader {
+        return None;
+    }
+
+    let mut links = peers.broken_links(now, node);
+    links.retain(|link| link.leads_to_second_process() && link.counts_at <= now);
+    let has_second = |name: &&NodeId| {
+        peers.hears_second_process(now, node, name) || links.iter().any(|link| link.to == *name)
+    };
+    let names = Vec::from_iter(other_members(node).filter(has_second));
+    if names.is_empty() {
+        return None;
+    }
+
+    let mut finding = about_followers(peers, &names);
+    finding.condition.blocks_rollout = false;
+    Some(finding)
+}
+
+fn about_followers(peers: &Peers, names: &[&NodeId]) -> Finding {
+    let states = names.iter().map(|name| peers.state_with(name, PeerCause::Answers));
+    let finding = Finding::new(ConditionKind::DiskNotAdmitted).about(states.collect());
+    finding.with_cause(Some(CAUSE_FOLLOWER_DISK))
 }

@@ -2,6 +2,7 @@
 
 use super::conditions::Finding;
 use crate::member::driver::peers::Peers;
+use crate::member::driver::peers::links::BrokenLink;
 use crate::observe::observer::ConditionKind;
 use crate::raft::node::Node;
 use crate::raft::types::Time;
@@ -19,9 +20,7 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> (Option<Finding>
     }
 
     let named = lasting.iter().take(NAMED_MAX);
-    let mut parts = Vec::from_iter(
-        named.map(|link| format!("{} to {}: {}", link.from, link.to, link.cause.replace('_', " "))),
-    );
+    let mut parts = Vec::from_iter(named.map(describe));
     if lasting.len() > NAMED_MAX {
         parts.push(format!("and {} more", lasting.len() - NAMED_MAX));
     }
@@ -35,4 +34,10 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> (Option<Finding>
     finding.condition.blocks_rollout = blocks_rollout;
     finding.condition.links = lasting.iter().map(|it| (it.from.clone(), it.to.clone())).collect();
     (Some(finding), next_at)
+}
+
+fn describe(link: &BrokenLink<'_>) -> String {
+    let cause =
+        if link.leads_to_second_process() { "a second process answers" } else { link.cause };
+    format!("{} to {}: {}", link.from, link.to, cause.replace('_', " "))
 }

@@ -17,6 +17,7 @@ use super::super::link::{Link, Progress};
 use super::super::race;
 use super::{Peer, State};
 use crate::host::sync::{Arc, Weak};
+use crate::net::transport::LOOKUP_TIME_MAX;
 use crate::raft::message::CallError;
 
 /// The cap on `backoff_max` as a pause between attempts: a peer that restarts without its disk
@@ -225,6 +226,22 @@ impl Attempts {
 }
 
 impl Peer {
+    /// Opens another connection when the driver asks for one, because the wrong process answers at
+    /// `address`. The driver repeats its request, so each gets one lookup and one attempt.
+    pub(super) async fn redial(&self, address: SocketAddr) -> Link {
+        loop {
+            self.inbox.until_redial(&self.to.node).await;
+            self.resolver.avoid(address);
+            self.resolver.look_up_again(LOOKUP_TIME_MAX).await;
+
+            let addresses = self.resolver.addresses_to_try(false);
+            let limit = self.attempt_timeout(false, false);
+            if let Ok(link) = self.attempt(addresses, limit, Arc::default()).await {
+                return link;
+            }
+        }
+    }
+
     /// Connects to one of the addresses, with the connect timeout `limit`.
     pub(super) async fn attempt(
         &self,

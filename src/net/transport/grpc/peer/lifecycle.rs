@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::super::activity::Activity;
@@ -29,6 +30,8 @@ struct Lifecycle {
     dialler: Dialler,
     /// The number of consecutive connections that have ended too soon.
     flaps: u32,
+    /// Holds the connections that a redial has replaced, until their calls have ended.
+    retired: JoinSet<()>,
 }
 
 /// How a connection was made.
@@ -61,7 +64,8 @@ enum Ending {
 impl Peer {
     /// Keeps a connection to the peer open, reconnecting as needed. Never returns.
     pub(in super::super) async fn maintain(self: Arc<Self>) {
-        let mut lifecycle = Lifecycle { dialler: Dialler::new(self.clone()), peer: self, flaps: 0 };
+        let dialler = Dialler::new(self.clone());
+        let mut lifecycle = Lifecycle { dialler, peer: self, flaps: 0, retired: JoinSet::new() };
         let mut next = (lifecycle.dialler.dial().await, Origin::Dial);
         loop {
             next = lifecycle.use_link(next).await;
@@ -83,6 +87,10 @@ impl Lifecycle {
             () = link.ended() => Ending::Closed,
             ending = self.until_given_up(&connection, route, since) => ending,
             () = outdated, if origin != Origin::Reconnect => Ending::Outdated,
+            next = peer.redial(route.address) => {
+                self.retire(link);
+                return (next, Origin::Dial);
+            }
         };
 
         peer.set(State::Down(self.dialler.failure().unwrap_or(CallError::Closed)));
@@ -107,6 +115,18 @@ impl Lifecycle {
 
         peer.set(State::Up(link.connection.clone()));
         peer.inbox.peer_connected(peer.to.node.clone()).await;
+    }
+
+    /// Closes a working connection once its calls have had their time. The new connection may reach
+    /// the same process, whose replies must not be lost: they may be votes in another group.
+    fn retire(&mut self, link: Link) {
+        let calls_max = self.silence_max(link.route);
+        // The set keeps finished tasks until they are joined.
+        while self.retired.try_join_next().is_some() {}
+        self.retired.spawn(async move {
+            sleep(calls_max).await;
+            drop(link);
+        });
     }
 
     /// Dials whenever the connection falls silent. Returns unless it recovers first.
@@ -197,7 +217,7 @@ impl Lifecycle {
         lifetime: Duration,
         was_closed: bool,
     ) -> (Link, Origin) {
-        let Lifecycle { peer, dialler, flaps } = self;
+        let Lifecycle { peer, dialler, flaps, .. } = self;
         let began = Instant::now();
         let outcome = {
             // The reconnect's SYN may be lost, and the lease cannot wait for its timeout.

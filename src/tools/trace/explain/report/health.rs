@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 
 use super::remedies::{as_step, table_advice};
 use super::words::list;
-use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_ADVICE, Severity};
+use crate::observe::conditions::{
+    ConditionKind, FOLLOWER_DISK_ADVICE, SECOND_PROCESS_ADVICE, Severity,
+};
 use crate::tools::trace::explain::diagnosis::{DownApplications, Health, Status};
 use crate::tools::trace::explain::timeline::{Reported, iso, spoken};
 use crate::tools::trace::{Name, plain, printable};
@@ -66,6 +68,9 @@ impl Health {
     }
 
     pub(super) fn remedy_for(&self, condition: &Reported) -> Option<String> {
+        if condition.is_of_second_process {
+            return Some(as_step(SECOND_PROCESS_ADVICE.to_owned(), condition.affected()));
+        }
         if condition.is_of_follower_disks {
             return Some(as_step(FOLLOWER_DISK_ADVICE.to_owned(), condition.affected()));
         }

@@ -2,7 +2,7 @@
 
 use super::jobs::describe_losses;
 use super::words::list;
-use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_WORDS};
+use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_WORDS, SECOND_PROCESS_WORDS};
 use crate::tools::trace::explain::diagnosis::{
     Check, Disk, Doubt, Failures, LostStep, OwnRecords, Sign, Silence,
 };
@@ -242,6 +242,7 @@ pub(super) fn describe_condition(condition: &Reported, end: Moment, now: Moment)
             format!("{work} on {node} reported no progress for {lasted} after {}", from.shown(now))
         }
         Some(details) => format!("{node} reports: {}", details.text),
+        None if condition.is_of_second_process => format!("{node} reports: {SECOND_PROCESS_WORDS}"),
         None if condition.is_of_follower_disks => format!("{node} reports: {FOLLOWER_DISK_WORDS}"),
         None => format!("{node} reports: {}", kind.map_or(plain(code), |it| it.words().into())),
     }

@@ -23,6 +23,8 @@ pub(crate) struct Reported {
     pub(crate) is_cleared: bool,
     /// Whether a leader reports the replaced disks of followers, and no problem of its own.
     pub(crate) is_of_follower_disks: bool,
+    /// Whether such a disk is that of a second process. The follower itself then votes.
+    pub(crate) is_of_second_process: bool,
     /// `None` if only signs of life (the periodic status reports) list it.
     pub(crate) details: Option<Box<ConditionDetails>>,
 }
@@ -55,6 +57,7 @@ pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
         });
         for code in codes {
             if open.iter().all(|at| all[*at].code != *code) {
+                let is_of_follower_disks = is_of_follower_disks(&event.record.fact, code);
                 open.push(all.len());
                 all.push(Reported {
                     code: code.clone(),
@@ -63,7 +66,9 @@ pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
                     severity: severity(&event.record.fact, code),
                     until: None,
                     is_cleared: false,
-                    is_of_follower_disks: is_of_follower_disks(&event.record.fact, code),
+                    is_of_follower_disks,
+                    is_of_second_process: is_of_follower_disks
+                        && lets_rollout_proceed(&event.record.fact, code),
                     details: details.cloned(),
                 });
             }
@@ -97,6 +102,14 @@ fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
         Fact::Alive(sign) => {
             sign.role == Role::Leader && *code == ConditionKind::DiskNotAdmitted.code()
         }
+        _ => false,
+    }
+}
+
+fn lets_rollout_proceed(report: &Fact, code: &Name) -> bool {
+    match report {
+        Fact::ConditionDetails(details) => !details.blocks_rollout,
+        Fact::Alive(sign) => sign.minor_conditions.contains(code),
         _ => false,
     }
 }

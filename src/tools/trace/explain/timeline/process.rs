@@ -28,6 +28,8 @@ pub(crate) struct Process {
     pub(super) had_work: bool,
     /// Whether its start is recorded. If not, it may have run long before `first`.
     pub(crate) has_start: bool,
+    /// Until when it refuses votes after its start, as far as that is recorded.
+    pub(crate) quarantine_end: Moment,
     /// Whether it runs on an empty disk, on an older copy of its own, or on a replaced one.
     pub(crate) has_lost_disk: bool,
     /// Whether it reported that the record had replaced its disk with another.
@@ -68,6 +70,7 @@ impl Process {
             stop: None,
             had_work: false,
             has_start: false,
+            quarantine_end: event.at,
             has_lost_disk: false,
             has_replaced_disk: false,
             is_outlived: false,
@@ -126,7 +129,10 @@ impl Process {
         // The start of the time that this record accounts for.
         let mut since = at;
         match &record.fact {
-            Fact::Started { .. } => self.has_start = true,
+            Fact::Started { quarantine, .. } => {
+                self.has_start = true;
+                self.quarantine_end = at.after(*quarantine);
+            }
             Fact::WillingnessChanged { willingness, .. } => {
                 self.had_work |= Reason::of(willingness) != Reason::Idle;
             }

@@ -48,9 +48,12 @@ pub(super) fn table(
     let voters = history.members.voters(state.at);
     let mut members = Vec::from_iter(voters.iter().map(|node| Member::of(history, node, breaks)));
 
+    // A second process does not take the vote from the member whose name it has.
+    let reported = state.reported.iter().filter(|it| !it.is_of_second_process);
+
     let mut able = 0; // The voters that run, can vote and are in contact.
     for member in members.iter_mut().filter(|it| it.presence == Presence::Running) {
-        let mut own = state.reported.iter().filter(|it| it.affected().contains(member.node));
+        let mut own = reported.clone().filter(|it| it.affected().contains(member.node));
         let bars_voting = [DiskNotAdmitted, StorageFailed, NotAMember];
         if let Some(condition) = own.find(|it| bars_voting.iter().any(|kind| it.is(*kind))) {
             member.note = format!("cannot vote: {}", plain(&condition.code));
@@ -62,6 +65,8 @@ pub(super) fn table(
         {
             // Release 0.1.6 and earlier raise no condition, and no leader is left to do so.
             member.note = format!("cannot vote: {}", plain(DiskNotAdmitted.code()));
+        } else if let Some(end) = long_quarantine(history, state, member.node) {
+            member.note = format!("cannot vote until {}: restart quarantine", when(history, end));
         } else if !state.missing.contains(member.node) {
             able += 1;
         } else if member.note.is_empty() {
@@ -75,7 +80,7 @@ pub(super) fn table(
     }
 
     // The evidence may begin after the leader's report that names the follower.
-    if state.reported.iter().any(|it| it.affected().is_empty()) {
+    if reported.clone().any(|it| it.affected().is_empty()) {
         able = usize::saturating_sub(able, 1);
     }
 
@@ -226,6 +231,13 @@ impl Presence {
             Presence::NotAMember => "not_a_member",
         }
     }
+}
+
+/// Returns the end of the member's restart quarantine, if that outlasts the leader's present lease.
+fn long_quarantine(history: &History, state: &Health, node: &Name) -> Option<Moment> {
+    let end = history.members.processes(node).last()?.quarantine_end;
+    let lease = history.members.timeout(state.at);
+    (state.leader.is_some() && end.since(state.at) > lease).then_some(end)
 }
 
 /// Returns the nodes that sent requests since `from` without being members, and when they last did.
