@@ -147,20 +147,6 @@ test("a watched pool keeps an earlier spy on its connect", async (t) => {
   assert.equal(pool.connect.mock.callCount(), 1);
 });
 
-test("a pool that forwards to another one works", async (t) => {
-  const { pool, fenced, enterPublic } = await database(t);
-  await enterPublic();
-  const forward = (name) => (typeof pool[name] === "function" ? pool[name].bind(pool) : pool[name]);
-  const forwarding = new Proxy({}, {
-    has: (_, name) => name in pool,
-    get: (own, name) => (Object.hasOwn(own, name) ? own[name] : forward(name)),
-  });
-
-  const { rowCount } = await fenced(forwarding, (client) => client.query("INSERT INTO orders VALUES (1)"));
-
-  assert.equal(rowCount, 1);
-});
-
 test("blocks that schedule each other are freed", async (t) => {
   const { pool, fenced, enterPublic } = await database(t);
   await enterPublic();

@@ -20,7 +20,11 @@ export interface Request {
   abortError(): Error;
 }
 
+type Connect = (...parameters: unknown[]) => unknown;
+
 const watchedPools = new WeakSet<Pool>();
+/** For each of our wrappers of `connect`, the objects that lead to it: a pool, and proxies of that pool. */
+const wrappers = new WeakMap<Connect, WeakSet<Pool>>();
 /** The calls that each signal ends. They share one listener, because Node warns of more than ten. */
 const waiters = new WeakMap<AbortSignal, Set<() => void>>();
 const unfencedUse = new PathWarning();
@@ -102,23 +106,32 @@ function watchForUnfencedUse(pool: Pool): void {
   if (watchedPools.has(pool)) return;
   watchedPools.add(pool);
 
-  // Instrumentation may replace the prototype's method later, so each call looks it up.
-  const original = (Object.hasOwn(pool, "connect") ? { connect: Reflect.get(pool, "connect") } : Object.getPrototypeOf(pool)) as {
-    connect: (...parameters: unknown[]) => unknown;
-  };
+  // Instrumentation may replace the prototype's method later, so each call looks it up. An own method
+  // comes from its descriptor, because a `get` trap may return a function that would call our wrapper.
+  const own = Reflect.getOwnPropertyDescriptor(pool, "connect");
+  const original = (own ? { connect: own.value as unknown } : Reflect.getPrototypeOf(pool)) as { connect: Connect } | null;
 
-  // A pool that only forwards to another has no method of its own to wrap.
-  if (typeof original.connect !== "function") return;
+  // A pool that forwards through a trap or a getter has no method of its own to wrap.
+  if (typeof original?.connect !== "function") return;
+
+  // With a new `Proxy` of one pool for each call, the wrappers would pile up.
+  const aliases = wrappers.get(original.connect);
+  if (aliases !== undefined) {
+    aliases.add(pool);
+    return;
+  }
 
   // A proxy keeps the properties of a test's spy, such as `pool.connect.mock`.
+  const pools = new WeakSet([pool]);
   const connect = new Proxy(original.connect, {
     apply(_, receiver, parameters): unknown {
-      const block = openBlocks().find((block) => block.pool === pool);
+      const block = openBlocks().find((block) => block.pool !== undefined && pools.has(block.pool));
       if (block !== undefined) warnOfUnfencedUse(block);
       return Reflect.apply(original.connect, receiver, parameters);
     },
     get: (_, name): unknown => Reflect.get(original.connect, name),
   });
+  wrappers.set(connect, pools);
   Reflect.defineProperty(pool, "connect", { value: connect, writable: true, configurable: true });
 }
 

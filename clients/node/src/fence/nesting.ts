@@ -6,6 +6,7 @@
 import { inspect } from "../builtins.js";
 import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
 import { PathWarning } from "./call-path.js";
+import { kindOf, warnOfUnknownKind } from "./kind.js";
 import { type Client, endedError, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
 /** Forgetting a resource or a site only means that its next nested calls decide again. */
@@ -42,8 +43,12 @@ export async function withSession<T>(
     );
   }
 
-  if ("totalCount" in db) return withPool(db as ObservablePool, request, use);
-  return withClient(db, request, use, { isExplicit: lenders.has(db) });
+  const kind = kindOf(db);
+  if (kind === "pool") return withPool(db as ObservablePool, request, use);
+
+  // It may wrap one client, so a refusal would break a healthy program.
+  if (kind === "unknown") warnOfUnknownKind(db, request.path);
+  return withClient(db as Client, request, use, { isExplicit: lenders.has(db) });
 }
 
 async function withPool<T>(pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
