@@ -6,7 +6,7 @@ use crate::raft::types::error_marker::{Marked, Marker};
 
 pub(super) const NO_TRANSACTION: FenceError = FenceError::Misuse(
     "no transaction is open, so the fence would protect nothing. Pass a transaction, and run the \
-     fence's statements in it",
+     fence's statements in it, not through a pool",
 );
 pub(super) const NO_RESULT: FenceError = FenceError::Misuse(
     "a statement's result is missing. The function that runs it must return the first column of \

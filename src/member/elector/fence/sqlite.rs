@@ -15,6 +15,8 @@ const STAMP_SQL: &str = "INSERT INTO raft_fence_group (resource, group_key) \
 /// Returns the number of changes to the schema, a space, and the database's file if it has one.
 const SCHEMA_SQL: &str = "SELECT schema_version || ' ' || file \
     FROM pragma_schema_version, pragma_database_list WHERE name = 'main'";
+/// Always fails, before it locks or reads anything. The error tells whether a transaction is open.
+const PROBE_SQL: &str = "VACUUM INTO NULL";
 
 pub(super) async fn fence(
     resource: &FencedResource,
@@ -26,12 +28,11 @@ pub(super) async fn fence(
     if resource.wait_max.is_some() {
         return Err(Misuse("SQLite has no wait_max. Set the connection's busy_timeout"));
     }
-    // Check the caller: `fetch` must return rows, and `BEGIN` fails inside an open transaction.
+    // Check the caller: `fetch` must return rows, and run in a transaction.
     if db.fetch("SELECT 'text'".into()).await.map_err(Database)?.is_none() {
         return Err(NO_RESULT);
     }
-    if db.fetch("BEGIN".into()).await.is_ok() {
-        db.fetch("ROLLBACK".into()).await.map_err(Database)?;
+    if !is_in_transaction(db).await? {
         return Err(NO_TRANSACTION);
     }
 
@@ -49,6 +50,24 @@ pub(super) async fn fence(
         }
         refused => refused,
     }
+}
+
+/// Asks without `BEGIN` if it can. A pool would send the `ROLLBACK` to another connection, and lend
+/// the open transaction to other code, whose writes would never commit.
+async fn is_in_transaction(db: &mut impl Fetch) -> Result<bool, FenceError> {
+    match db.fetch(PROBE_SQL.into()).await {
+        Err(error) if mentions(&error, "from within a transaction") => return Ok(true),
+        Err(error) if mentions(&error, "non-text filename") => return Ok(false),
+        // This SQLite has no `VACUUM`, or `fetch` drops the text of errors.
+        _ => {}
+    }
+
+    // `BEGIN` fails inside an open transaction.
+    if db.fetch("BEGIN".into()).await.is_err() {
+        return Ok(true);
+    }
+    db.fetch("ROLLBACK".into()).await.map_err(FenceError::Database)?;
+    Ok(false)
 }
 
 async fn store_token(

@@ -1,5 +1,6 @@
 //! Tests the manual's fencing SQL against SQLite and PostgreSQL. This file has the shared parts.
 
+mod pools;
 #[cfg(unix)]
 mod postgres;
 mod sqlite;

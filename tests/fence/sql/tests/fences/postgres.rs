@@ -1,7 +1,7 @@
 //! Tests the manual's recipe for a fenced transaction against a real PostgreSQL server.
 
 mod drivers;
-mod server;
+pub(super) mod server;
 mod termination;
 
 use std::time::{Duration, Instant};

@@ -16,7 +16,7 @@ const NOBODY: u32 = 65534;
 pub(super) const DIRECT: &str = "5432";
 pub(super) const POOLED: &str = "6432";
 
-pub(super) struct Server {
+pub(crate) struct Server {
     programs: PathBuf,
     process: Child,
     pooler: Option<Child>,
@@ -24,7 +24,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn start() -> Server {
+    pub(crate) fn start() -> Server {
         // Debian keeps the server's programs off PATH.
         let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
         let debian =
@@ -103,11 +103,18 @@ impl Server {
     }
 
     /// Runs statements that must succeed, and returns the rows.
-    pub(super) fn query(&self, statements: &str) -> String {
+    pub(crate) fn query(&self, statements: &str) -> String {
+        self.try_query(statements).unwrap()
+    }
+
+    /// Runs statements on a new connection, and returns the rows or the server's error.
+    pub(crate) fn try_query(&self, statements: &str) -> Result<String, String> {
         let output =
             self.psql("test", "postgres", DIRECT).args(["-c", statements]).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+        }
+        Ok(String::from_utf8(output.stdout).unwrap().trim().to_owned())
     }
 
     pub(super) fn session(&self, role: &str, database: &str) -> Session {
