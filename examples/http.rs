@@ -1,5 +1,5 @@
-//! An HTTP service whose leader streams the answers, as an agent service does. Followers redirect
-//! to the leader.
+//! An HTTP service whose leader streams the answers and runs a nightly job, as an agent service
+//! does. Followers redirect to the leader.
 //!
 //! ```text
 //! cargo run --example http -F service 0    # and 1, and 2, in terminals of their own
@@ -11,11 +11,18 @@
 //! - Stop the leader during an answer, with Ctrl-C or SIGTERM. The answer finishes before the
 //!   handover. Until then, new requests get 503.
 //! - An answer that outlasts the `drain_limit` of 10 s, or the leader's lease, ends with `error`.
+//! - Start with `DIGEST_SECONDS=30 HUSTINGS_DRAIN_LIMIT=1m`, order a run with
+//!   `hustings job run 127.0.0.1:7320 digest`, and stop the leader. It answers until the run ends.
+//! - The database is the file `data/digests.txt`, or the one that `DATABASE` names. A leader that
+//!   cannot open it hands over.
 //! - Set `OTEL_EXPORTER_OTLP_ENDPOINT`, and the span of each answer links to its leader's election.
 //!
 //! In your own crate, also depend on `tokio-stream`, and on `tokio-util` with its feature `rt`.
 
 use std::convert::Infallible;
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
@@ -24,74 +31,129 @@ use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
 use hustings::event::Role;
-use hustings::{BoxError, Elector, Leadership, Service};
+use hustings::jobs::Job;
+use hustings::{BoxError, Elector, Leadership, Service, Settings};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{self, Sender};
+use tokio::sync::watch;
+use tokio::time::timeout;
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
-/// The state that the handlers share.
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The state that the handlers and the jobs share.
 #[derive(Clone)]
-struct App {
+pub(crate) struct App {
     elector: Elector,
+    database: Database,
+    /// The leadership of the job `requests`. It is invalid once that job was asked to stop.
+    lent: watch::Sender<Option<Leadership>>,
     /// The open requests, for which a handover waits.
-    requests: TaskTracker,
+    pub(crate) requests: TaskTracker,
+}
+
+impl App {
+    pub(crate) fn new(elector: Elector, database: PathBuf) -> App {
+        let lent = watch::Sender::new(None);
+        App { elector, database: Database(database), lent, requests: TaskTracker::new() }
+    }
 }
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
+    let database = std::env::var_os("DATABASE").unwrap_or("data/digests.txt".into());
+    let seconds = std::env::var("DIGEST_SECONDS").map_or(Ok(4), |text| text.parse());
+    let length = SECOND * seconds.map_err(|_| "DIGEST_SECONDS must be a whole number")?;
+
     let listener = TcpListener::bind(format!("127.0.0.1:733{replica}")).await?;
-    let member = Elector::builder()
-        .cluster("assistant")
-        .node(format!("assistant-{replica}"))
-        .listen(format!("127.0.0.1:732{replica}"))
-        .peers((0..3).map(|n| (format!("assistant-{n}"), format!("127.0.0.1:732{n}"))))
-        // Followers learn this URL from the leader, and redirect to it.
-        .advertise(format!("http://127.0.0.1:733{replica}"))
-        .data_dir(format!("data/assistant-{replica}"));
     // This also installs the subscriber that logs, and that exports the handlers' spans.
-    let service = Service::start(member).await?;
+    let service = Service::start(settings(&replica)?).await?;
+    let elector = service.elector().clone();
+    let app = App::new(elector.clone(), database.into());
 
     // The server stops after the member, so that it keeps answering during the handover.
-    let elector = service.elector().clone();
-    let requests = TaskTracker::new();
-    let server = axum::serve(listener, routes(elector.clone(), requests.clone()));
+    let server = axum::serve(listener, routes(app.clone()));
     let server = server.with_graceful_shutdown(async move { elector.stopped().await });
     let server = tokio::spawn(server.into_future());
 
-    service.run(move |lead| work(lead, requests.clone())).await?;
+    service.run_jobs([requests_job(app.clone()), digest_job(app, length)]).await?;
 
     // The last events may be unsent. A client that does not read must not keep the process alive.
-    if let Ok(served) = tokio::time::timeout(Duration::from_secs(5), server).await {
+    if let Ok(served) = timeout(5 * SECOND, server).await {
         served??;
     }
     Ok(())
 }
 
-pub(crate) fn routes(elector: Elector, requests: TaskTracker) -> Router {
+/// Places the replica on this host. The other settings come from the variables `HUSTINGS_*`.
+fn settings(replica: &str) -> Result<Settings, BoxError> {
+    let peers = (0..3).map(|n| (format!("assistant-{n}"), format!("127.0.0.1:732{n}")));
+    let mut settings = Settings::from_env()?;
+    settings.cluster = Some("assistant".into());
+    settings.id = Some(format!("assistant-{replica}"));
+    settings.listen = Some(format!("127.0.0.1:732{replica}"));
+    settings.peers = peers.collect();
+    settings.data = Some(format!("data/assistant-{replica}").into());
+    // Followers learn this URL from the leader, and redirect to it.
+    settings.advertise = Some(format!("http://127.0.0.1:733{replica}"));
+    Ok(settings)
+}
+
+pub(crate) fn routes(app: App) -> Router {
     Router::new()
         .route("/answer/{words}", get(answer))
         .route("/readyz", get(readyz))
-        .with_state(App { elector, requests })
+        .with_state(app)
 }
 
-/// Delays a handover until the open requests have ended. The lease lasts until this returns.
-pub(crate) async fn work(lead: Leadership, requests: TaskTracker) -> Result<(), BoxError> {
-    lead.lost().await;
+pub(crate) fn requests_job(app: App) -> Job {
+    // The timeout ends a check of the database that hangs.
+    Job::continuous("requests", move |lead| lend(lead, app.clone())).timeout(5 * SECOND)
+}
+
+/// Lends its leadership to the handlers while the database works, and then waits for them.
+async fn lend(lead: Leadership, app: App) -> Result<(), BoxError> {
+    app.database.check().await?;
+    app.lent.send_replace(Some(lead.clone()));
+    lead.alive();
+    while lead.sleep(SECOND).await.is_ok() {
+        app.database.check().await?;
+        lead.alive();
+    }
 
     // A closed tracker still tracks new tasks, so it serves the next leadership too.
-    requests.close();
-    requests.wait().await;
+    app.requests.close();
+    // Wait at most 30 s: a `drain_limit` that fits a long run is too long to refuse requests.
+    for _ in 0..30 {
+        lead.alive();
+        if timeout(SECOND, app.requests.wait()).await.is_ok() {
+            break;
+        }
+    }
     Ok(())
+}
+
+fn digest_job(app: App, length: Duration) -> Job {
+    let run = move |lead, _| digest(lead, app.database.clone(), length);
+    Job::scheduled("digest", "30 2 * * *", run)
+        .timeout(length + 60 * SECOND)
+        .retry_for(3600 * SECOND)
+}
+
+/// Stands in for a long run of an agent, which stores its result.
+async fn digest(lead: Leadership, database: Database, length: Duration) -> Result<(), BoxError> {
+    lead.sleep(length).await?;
+    database.append(format!("a digest under fence {}\n", lead.fence())).await
 }
 
 /// Handles `GET /answer/{words}`: streams that many words if this replica leads.
 async fn answer(State(app): State<App>, Path(words): Path<u32>, uri: Uri) -> Response {
     // Count the request before the check, or a handover could begin in between and miss it.
     let _counted = app.requests.token();
-    let Some(lead) = app.elector.leadership() else {
+    let Some(lead) = app.lent.borrow().clone().filter(Leadership::is_valid) else {
         return redirect(&app.elector, &uri);
     };
 
@@ -132,7 +194,7 @@ async fn generate(lead: &Leadership, words: u32, events: &Sender<Event>) -> Resu
 
 /// Redirects to the leader, or returns 503 if no other replica is known to lead.
 fn redirect(elector: &Elector, uri: &Uri) -> Response {
-    // A leader whose work is starting or stopping must not redirect to itself.
+    // A leader whose job is starting, failing or stopping must not redirect to itself.
     let is_follower = elector.view().role != Role::Leader;
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     match elector.leader().filter(|_| is_follower).and_then(|leader| leader.advertised) {
@@ -148,4 +210,23 @@ async fn readyz(State(app): State<App>) -> (StatusCode, String) {
     let readiness = app.elector.readiness();
     let status = StatusCode::from_u16(readiness.http_status());
     (status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), readiness.to_json())
+}
+
+/// Stands in for a database, with a file. A real one would refuse a write with an outdated fence.
+#[derive(Clone)]
+struct Database(PathBuf);
+
+impl Database {
+    async fn check(&self) -> Result<(), BoxError> {
+        self.append(String::new()).await
+    }
+
+    async fn append(&self, text: String) -> Result<(), BoxError> {
+        let path = self.0.clone();
+        let write = move || {
+            File::options().create(true).append(true).open(path)?.write_all(text.as_bytes())
+        };
+        let written = tokio::task::spawn_blocking(write).await?;
+        Ok(written.map_err(|error| format!("cannot write to {}: {error}", self.0.display()))?)
+    }
 }

@@ -14,6 +14,7 @@ mod processes {
     mod node;
     mod pauses;
     mod replacement;
+    mod requests;
     mod run;
     mod run_faults;
     mod scraped;

@@ -8,6 +8,10 @@ impl Elector {
     /// handlers. Returns `None` if no work runs here, or it was asked to stop. A handler that
     /// already has the handle checks [`Leadership::holds_lease`] to commit.
     ///
+    /// Under `Service::run_jobs`, this is `None` from the start of a handover, although the jobs go
+    /// on until the scheduled runs have ended. To serve requests meanwhile, let a continuous job
+    /// [lend its own handle](crate::guide::service#answer-requests-on-the-leader) to the handlers.
+    ///
     /// The returned handle does not keep the leadership alive. If several calls work at once, it
     /// ends with the work of the `Service`, or else with the newest of them.
     #[must_use]

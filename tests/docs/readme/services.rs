@@ -1,18 +1,16 @@
 //! Runs the examples of `Service`, each as three replicas.
 
+#[path = "../../support/replicas.rs"]
+mod replicas;
 #[cfg(feature = "_test-deps")]
 mod streams;
 
-use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-
-use crate::support::ports;
-use crate::support::process::{self, ChildProcess};
+use self::replicas::Service;
+use crate::support::process;
 use crate::support::waiting::wait_for;
 
 // Each runs as a child of this binary, because cargo builds no examples for a filtered test run.
@@ -21,7 +19,7 @@ mod examples {
     /// Shadows `std::format` in the examples below, so that they run unchanged on free ports.
     macro_rules! format {
         ($($arguments:tt)*) => {
-            super::super::with_free_port(std::format!($($arguments)*))
+            super::super::replicas::with_free_port(std::format!($($arguments)*))
         };
     }
 
@@ -29,59 +27,6 @@ mod examples {
     pub(super) mod service;
     #[cfg(target_os = "linux")]
     pub(super) mod systemd;
-}
-
-/// Replaces a fixed address at the end of `text` with the one that [`Service`] has reserved for it.
-fn with_free_port(text: String) -> String {
-    match text.split_once("127.0.0.1:") {
-        Some((scheme, port)) if port.parse::<u16>().is_ok() => {
-            let address = std::env::var(format!("ADDRESS_FOR_{port}"));
-            format!("{scheme}{}", address.expect("the test lists each port of its example"))
-        }
-        _ => text,
-    }
-}
-
-/// The three replicas of the README's service.
-struct Service {
-    replicas: Vec<ChildProcess>,
-    folder: tempfile::TempDir,
-    /// The address that stands in for each port of the example.
-    addresses: BTreeMap<usize, String>,
-}
-
-impl Service {
-    /// `first_ports` are the example's ports for replica 0. The other replicas have the next two.
-    fn start(first_ports: &[usize], prepare: impl Fn(&mut Command)) -> Service {
-        let fixed_ports = first_ports.iter().flat_map(|first| *first..first + 3);
-        let addresses = fixed_ports.map(|port| (port, ports::free())).collect();
-        let folder = tempfile::tempdir().expect("a folder");
-        let mut service = Service { replicas: Vec::new(), folder, addresses };
-        let peers = [0, 1, 2].map(|n| format!("n{n}={}", service.addresses[&(first_ports[0] + n)]));
-
-        for replica in ["0", "1", "2"] {
-            let mut program = process::child_running(
-                &process::this_binary(),
-                &[replica],
-                &process::current_test(),
-            );
-            program.current_dir(service.folder.path()).stdout(Stdio::null());
-            for (port, address) in &service.addresses {
-                program.env(format!("ADDRESS_FOR_{port}"), address);
-            }
-            program.env("HUSTINGS_CLUSTER", "planner").env("HUSTINGS_PEERS", peers.join(","));
-            program.env("HUSTINGS_ID", format!("n{replica}"));
-            program.env("HUSTINGS_DATA", format!("data/n{replica}"));
-            prepare(&mut program);
-            service.replicas.push(ChildProcess::spawn(&mut program));
-        }
-        service
-    }
-
-    fn terminate(&self, replica: usize) {
-        let pid = Pid::from_raw(self.replicas[replica].pid()).expect("a process");
-        kill_process(pid, Signal::TERM).expect("it runs");
-    }
 }
 
 /// Returns the whole HTTP response, with status line and headers.

@@ -45,21 +45,27 @@ impl Site {
     }
 
     /// Asks the member's own port, so that the question makes no span of an answer.
-    fn leader(&self) -> usize {
-        let probe = |replica: usize| get(&self.service.addresses[&(7320 + replica)], "/leader");
-        wait_for("a leader", || (0..3).find(|n| probe(*n).is_some_and(|(code, _)| code == 200)))
+    fn leads(&self, replica: usize) -> bool {
+        get(&self.service.addresses[&(7320 + replica)], "/leader").is_some_and(|it| it.0 == 200)
     }
 
-    /// Asks for an answer, and returns what follows its first word.
-    fn begin_answer(&self, replica: usize, words: u32) -> BufReader<TcpStream> {
-        let mut stream = TcpStream::connect(&self.service.addresses[&(7330 + replica)]).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.write_all(format!("GET /answer/{words} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+    fn leader(&self) -> usize {
+        wait_for("a leader", || (0..3).find(|replica| self.leads(*replica)))
+    }
 
-        let mut answer = BufReader::new(stream);
-        let has_begun = answer.by_ref().lines().any(|line| line.unwrap() == "data: word 1");
-        assert!(has_begun, "the leader refused the request");
-        answer
+    /// Asks for an answer, and returns what follows its first word. A new leader refuses requests
+    /// until it has checked its database.
+    fn begin_answer(&self, replica: usize, words: u32) -> BufReader<TcpStream> {
+        wait_for("the answer to begin", || {
+            let mut stream =
+                TcpStream::connect(&self.service.addresses[&(7330 + replica)]).unwrap();
+            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.write_all(format!("GET /answer/{words} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+
+            let mut answer = BufReader::new(stream);
+            let has_begun = answer.by_ref().lines().any(|line| line.unwrap() == "data: word 1");
+            has_begun.then_some(answer)
+        })
     }
 
     /// Returns the span of the first answer, and checks that it leads to the election of `leader`.
@@ -90,13 +96,13 @@ fn an_answer_finishes_during_a_deploy_and_leads_to_its_election() {
 
     site.service.terminate(leader);
 
-    wait_for("a refusal", || site.status(leader, "/answer/0") == Some(503));
+    wait_for("the handover to begin", || !site.leads(leader));
     let rest = std::io::read_to_string(answer).unwrap();
     assert_eq!(rest.matches("data: word ").count(), 19, "{rest}");
     assert!(rest.contains("event: done"), "{rest}");
     assert!(site.service.replicas[leader].wait_for_exit().success());
     assert!(!site.span_linked_to(leader).is_error);
-    assert_eq!(site.status(site.leader(), "/answer/0"), Some(200));
+    wait_for("a successor to answer", || site.status(site.leader(), "/answer/0") == Some(200));
 }
 
 #[test]
@@ -120,7 +126,7 @@ fn the_manual_shows_the_functions_of_the_example() {
     let example = include_str!("../../../../examples/http.rs");
     let manual = include_str!("../../../../docs/embedding.md");
 
-    for start in ["async fn work(", "async fn answer(", "async fn stream("] {
+    for start in ["fn requests_job(", "async fn lend(", "async fn answer(", "async fn stream("] {
         let (_, rest) = example.split_once(start).expect("the function");
         let (function, _) = rest.split_once("\n}\n").expect("its end");
         assert!(manual.contains(function), "docs/embedding.md should show `{start}`");
