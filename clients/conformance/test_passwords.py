@@ -1,12 +1,13 @@
-"""A member records no password of a URL, even if its client masks nothing."""
+"""A member records no password or API key of a URL, even if its client masks nothing."""
 
 import json
+import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from harness import LONG_LEASE, wait_until
+from harness import LONG_LEASE, PROGRAM, wait_until
 from processes import http_get
 
 URL = "postgresql://app:hunter2secret@db/planner"
@@ -53,12 +54,11 @@ def fail_work(holder, error):
     holder.ask("release", error=error)
 
 
-@pytest.mark.parametrize("fail", [fail_job, fail_work])
-@pytest.mark.parametrize("case", ERRORS)
-def test_no_record_of_a_failure_has_the_password(lab, collector, fail, case):
+def records_of(lab, collector, fail, error):
+    """Reports the error to a member. Returns a reader for each place that records it."""
     variables, bodies = collector
     member = lab.member(LONG_LEASE, environment=variables)
-    fail(member.connect(), ERRORS[case])
+    fail(member.connect(), error)
 
     places = {
         "the status": lambda: json.dumps(member.get("/status")[1]).encode(),
@@ -69,7 +69,26 @@ def test_no_record_of_a_failure_has_the_password(lab, collector, fail, case):
     if fail is fail_job:
         [state] = (lab.directory / "a").glob("group*.state")
         places["the state file"] = state.read_bytes
+        places["the list of jobs"] = lambda: job_list(member)
+    return places
 
-    for place, read in places.items():
+
+def job_list(member):
+    command = [PROGRAM, "job", "list", "--json", f"127.0.0.1:{member.port}"]
+    return subprocess.run(command, capture_output=True, check=False).stdout
+
+
+@pytest.mark.parametrize("fail", [fail_job, fail_work])
+def test_no_record_of_a_failure_has_the_api_key(lab, collector, fail):
+    error = "429 for url 'https://m.example/v1?key=hunter2&access_token=hunter3&region=north'"
+    for place, read in records_of(lab, collector, fail, error).items():
+        wait_until(lambda read=read: b"&region=north" in read(), f"the error is in {place}")
+        assert b"hunter" not in read(), place
+
+
+@pytest.mark.parametrize("fail", [fail_job, fail_work])
+@pytest.mark.parametrize("case", ERRORS)
+def test_no_record_of_a_failure_has_the_password(lab, collector, fail, case):
+    for place, read in records_of(lab, collector, fail, ERRORS[case]).items():
         wait_until(lambda read=read: b"postgresql://app:" in read(), f"the error is in {place}")
         assert b"app:h" not in read(), place

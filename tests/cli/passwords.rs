@@ -3,12 +3,13 @@
 use super::commands::run;
 
 /// Nothing listens on port 1, and a member's address with a password is never dialled.
-const ADDRESSES: [&str; 5] = [
+const ADDRESSES: [&str; 6] = [
     "ann:hunter2@127.0.0.1:1",
     "ann:hunter2@localhost",
     "http://ann:hunter2@127.0.0.1:1",
     "https://ann:hunter \"é'/:@hunter@[::1]:1/a",
     "http://127.0.0.1:1/?password=hunter2",
+    "http://127.0.0.1:1/?api_key=hunter2",
 ];
 
 #[test]

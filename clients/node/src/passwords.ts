@@ -1,4 +1,4 @@
-// Masks the passwords of URLs. `src/raft/types/passwords.rs` explains the rules.
+// Masks the passwords and API keys of URLs. `src/raft/types/passwords.rs` explains the rules.
 
 /**
  * The meaning of the text that follows a colon.
@@ -15,13 +15,13 @@ const STRING_GAP = `","|":"|','`;
 /** Punctuation at the end of a word, which belongs to the text around a URL. */
 const CLOSERS = "'\"`)]}>,.:;\\…";
 
-/** Replaces each password in `user:password@host` or `?password=`, in linear time. */
+/** Replaces each secret in `user:password@host`, `?api_key=` and the like, in linear time. */
 export function withoutPasswords(text: string): string {
   return text.replace(/[^ \t\n\f\r]+/g, (word) => maskUserinfo(maskParameters(word)));
 }
 
 function maskParameters(word: string): string {
-  const names = /([?&;])[\w.-]*(?:password|passwd|pwd)=/gi;
+  const names = /([?&;])[\w.-]*(?:password|passwd|pwd|key|token|secret)=/gi;
   let masked = "";
   let copied = 0;
 

@@ -1,9 +1,9 @@
-//! Masks the passwords of URLs, in time linear in the length of the text.
+//! Masks the passwords and API keys of URLs, in time linear in the length of the text.
 //!
 //! A URL in an error is often invalid, because its password is not percent-encoded, and nothing
 //! marks its end. So these rules are heuristics, which would rather hide a host than show a part of
 //! a password. The client packages have the same rules, and `tests/support/passwords.json` has the
-//! cases for all three languages. Only this crate also masks keys and certificates (`pem.rs`).
+//! cases for all three languages. Only this crate also masks PEM (`pem.rs`).
 
 use super::pem::without_keys;
 
@@ -14,11 +14,14 @@ const CUT: &str = "…:";
 const STRING_GAPS: [&str; 3] = ["\",\"", "\":\"", "','"];
 /// The quotes and punctuation that may follow a URL.
 const CLOSERS: &str = "'\"`)]}>,.:;\\…";
+/// A parameter is masked if its name ends in one of these, in any case.
+const SECRET_NAMES: [&str; 6] = ["password", "passwd", "pwd", "key", "token", "secret"];
 /// Parts of the schemes whose paths have no `@`.
 const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
 
-/// Replaces each password in `user:password@host` or `?password=` with `***`, and each key or
-/// certificate. Call it before the text is shortened. Without a scheme, the host needs a port.
+/// Replaces with `***` each password in `user:password@host`, each key or certificate in PEM, and
+/// the value of each URL parameter whose name ends in `password`, `passwd`, `pwd`, `key`, `token` or
+/// `secret`. Call it before the text is shortened. Without a scheme, the host needs a port.
 #[must_use]
 pub fn without_passwords(text: &str) -> String {
     let mut masked = String::with_capacity(text.len());
@@ -54,7 +57,7 @@ fn mask_parameters(word: &str) -> String {
 
     while let Some(at) = rest.find(['?', '&', ';']) {
         let name = parameter_name(&rest[at + 1..]).unwrap_or_default().to_ascii_lowercase();
-        let is_password = ["password", "passwd", "pwd"].iter().any(|it| name.ends_with(it));
+        let is_password = SECRET_NAMES.iter().any(|it| name.ends_with(it));
         let separator = if rest[at..].starts_with(';') { ';' } else { '&' };
         let (before, value) = rest.split_at(at + if is_password { name.len() + 2 } else { 1 });
         masked += before;

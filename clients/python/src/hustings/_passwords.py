@@ -1,4 +1,4 @@
-"""Masks the passwords of URLs. `src/raft/types/passwords.rs` explains the rules."""
+"""Masks the passwords and API keys of URLs. `src/raft/types/passwords.rs` explains the rules."""
 
 from __future__ import annotations
 
@@ -17,8 +17,10 @@ _WORD = re.compile(r"[^ \t\n\f\r]+")
 _STRING_GAP = '","|":"|\',\''
 # Punctuation at the end of a word, which belongs to the text around a URL.
 _CLOSERS = "'\"`)]}>,.:;\\…"
+# A parameter is masked if its name ends in one of these, in any case.
+_SECRET_NAMES = "password|passwd|pwd|key|token|secret"
 _PARAMETER = re.compile(
-    rf"((?:(;)|[?&])[\w.-]*(?:password|passwd|pwd)=)((?:(?!{_STRING_GAP}|(?(2);|&)).)*)",
+    rf"((?:(;)|[?&])[\w.-]*(?:{_SECRET_NAMES})=)((?:(?!{_STRING_GAP}|(?(2);|&)).)*)",
     re.ASCII | re.IGNORECASE,
 )
 # The places where a password may end: a string gap, another URL, a query, or an `@` and its host.
@@ -29,7 +31,7 @@ _LANDMARK = re.compile(
 
 
 def without_passwords(text: str) -> str:
-    """Replaces each password in `user:password@host` or `?password=`, in linear time."""
+    """Replaces each secret in `user:password@host`, `?api_key=` and the like, in linear time."""
     return _WORD.sub(lambda word: _mask_userinfo(_PARAMETER.sub(_mask_parameter, word[0])), text)
 
 
