@@ -13,6 +13,7 @@ mod metrics;
 mod outage;
 mod proxy;
 mod receiver;
+mod renewal;
 mod reserved;
 mod service;
 mod usage;

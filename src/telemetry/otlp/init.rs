@@ -216,7 +216,9 @@ pub struct Exporter {
 /// `OTEL_EXPORTER_OTLP_INSECURE` is `false`.
 ///
 /// `https` addresses need the feature `otlp-tls`. Without `OTEL_EXPORTER_OTLP_CERTIFICATE` the
-/// system's certificates are trusted; files are read once, here.
+/// system's certificates are trusted, as they are now. The files of the CA, the client certificate
+/// and its key are read here, and again for each new connection. If they cannot be used then, the
+/// exporter logs a warning and keeps the previous ones.
 ///
 /// Installs the global providers of the exported signals, the propagators and a `tracing`
 /// subscriber, unless one exists or [`Init::without_subscriber`] was called. The subscriber exports

@@ -24,8 +24,10 @@ use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value::AsInt;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -41,6 +43,8 @@ pub(crate) struct Post {
     pub(crate) headers: hyper::HeaderMap,
     pub(crate) of_metrics: bool,
     pub(crate) at: Instant,
+    /// The certificate with which the client opened the connection.
+    pub(crate) client: Option<CertificateDer<'static>>,
 }
 
 /// The receiver's response to export requests.
@@ -104,6 +108,9 @@ enum Signal {
 
 #[derive(Default)]
 struct State {
+    tls: Option<TlsAcceptor>,
+    /// Closes the connections that are open.
+    hang_up: CancellationToken,
     refusal: Option<(Signal, Refusal)>,
     mode: Mode,
     posts: Vec<Post>,
@@ -123,6 +130,7 @@ type Store = Arc<Mutex<State>>;
 
 pub(crate) struct Receiver {
     address: SocketAddr,
+    grpc: bool,
     store: Store,
     _runtime: tokio::runtime::Runtime,
 }
@@ -154,6 +162,16 @@ impl Receiver {
 
     pub(crate) fn set(&self, mode: Mode) {
         lock(&self.store).mode = mode;
+    }
+
+    /// Closes all connections.
+    pub(crate) fn hang_up(&self) {
+        std::mem::take(&mut lock(&self.store).hang_up).cancel();
+    }
+
+    /// Uses certificates of `authority` for new connections, and requires such of its clients.
+    pub(crate) fn switch_to(&self, authority: &Authority) {
+        lock(&self.store).tls = Some(acceptor(self.grpc, authority));
     }
 
     pub(crate) fn whole_spans(&self) -> Vec<Span> {
@@ -196,32 +214,23 @@ impl Receiver {
             .enable_all()
             .build()
             .expect("a runtime");
-        let protocol: &[u8] = if grpc { b"h2" } else { b"http/1.1" };
-        let tls = authority.map(|authority| TlsAcceptor::from(authority.server(protocol)));
 
         let store = Store::default();
+        lock(&store).tls = authority.map(|authority| acceptor(grpc, authority));
         let (sender, address) = mpsc::channel();
         let kept = Arc::clone(&store);
         runtime.spawn(async move {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
             sender.send(listener.local_addr().expect("bound")).expect("the test waits");
             while let Ok((stream, _)) = listener.accept().await {
-                let tls = tls.clone();
-                let store = Arc::clone(&kept);
-                tokio::spawn(async move {
-                    match tls {
-                        None => serve(grpc, stream, store).await,
-                        Some(tls) => match tls.accept(stream).await {
-                            Ok(stream) => serve(grpc, stream, store).await,
-                            Err(_) => None,
-                        },
-                    }
-                });
+                let hang_up = lock(&kept).hang_up.clone();
+                let served = accept(grpc, stream, Arc::clone(&kept));
+                tokio::spawn(hang_up.run_until_cancelled_owned(served));
             }
         });
 
         let address = address.recv().expect("the receiver listens");
-        Receiver { address, store, _runtime: runtime }
+        Receiver { address, grpc, store, _runtime: runtime }
     }
 }
 
@@ -229,13 +238,27 @@ fn lock(store: &Store) -> MutexGuard<'_, State> {
     store.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn acceptor(grpc: bool, authority: &Authority) -> TlsAcceptor {
+    TlsAcceptor::from(authority.server(if grpc { b"h2" } else { b"http/1.1" }))
+}
+
+async fn accept(grpc: bool, stream: TcpStream, store: Store) -> Option<()> {
+    let tls = lock(&store).tls.clone();
+    let Some(tls) = tls else { return serve(grpc, stream, None, store).await };
+
+    let stream = tls.accept(stream).await.ok()?;
+    let client = stream.get_ref().1.peer_certificates().map(|chain| chain[0].clone().into_owned());
+    serve(grpc, stream, client, store).await
+}
+
 async fn serve(
     grpc: bool,
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    client: Option<CertificateDer<'static>>,
     store: Store,
 ) -> Option<()> {
     let service = service_fn(move |request: Request<Incoming>| {
-        handle_export(grpc, request, Arc::clone(&store))
+        handle_export(grpc, request, client.clone(), Arc::clone(&store))
     });
     let io = TokioIo::new(io);
     if grpc {
@@ -248,6 +271,7 @@ async fn serve(
 async fn handle_export(
     grpc: bool,
     request: Request<Incoming>,
+    client: Option<CertificateDer<'static>>,
     store: Store,
 ) -> Result<Response<ResponseBody>, Infallible> {
     let header = |name: &str| {
@@ -265,6 +289,7 @@ async fn handle_export(
         headers: request.headers().clone(),
         of_metrics,
         at: Instant::now(),
+        client,
     };
 
     let Ok(body) = request.into_body().collect().await else {

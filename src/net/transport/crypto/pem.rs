@@ -12,7 +12,7 @@ const CERTIFICATE: &str = "CERTIFICATE";
 const KEYS: [&str; 4] =
     ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY"];
 
-/// The blocks of one PEM file. `Display` writes them as normalized PEM.
+/// The blocks of one PEM file.
 pub(crate) struct PemFile {
     blocks: Vec<Block>,
     /// Whether the file starts like DER or PKCS#12.
@@ -120,11 +120,5 @@ impl fmt::Display for Block {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Block { label, body } = self;
         writeln!(f, "{BEGIN}{label}{DASHES}\n{body}\n-----END {label}{DASHES}")
-    }
-}
-
-impl fmt::Display for PemFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.blocks.iter().try_for_each(|block| block.fmt(f))
     }
 }

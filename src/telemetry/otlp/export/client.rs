@@ -22,20 +22,18 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter as _;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
 use tonic::codec::CompressionEncoding::Gzip;
 use tonic::metadata::MetadataMap;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
-use super::channel::CheckedChannel;
+use super::channel::{CheckedChannel, Dial};
 use super::response::{self, Accepted, ExportResult, Failure, FailureKind};
 use super::split::split;
 use super::{Destination, tls};
 use crate::host::sync::{Arc, Mutex};
 use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
-const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
-
 #[derive(Debug)]
 pub(super) enum Transport {
-    Grpc(Secret<Box<Endpoint>>),
+    Grpc(Secret<Dial>),
     Http(Secret<reqwest::Client>),
 }
 
@@ -48,9 +46,7 @@ impl Transport {
             ))
         };
         if route.protocol == Protocol::Grpc {
-            let endpoint = Endpoint::from(route.uri.0.clone()).user_agent(USER_AGENT);
-            let endpoint = endpoint.map_err(|error| invalid(&error))?;
-            return Ok(Transport::Grpc(Secret(Box::new(tls::grpc(endpoint, route)?))));
+            return Ok(Transport::Grpc(Secret(tls::grpc(route)?)));
         }
         // A redirect would turn the POST into a GET, or take the headers to another host.
         let mut client =
@@ -96,8 +92,8 @@ impl Client {
     pub(super) async fn spans(&self, resource: &Resource, spans: Vec<SpanData>) -> ExportResult {
         self.attempt(async {
             match &self.to.transport {
-                Transport::Grpc(endpoint) => {
-                    let mut client = TraceServiceClient::new(self.channel(&endpoint.0));
+                Transport::Grpc(dial) => {
+                    let mut client = TraceServiceClient::new(self.channel(&dial.0));
                     if self.to.route.gzip {
                         client = client.send_compressed(Gzip).accept_compressed(Gzip);
                     }
@@ -127,9 +123,9 @@ impl Client {
         delivered: &mut Delivered,
     ) -> ExportResult {
         match &self.to.transport {
-            Transport::Grpc(endpoint) => {
+            Transport::Grpc(dial) => {
                 for request in split(metrics.into()).into_iter().skip(delivered.requests) {
-                    delivered.add(self.attempt(self.metrics_by_grpc(&endpoint.0, request)).await?);
+                    delivered.add(self.attempt(self.metrics_by_grpc(&dial.0, request)).await?);
                 }
                 Ok(std::mem::take(&mut delivered.accepted))
             }
@@ -144,10 +140,10 @@ impl Client {
 
     async fn metrics_by_grpc(
         &self,
-        endpoint: &Endpoint,
+        dial: &Dial,
         request: ExportMetricsServiceRequest,
     ) -> ExportResult {
-        let mut client = MetricsServiceClient::new(self.channel(endpoint));
+        let mut client = MetricsServiceClient::new(self.channel(dial));
         if self.to.route.gzip {
             client = client.send_compressed(Gzip).accept_compressed(Gzip);
         }
@@ -178,10 +174,8 @@ impl Client {
         response::of_grpc(status)
     }
 
-    fn channel(&self, endpoint: &Endpoint) -> CheckedChannel {
-        let mut channel = self.channel.lock();
-        let connect = || endpoint.clone().connect_timeout(self.to.route.timeout).connect_lazy();
-        CheckedChannel(channel.get_or_insert_with(connect).clone())
+    fn channel(&self, dial: &Dial) -> CheckedChannel {
+        CheckedChannel(self.channel.lock().get_or_insert_with(dial).clone())
     }
 
     fn request<T>(&self, message: T) -> tonic::Request<T> {

@@ -1,12 +1,23 @@
 //! Replaces `tls.rs` in builds without TLS: accepts plaintext routes, and refuses `https` ones.
 
+use super::channel::{self, Dial};
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
-pub(super) use {plaintext as grpc, plaintext as http};
+pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
+    require_plaintext(route)?;
+    channel::plaintext(route)
+}
 
-pub(super) fn plaintext<B>(builder: B, route: &Route) -> Result<B, InvalidSetting> {
+pub(super) fn http(
+    client: reqwest::ClientBuilder,
+    route: &Route,
+) -> Result<reqwest::ClientBuilder, InvalidSetting> {
+    require_plaintext(route).map(|()| client)
+}
+
+fn require_plaintext(route: &Route) -> Result<(), InvalidSetting> {
     if route.is_secure() || route.has_secure_proxy() {
         return Err(route.invalid("needs the feature otlp-tls: enable it, or use http://"));
     }
-    Ok(builder)
+    Ok(())
 }

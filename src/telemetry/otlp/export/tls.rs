@@ -1,84 +1,161 @@
-//! Builds the TLS configuration for a collector: trusted CAs and the client certificate.
+//! Connects to a collector over TLS, with the certificates that their files hold at that moment.
+//!
+//! tonic and reqwest replace a lost connection by themselves. So the files are read in their
+//! connectors, and an open connection is never closed for the sake of new files.
 
-use std::fs;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
+use tonic::codegen::{BoxFuture, Service, StdError};
 
-use crate::net::transport::crypto::pem::PemFile;
+use super::channel::{self, Dial};
 use crate::net::transport::crypto::{NO_PROVIDER, provider};
-use crate::raft::types::error_text::with_causes;
-use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
+use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
-pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, InvalidSetting> {
+mod certificates;
+mod files;
+
+use certificates::Certificates;
+
+const ALPN_HTTP2: &[u8] = b"h2";
+
+pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
     if !route.is_secure() {
-        return Ok(endpoint);
+        return channel::plaintext(route);
     }
-    endpoint.tls_config(configs(route)?.0).map_err(|error| route.invalid(&with_causes(&error)))
+
+    let (mut config, certificates) = config(route)?;
+    config.alpn_protocols.push(ALPN_HTTP2.to_vec());
+    let connector = Reloading { certificates, inner: GrpcConnector::new(config, route)? };
+
+    // For an `https` address, tonic would add its own TLS, whose certificates are fixed. The
+    // connector ignores this address, and requests carry the origin.
+    let endpoint = channel::endpoint(Uri::from_static("http://unused"), route)?;
+    let endpoint = endpoint.origin(route.uri.0.clone());
+    Ok(Box::new(move || endpoint.connect_with_connector_lazy(connector.clone())))
 }
 
-/// Configures TLS even for plaintext, because reqwest panics if it must find a crypto provider and
-/// none is installed.
 pub(super) fn http(
     client: reqwest::ClientBuilder,
     route: &Route,
 ) -> Result<reqwest::ClientBuilder, InvalidSetting> {
-    Ok(client.tls_backend_preconfigured(configs(route)?.1))
-}
-
-/// Returns the same TLS settings in two forms: for gRPC (tonic), and for HTTP (rustls).
-fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSetting> {
-    let mut grpc = ClientTlsConfig::new();
-    let mut roots = RootCertStore::empty();
-    if let Some(setting) = &route.trusted {
-        let pem = read(setting)?;
-        for certificate in certificates(setting, &pem)? {
-            roots.add(certificate).map_err(|error| setting.invalid(&error.to_string()))?;
-        }
-        grpc = grpc.ca_certificate(Certificate::from_pem(pem.to_string()));
-    } else if route.is_secure() || route.has_secure_proxy() {
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() {
-            return Err(route.invalid(
-                "this system has no trusted CA certificates: set OTEL_EXPORTER_OTLP_CERTIFICATE to a CA file",
-            ));
-        }
-        grpc = grpc.with_native_roots();
+    // Even for plaintext, reqwest panics if it must find a crypto provider and none is installed.
+    if !route.is_secure() && !route.has_secure_proxy() {
+        let config = builder(route)?.0.with_root_certificates(RootCertStore::empty());
+        return Ok(client.tls_backend_preconfigured(config.with_no_client_auth()));
     }
 
-    // tonic chooses its provider in the same order, but panics where there is none.
+    let (config, certificates) = config(route)?;
+    let reloading = move |inner| Reloading { certificates: Arc::clone(&certificates), inner };
+    Ok(client.tls_backend_preconfigured(config).connector_layer(tower_layer::layer_fn(reloading)))
+}
+
+/// Returns a configuration whose handshakes use the current `Certificates`.
+fn config(route: &Route) -> Result<(ClientConfig, Arc<Certificates>), InvalidSetting> {
+    let (builder, provider) = builder(route)?;
+    let certificates = Arc::new(Certificates::load(route, provider)?);
+
+    // `Certificates` passes every check on to the standard verifier.
+    let builder = builder.dangerous().with_custom_certificate_verifier(certificates.clone());
+    let mut config = builder.with_client_cert_resolver(certificates.clone());
+
+    // A resumed session would keep the certificates of the handshake that began it.
+    config.resumption = Resumption::disabled();
+    Ok((config, certificates))
+}
+
+fn builder(
+    route: &Route,
+) -> Result<(ConfigBuilder<ClientConfig, WantsVerifier>, Arc<CryptoProvider>), InvalidSetting> {
     let provider = provider().ok_or_else(|| route.invalid(NO_PROVIDER))?;
-    let config = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .map_err(|error| route.invalid(&error.to_string()))?
-        .with_root_certificates(roots);
-    let Some(identity) = &route.identity else {
-        return Ok((grpc, config.with_no_client_auth()));
-    };
-
-    let certificate_pem = read(&identity.certificate)?;
-    let key_pem = read(&identity.key)?;
-    let key = key_pem.key().map_err(|reason| identity.key.invalid(&reason))?;
-    let config = config
-        .with_client_auth_cert(certificates(&identity.certificate, &certificate_pem)?, key)
-        .map_err(|error| {
-            identity.key.invalid(&format!("does not match {}: {error}", identity.certificate.path))
-        })?;
-    Ok((
-        grpc.identity(Identity::from_pem(certificate_pem.to_string(), key_pem.to_string())),
-        config,
-    ))
+        .map_err(|error| route.invalid(&error.to_string()))?;
+    Ok((builder, provider))
 }
 
-fn read(setting: &FileSetting) -> Result<PemFile, InvalidSetting> {
-    let bytes = fs::read(&setting.path).map_err(|error| format!("cannot be read: {error}"));
-    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| setting.invalid(&reason))
+/// A connector that reloads the certificates before each connection.
+#[derive(Clone)]
+struct Reloading<S> {
+    certificates: Arc<Certificates>,
+    inner: S,
 }
 
-fn certificates(
-    setting: &FileSetting,
-    pem: &PemFile,
-) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
-    pem.certificates().map_err(|reason| setting.invalid(&reason))
+impl<S, Address> Service<Address> for Reloading<S>
+where
+    S: Service<Address, Future: Send> + Clone + Send + 'static,
+    Address: Send + 'static,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<S::Response, S::Error>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, address: Address) -> Self::Future {
+        // The connector that was polled is the ready one, and its clone need not be.
+        let clone = self.clone();
+        let Reloading { certificates, mut inner } = std::mem::replace(self, clone);
+        Box::pin(async move {
+            certificates.reload().await;
+            inner.call(address).await
+        })
+    }
+}
+
+/// Opens a TLS connection to the route's collector, for HTTP/2.
+#[derive(Clone)]
+struct GrpcConnector {
+    tcp: HttpConnector,
+    tls: TlsConnector,
+    uri: Uri,
+    name: ServerName<'static>,
+}
+
+impl GrpcConnector {
+    fn new(config: ClientConfig, route: &Route) -> Result<GrpcConnector, InvalidSetting> {
+        let uri = route.uri.0.clone();
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+        let name = ServerName::try_from(host).map_err(|error| route.invalid(&error.to_string()))?;
+
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(route.timeout));
+        Ok(GrpcConnector { tcp, tls: TlsConnector::from(Arc::new(config)), uri, name })
+    }
+}
+
+impl Service<Uri> for GrpcConnector {
+    type Response = TokioIo<TlsStream<TcpStream>>;
+    type Error = StdError;
+    type Future = BoxFuture<Self::Response, StdError>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+        self.tcp.poll_ready(context).map_err(StdError::from)
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        let connecting = self.tcp.call(self.uri.clone());
+        let (tls, name) = (self.tls.clone(), self.name.clone());
+        Box::pin(async move {
+            let stream = tls.connect(name, connecting.await?.into_inner()).await?;
+            if stream.get_ref().1.alpn_protocol() != Some(ALPN_HTTP2) {
+                return Err("HTTP/2 was not negotiated".into());
+            }
+            Ok(TokioIo::new(stream))
+        })
+    }
 }

@@ -1,0 +1,94 @@
+//! Reads and validates the exporter's CAs, and its client certificate with the key.
+
+use std::fs;
+use std::sync::Arc;
+
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::client::WebPkiServerVerifier;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::sign::CertifiedKey;
+
+use crate::net::transport::crypto::pem::PemFile;
+use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
+
+const NO_SYSTEM_CAS: &str =
+    "this system has no trusted CA certificates: set OTEL_EXPORTER_OTLP_CERTIFICATE to a CA file";
+
+/// One version of the files.
+#[derive(Debug)]
+pub(super) struct Loaded {
+    /// The certificates of the CA file; empty if the system's are trusted.
+    authorities: Vec<CertificateDer<'static>>,
+    pub(super) verifier: Arc<WebPkiServerVerifier>,
+    pub(super) identity: Option<Arc<CertifiedKey>>,
+}
+
+impl Loaded {
+    /// Reads the route's files. The system's CAs are read only if there is no `previous` version.
+    pub(super) fn read(
+        route: &Route,
+        provider: &Arc<CryptoProvider>,
+        previous: Option<&Loaded>,
+    ) -> Result<Loaded, InvalidSetting> {
+        let authorities = route.trusted.as_ref().map(certificates).transpose()?.unwrap_or_default();
+        let verifier = match previous.filter(|previous| previous.authorities == authorities) {
+            Some(previous) => Arc::clone(&previous.verifier),
+            None => verifier(route, &authorities, provider)?,
+        };
+        Ok(Loaded { authorities, verifier, identity: identity(route, provider)? })
+    }
+
+    pub(super) fn has_certificates_of(&self, other: &Loaded) -> bool {
+        self.authorities == other.authorities && self.chain() == other.chain()
+    }
+
+    fn chain(&self) -> Option<&[CertificateDer<'static>]> {
+        self.identity.as_ref().map(|identity| identity.cert.as_slice())
+    }
+}
+
+/// Returns a verifier that trusts `authorities`, or the system's CAs if the route has no CA file.
+fn verifier(
+    route: &Route,
+    authorities: &[CertificateDer<'static>],
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<WebPkiServerVerifier>, InvalidSetting> {
+    let mut roots = RootCertStore::empty();
+    if let Some(setting) = &route.trusted {
+        for certificate in authorities {
+            roots.add(certificate.clone()).map_err(|error| setting.invalid(&error.to_string()))?;
+        }
+    } else {
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if roots.is_empty() {
+            return Err(route.invalid(NO_SYSTEM_CAS));
+        }
+    }
+
+    let builder = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(provider));
+    builder.build().map_err(|error| route.invalid(&error.to_string()))
+}
+
+fn identity(
+    route: &Route,
+    provider: &CryptoProvider,
+) -> Result<Option<Arc<CertifiedKey>>, InvalidSetting> {
+    let Some(files) = &route.identity else { return Ok(None) };
+    let chain = certificates(&files.certificate)?;
+    let key = read(&files.key)?.key().map_err(|reason| files.key.invalid(&reason))?;
+
+    let identity = CertifiedKey::from_der(chain, key, provider).map_err(|error| {
+        files.key.invalid(&format!("does not match {}: {error}", files.certificate.path))
+    })?;
+    Ok(Some(Arc::new(identity)))
+}
+
+fn certificates(setting: &FileSetting) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
+    read(setting)?.certificates().map_err(|reason| setting.invalid(&reason))
+}
+
+fn read(setting: &FileSetting) -> Result<PemFile, InvalidSetting> {
+    let bytes = fs::read(&setting.path).map_err(|error| format!("cannot be read: {error}"));
+    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| setting.invalid(&reason))
+}
