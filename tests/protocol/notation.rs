@@ -188,11 +188,11 @@ fn a_campaign_line_gives_its_trigger() {
     );
     assert_eq!(
         campaign(Trigger::Startup, Some(waited(15, 15)), None, None),
-        "campaign 1 (no leader since start after 15ms of 150..300), no leader before"
+        "campaign 1 (no leader since start after 15ms of 150..300), no leader since its start"
     );
     assert_eq!(
         campaign(Trigger::Startup, None, None, None),
-        "campaign 1 (no leader since start), no leader before"
+        "campaign 1 (no leader since start), no leader since its start"
     );
 }
 

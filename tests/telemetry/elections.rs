@@ -422,7 +422,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
     assert_eq!(text(&roots[0], "raft.election.lost_to"), "z");
     assert_eq!(
         text(&roots[0], "raft.summary"),
-        "T5: no leader before; a asked; lost to z after 0.2ms"
+        "T5: no leader since its start; a asked; lost to z after 0.2ms"
     );
     assert_eq!(number(&roots[0], "raft.votes.denied"), 2);
     assert!(roots.iter().all(|root| root.links.links.is_empty() && root.status == Status::Unset));

@@ -292,3 +292,17 @@ what it leads to: leaderless raft.leaderless.failover of b, previous_election ra
 in one sentence: T2: leader a of T1 resigned; b asked; a refused (storage error), c granted; won 2 of 3 in 8ms
 who works under it: b");
 }
+
+#[test]
+fn a_restarted_winner_does_not_say_that_there_was_no_leader_before() {
+    let incident = play(&led("crash a\ncrash b\ncrash c\nstart a b c\nrun until leader\nrun 1s"));
+
+    for name in ["raft.election.won", "raft.leaderless.startup"] {
+        let spans = incident.exported.all().into_iter().filter(|span| span.name == name);
+        let summaries: Vec<String> = spans.map(|span| text(&span, "raft.summary")).collect();
+        assert!(summaries[0].starts_with("T1: no leader before; "), "{summaries:?}");
+
+        let last = summaries.last().expect("a span");
+        assert!(last.starts_with("T2: no leader since its start; "), "{summaries:?}");
+    }
+}

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use parts::{
     Ago, CauseList, InvoluntaryCause, LastRecord, MissingAcks, NodeList, OfTerm, OneLine, Phrase,
-    Record, TraceId, UnderTerm, WorkRunning,
+    Record, TraceId, UnderTerm, WorkRunning, no_former_leader,
 };
 
 use super::{
@@ -519,7 +519,10 @@ impl Description<'_> {
         f.write_str(")")?;
         match previous {
             Some((leader, term)) => write!(f, ", leader {leader} of {term}")?,
-            None => f.write_str(", no leader before")?,
+            None => {
+                let asked_term = self.event.and_then(|event| event.term.next());
+                write!(f, ", {}", no_former_leader(asked_term))?;
+            }
         }
         last_contact
             .map_or(Ok(()), |contact| write!(f, " {}", self.ago(Phrase::LAST_HEARD, contact)))

@@ -174,3 +174,9 @@ impl fmt::Display for OneLine<'_> {
         Ok(())
     }
 }
+
+/// Describes the time before the election of `term`, for a node that has lost no leader. Any term
+/// but the first may follow a leader from before the node's start.
+pub(super) fn no_former_leader(term: Option<Term>) -> &'static str {
+    if term == Some(Term(1)) { "no leader before" } else { "no leader since its start" }
+}

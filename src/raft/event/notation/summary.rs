@@ -7,13 +7,13 @@
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
-use super::parts::{OneLine, write_list};
+use super::parts::{OneLine, no_former_leader, write_list};
 use crate::raft::event::{
     ElectionEvidence, Event, EventKind, LossOfLeader, LostLeader, Outcome, Role, Trigger, Vote,
     VoterAnswer,
 };
 use crate::raft::message::CallError;
-use crate::raft::types::{Millis, NodeId, Time};
+use crate::raft::types::{Millis, NodeId, Term, Time};
 
 impl Event {
     /// Returns a one-sentence summary if this event ends an election or a leadership of this node,
@@ -30,11 +30,13 @@ impl Event {
             }
             EventKind::LeaderChanged { leader, leaderless_since, lost, .. } => {
                 let leaderless = Some(self.at.since(*leaderless_since));
-                Some(format!("{term}: {}", Leaderless { lost: lost.as_ref(), leader, leaderless }))
+                let lost = lost.as_ref();
+                Some(format!("{term}: {}", Leaderless { term, lost, leader, leaderless }))
             }
             EventKind::Established { leaderless, lost, .. } => {
                 let (leader, leaderless) = (&self.who.node, *leaderless);
-                Some(format!("{term}: {}", Leaderless { lost: lost.as_ref(), leader, leaderless }))
+                let lost = lost.as_ref();
+                Some(format!("{term}: {}", Leaderless { term, lost, leader, leaderless }))
             }
             EventKind::LeadershipEnded { .. } => {
                 Some(format!("{term}: {}'s {}", self.who.node, self.text()))
@@ -45,6 +47,8 @@ impl Event {
 }
 
 struct Leaderless<'a> {
+    /// The term of `leader`.
+    term: Term,
     lost: Option<&'a LostLeader>,
     leader: &'a NodeId,
     leaderless: Option<Duration>,
@@ -56,7 +60,7 @@ impl Display for Leaderless<'_> {
             Some(LostLeader { leader, term, cause, .. }) => {
                 write!(f, "leader {leader} of {term} lost ({cause})")?;
             }
-            None => f.write_str("no leader before")?,
+            None => f.write_str(no_former_leader(Some(self.term)))?,
         }
         write!(f, "; {} leads", self.leader)?;
         self.leaderless.map_or(Ok(()), |gap| write!(f, " after {}", Millis(gap)))
@@ -75,20 +79,20 @@ struct EndedElection<'a> {
 impl Display for EndedElection<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let ElectionEvidence { lost, votes, .. } = self.evidence;
+
+        // A pre-candidate never entered the term that it asked for.
+        let is_pre_vote = self.event.role == Role::PreCandidate;
+        let asked_term = if is_pre_vote { self.event.term.next() } else { Some(self.event.term) };
+
         match lost {
             Some(LostLeader { leader, term, .. }) if self.trigger == Trigger::Transfer => {
                 write!(f, "leader {leader} of {term} handed over")?;
             }
             Some(lost) => LeaderLoss { lost, until: self.event.at.before(self.took) }.fmt(f)?,
-            None => f.write_str("no leader before")?,
+            None => f.write_str(no_former_leader(asked_term))?,
         }
         write!(f, "; {} asked", self.event.who.node)?;
-        // A pre-candidate never entered the term that it asked for.
-        f.write_str(if self.event.role == Role::PreCandidate {
-            " for a pre-vote; "
-        } else {
-            "; "
-        })?;
+        f.write_str(if is_pre_vote { " for a pre-vote; " } else { "; " })?;
         let answers: Vec<&Vote> = votes.iter().filter(|vote| self.is_relevant(vote)).collect();
         write_list(f, &answers, ", ")?;
         f.write_str(if answers.is_empty() { "" } else { "; " })?;
