@@ -40,6 +40,7 @@ mod telemetry {
     mod stderr;
     mod stops;
     mod traps;
+    mod uncounted;
     mod versions;
     mod voters;
     mod waiting;

@@ -202,7 +202,8 @@ pub enum EventKind {
         from: NodeId,
         /// The kind of request.
         kind: RequestKind,
-        /// The verdict.
+        /// The verdict. A vote that the candidate discards is a refusal here: `Amnesiac` from a disk
+        /// that has no vote, and `DuplicateNode` from an outdated start of a disk.
         verdict: Verdict,
         /// The responder's term.
         reply_term: Term,

@@ -13,6 +13,10 @@ use super::input::Input;
 use super::output::stderr;
 use super::{Verdict, reject_input};
 
+mod uncounted;
+
+use uncounted::CastVotes;
+
 #[derive(Debug, Args)]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -101,12 +105,17 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
 
 /// Prints each group's votes in one term. Succeeds if they elect exactly one leader in each group.
 pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
+    let term = arguments.term;
     let mut checker = Checker::new();
-    if let Err(reason) = arguments.input.records(None, &mut |record| checker.add(&record)) {
+    let mut cast = CastVotes::new(term);
+    let read = arguments.input.records(None, &mut |record| {
+        checker.add(&record);
+        cast.add(&record);
+    });
+    if let Err(reason) = read {
         return reject_input(out, &reason);
     }
 
-    let term = arguments.term;
     let ballots = checker.ballots(term);
     if ballots.is_empty() {
         let to: &mut dyn Write = if arguments.json { &mut stderr() } else { out };
@@ -118,7 +127,10 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
                 let scope = Some((&*ballots.cluster, &*ballots.group));
                 writeln!(out, "{}", arguments.input.with_missing(scope, ballots_json(ballots)))?;
             }
-            false => write!(out, "{ballots}")?,
+            false => {
+                write!(out, "{ballots}")?;
+                cast.write_uncounted(ballots, out)?;
+            }
         }
     }
     if !arguments.json {

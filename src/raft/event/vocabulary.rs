@@ -89,7 +89,7 @@ codes! {
     Counted {
         /// The reply was counted.
         Yes "yes",
-        /// The reply came too late, repeated a granted vote, or came from a disk that has no vote.
+        /// The reply came too late, repeated a granted vote, or came from an outdated start.
         No "no",
     }
 }

@@ -245,7 +245,7 @@ impl Campaign {
 
         // A vote that was granted cannot be taken back, and counts once.
         let answer = self.round.answer_of(&reply.from.node).filter(|answer| !answer.is_granted());
-        let counts = in_round && from_voter && answer.is_some();
+        let counts = in_round && answer.is_some();
         common.announce_reply(reply, if counts { Counted::Yes } else { Counted::No });
 
         let Some(answer) = answer.filter(|_| in_round) else { return };

@@ -204,7 +204,7 @@ impl Node {
 
         // The sender runs on a disk of which a newer start is known.
         if common.is_superseded(&reply.from) {
-            return;
+            return common.announce_superseded_vote(reply);
         }
         common.remember_start(&reply.from);
         if reply.verdict == Verdict::Refused(Reason::DuplicateNode)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::common::Common;
 use super::request::PendingRequest;
-use crate::raft::event::{Counted, EventKind, Role};
+use crate::raft::event::{Ballot, Counted, EventKind, Role};
 use crate::raft::message::{Identity, Reason, Reply, ReplyBody, RequestKind, Verdict};
 use crate::raft::types::{ClusterHash, Term, TraceContext};
 
@@ -105,17 +105,48 @@ impl Common {
 
     /// Emits `ReplyReceived`. `counted` is `No` for a reply that came too late to count.
     pub(super) fn announce_reply(&mut self, reply: &Reply, counted: Counted) {
+        let discarded =
+            (is_vote(reply) && self.has_no_vote(&reply.from)).then_some(Reason::Amnesiac);
+        self.emit_reply(reply, discarded, counted);
+    }
+
+    /// Emits `ReplyReceived` for a vote that is ignored because its disk has a newer start (D1).
+    pub(super) fn announce_superseded_vote(&mut self, reply: &Reply) {
+        if is_vote(reply) {
+            self.emit_reply(reply, Some(Reason::DuplicateNode), Counted::No);
+        }
+    }
+
+    /// D2: whether the sender's disk is not admitted, or the record names another in its place.
+    fn has_no_vote(&self, sender: &Identity) -> bool {
+        let member = self.hard.record.as_ref().and_then(|record| record.member(&sender.node));
+        sender.amnesiac || member.is_some_and(|member| member.disk != sender.disk)
+    }
+
+    /// A vote that this node has `discarded` is reported as a refusal for that reason, so that no
+    /// view shows it as a grant.
+    fn emit_reply(&mut self, reply: &Reply, discarded: Option<Reason>, counted: Counted) {
+        let (verdict, remainder) = match discarded {
+            Some(reason) => (Verdict::Refused(reason), Duration::ZERO),
+            None => (reply.verdict.clone(), remainder_of(&reply.body)),
+        };
         self.emit(EventKind::ReplyReceived {
             id: reply.id,
             from: reply.from.node.clone(),
             kind: reply.kind,
-            verdict: reply.verdict.clone(),
+            verdict,
             reply_term: reply.term,
-            remainder: remainder_of(&reply.body),
+            remainder,
             processing_time: reply.processing_time,
             counted,
         });
     }
+}
+
+/// Whether the reply carries a vote or a pre-vote, for this node or for a rival.
+fn is_vote(reply: &Reply) -> bool {
+    Ballot::of(reply.kind).is_some()
+        && matches!(reply.verdict, Verdict::Granted | Verdict::Refused(Reason::AlreadyVoted))
 }
 
 /// The time for which the voter is still bound by lease grants to other nodes.

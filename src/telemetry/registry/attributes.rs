@@ -239,7 +239,10 @@ const TABLE: &[Attribute] = &[
          refusing ends",
     ),
     one_of("raft.vote.role", &["voter", "candidate"], "which side counts the vote"),
-    flag("raft.vote.late", "whether the round was already decided"),
+    flag(
+        "raft.vote.late",
+        "whether the candidate ignored the answer, usually because the round was already decided",
+    ),
     int("raft.votes.granted", "{vote}", "votes granted, including the candidate's own"),
     int("raft.votes.denied", "{vote}", "votes refused"),
     int("raft.votes.unanswered", "{vote}", "vote requests without an answer"),

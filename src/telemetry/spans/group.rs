@@ -369,7 +369,10 @@ impl Group {
                 let more = more.into_iter().flatten();
                 let log_context =
                     self.requests.answer(trace, *id, at, verdict_of(*kind, verdict), more);
-                if *reply_term > event.term && !verdict.is_granted() {
+                // A discarded pre-vote echoes the next term, but only a grant leads there.
+                if verdict.is_granted() {
+                    trace.later_term = None;
+                } else if *reply_term > event.term {
                     trace.later_term = log_context.map(|request| (at, request));
                 }
                 // Record every counted vote, even if its request's span has already ended.

@@ -103,7 +103,7 @@ pub enum Fact {
         /// The voter's earlier vote, if that is why it refused.
         voted_for: Option<Name>,
     },
-    /// A candidate received a voter's response.
+    /// A candidate received a voter's response. It records a vote that it discards as a refusal.
     VoteCounted {
         /// Pre-vote or vote.
         ballot: Ballot,
@@ -607,4 +607,9 @@ pub enum Fact {
         /// The end of the wait in RFC 3339, if the scheduler knew it.
         until: Option<Name>,
     },
+}
+
+/// Whether a candidate's record of a refusal for `reason` may stand for a vote that it discarded.
+pub(crate) fn may_discard_vote(reason: &str) -> bool {
+    matches!(reason, "amnesiac" | "duplicate_node")
 }

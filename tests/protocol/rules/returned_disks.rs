@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::bench::*;
-use hustings::event::{Alarm, EventKind};
-use hustings::message::{Reason, ReplyBody, Verdict};
+use hustings::event::{Alarm, Counted, Event, EventKind};
+use hustings::message::{Identity, Reason, ReplyBody, Verdict};
 use hustings::node::{Input, Output};
 use hustings::record::Record;
-use hustings::types::DiskId;
+use hustings::types::{DiskId, Incarnation};
 
 const OTHER_DISK: DiskId = DiskId(77);
 
@@ -198,5 +198,36 @@ fn a_storage_that_fails_while_it_stores_the_new_id_is_reported_healed() {
         let is_healed = |kind: &EventKind| matches!(kind, EventKind::StorageHealed { .. });
         assert_eq!(happened(&a.persisted(), is_healed), fails);
         assert_ne!(a.node.identity().disk, disk_of("a"));
+    }
+}
+
+/// Returns how `a` reports a granted vote of `b`, whose identity is changed by `change`.
+fn reported(is_late: bool, change: fn(&mut Identity)) -> Vec<(Verdict, Counted)> {
+    let mut a = abc().start();
+    let requests = a.become_candidate();
+    if is_late {
+        a.grant(&requests[1]);
+    }
+
+    let mut reply = a.reply(&requests[0], 2, Verdict::Granted, ReplyBody::None);
+    change(Arc::make_mut(&mut reply.from));
+    let report = |event: Event| match event.kind {
+        EventKind::ReplyReceived { verdict, counted, .. } => Some((verdict, counted)),
+        _ => None,
+    };
+    a.step(Input::Reply(reply)).events.into_iter().filter_map(report).collect()
+}
+
+#[test]
+fn a_discarded_vote_is_reported_as_a_refusal_with_the_reason() {
+    for (is_late, counted) in [(false, Counted::Yes), (true, Counted::No)] {
+        assert_eq!(reported(is_late, |_| {}), [(Verdict::Granted, counted)]);
+
+        let amnesiac = [(refused(Reason::Amnesiac), counted)];
+        assert_eq!(reported(is_late, |b| b.disk = OTHER_DISK), amnesiac);
+        assert_eq!(reported(is_late, |b| b.amnesiac = true), amnesiac);
+
+        let outdated = reported(is_late, |b| b.incarnation = Incarnation(0));
+        assert_eq!(outdated, [(refused(Reason::DuplicateNode), Counted::No)]);
     }
 }

@@ -85,12 +85,16 @@ fn answer(round: &Round, candidate: &str, voter: &str) -> String {
     if voter == candidate {
         return "yes, itself".to_owned();
     }
+    if granted(round).any(|counted| counted == voter) {
+        return "yes".to_owned();
+    }
+
     let last_request = round.requests.iter().rev().find(|request| request.to.as_str() == voter);
     match last_request.map(|request| &request.answer) {
         None => "-".to_owned(),
         Some(Answered::Open) => "...".to_owned(),
         Some(Answered::Failed { error, .. }) => error.to_string(),
-        Some(Answered::Reply { verdict: Verdict::Granted, .. }) => "yes".to_owned(),
+        Some(Answered::Reply { verdict: Verdict::Granted, .. }) => "yes, too late".to_owned(),
         Some(Answered::Reply { verdict: Verdict::Refused(reason), remainder, .. }) => {
             let rest = if remainder.is_zero() {
                 String::new()

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hustings::event::{Role, Trigger};
+use hustings::event::{Counted, Role, Trigger};
 use hustings::message::Verdict;
 use hustings::node::Node;
 use hustings::observer::explain::{Answered, Campaign, ElectionSummary, Round};
@@ -252,10 +252,13 @@ fn elected_by(won: &ElectionSummary, campaign: &Campaign) -> String {
     format!("Elected by {} ({count} of {all} votes): {}.", join_names(&voters), cause(campaign))
 }
 
-/// The voters that granted their vote, without the candidate.
+/// The voters whose grants the candidate has counted, without itself.
 pub(super) fn granted(round: &Round) -> impl Iterator<Item = &str> {
     let granted = round.requests.iter().filter(|request| {
-        matches!(&request.answer, Answered::Reply { verdict: Verdict::Granted, .. })
+        matches!(
+            &request.answer,
+            Answered::Reply { verdict: Verdict::Granted, counted: Counted::Yes, .. }
+        )
     });
     granted.map(|request| request.to.as_str())
 }

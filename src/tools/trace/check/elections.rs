@@ -8,6 +8,9 @@ use super::group::{Candidacy, Group, Term};
 use super::process::Process;
 use crate::tools::trace::{Name, Source, printable};
 
+/// The voters of one candidate, each with whether it recorded the vote itself, and where that is.
+type Votes = BTreeMap<Name, (bool, Option<Source>)>;
+
 pub(super) fn majority(voters: u64) -> u64 {
     voters / 2 + 1
 }
@@ -21,11 +24,12 @@ pub struct Ballots {
     pub group: Name,
     /// The term.
     pub term: u64,
-    /// Every vote that is known.
+    /// Every vote that is known, except those that their candidate is known not to have counted.
     pub votes: Vec<BallotCast>,
     /// The number of voters, if recorded.
     pub voters: Option<u64>,
-    /// The candidates with a quorum of these votes. More than one is a violation.
+    /// The candidates with a quorum of these votes, unless their round is recorded as lost. More
+    /// than one is a violation.
     pub elected: Vec<Name>,
     /// The nodes that led this term, by their own or their followers' records.
     pub claimed: Vec<Name>,
@@ -44,7 +48,7 @@ pub struct BallotCast {
     pub source: Option<Source>,
 }
 
-/// `planner/main T7: b leads by 3 of 3 votes`, and a line for each vote.
+/// `planner/main T7: b leads by 2 of 3 votes`, and a line for each vote.
 impl fmt::Display for Ballots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Ballots { cluster, group, term, votes, voters, elected, claimed } = self;
@@ -105,15 +109,31 @@ impl Term {
             .filter(move |candidacy| processes[candidacy.process].who.node == *node)
     }
 
-    /// Returns the votes for a candidate, each with whether the voter itself recorded it.
-    fn votes_for(&self, group: &Group, candidate: &Name) -> BTreeMap<Name, (bool, Option<Source>)> {
+    /// Returns the votes for a candidate, including late ones, but none that it has discarded.
+    fn votes_for(&self, group: &Group, candidate: &Name) -> Votes {
+        let candidacies = || self.candidacies_of(candidate, &group.processes);
         let mut votes = BTreeMap::new();
-        for answer in self.candidacies_of(candidate, &group.processes).flat_map(Candidacy::grants) {
+        for answer in candidacies().flat_map(Candidacy::grants) {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
         for grant in self.granted_votes(group).iter().filter(|grant| grant.candidate == candidate) {
             let voter = group.who(grant.voter).node.clone();
-            votes.insert(voter, (true, grant.source.cloned()));
+            if votes.contains_key(&voter) || !candidacies().any(|it| it.has_discarded(&voter)) {
+                votes.insert(voter, (true, grant.source.cloned()));
+            }
+        }
+        votes
+    }
+
+    /// Returns the candidate's own vote and those that it counted. If its records do not show which
+    /// it counted, returns all its votes.
+    fn counted_votes_for(&self, group: &Group, candidate: &Name) -> Votes {
+        let mut votes = self.votes_for(group, candidate);
+        let candidacies = self.candidacies_of(candidate, &group.processes);
+        let counted: Vec<Vec<&Name>> = candidacies.filter_map(Candidacy::counted).collect();
+        if !counted.is_empty() {
+            let is_counted = |voter: &Name| counted.iter().any(|voters| voters.contains(&voter));
+            votes.retain(|voter, _| voter == candidate || is_counted(voter));
         }
         votes
     }
@@ -210,8 +230,12 @@ impl Group {
 
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
         for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
-            let granted = term.votes_for(self, &candidate);
-            if voters.is_some_and(|voters| granted.len() as u64 >= majority(voters)) {
+            let granted = term.counted_votes_for(self, &candidate);
+            let has_quorum = voters.is_some_and(|voters| granted.len() as u64 >= majority(voters));
+
+            // A candidate's own vote counts only once it is on its disk, which may take too long.
+            let has_lost = term.candidacies_of(&candidate, &self.processes).any(|it| it.is_lost);
+            if has_quorum && (!has_lost || claimed.contains(&candidate)) {
                 elected.push(candidate.clone());
             }
             votes.extend(granted.into_iter().map(|(voter, (confirmed, source))| BallotCast {

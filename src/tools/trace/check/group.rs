@@ -11,6 +11,7 @@ use super::process::{Process, When, mark_continuations};
 use super::thinned::Thinned;
 use super::{Alarm, Report};
 use crate::tools::trace::explain::Reason;
+use crate::tools::trace::fact::may_discard_vote;
 use crate::tools::trace::time::nanos;
 use crate::tools::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
@@ -73,6 +74,12 @@ pub(super) struct Candidacy {
     /// The last log entry that it had in each round.
     logs: Vec<(Round, LogId)>,
     won: Option<Round>,
+    /// Whether its round is recorded as lost.
+    pub(super) is_lost: bool,
+    /// The number of grants with which its round ended.
+    tally: Option<u64>,
+    /// The voters whose votes it may have discarded.
+    discarded: Vec<Name>,
     /// Responses to lower request numbers belong to an earlier round.
     pub(super) first_request: Option<u64>,
     /// When it first asked each voter.
@@ -94,6 +101,8 @@ pub(super) struct Candidacy {
 pub(super) struct Answer {
     pub(super) voter: Name,
     pub(super) granted: bool,
+    /// Whether a record says that this grant was counted. A request's span does not.
+    is_counted: bool,
     /// The time left of the voter's lease grant to a former leader.
     pub(super) remaining: Option<Duration>,
     pub(super) request: Option<u64>,
@@ -150,6 +159,21 @@ impl Candidacy {
             |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
         self.answers.iter().filter(move |answer| answer.granted && !is_late(answer))
     }
+
+    /// Returns the other voters whose grants it counted; `None` unless all of them are known.
+    pub(super) fn counted(&self) -> Option<Vec<&Name>> {
+        let others = self.tally?.saturating_sub(1);
+        let certain = self.grants().filter(|answer| answer.is_counted);
+
+        // Up to release 0.1.7, a request's span also showed a discarded vote as a grant.
+        let lists: [Vec<&Answer>; 2] = [certain.collect(), self.grants().collect()];
+        let complete = lists.into_iter().find(|list| list.len() as u64 >= others)?;
+        Some(complete.into_iter().map(|answer| &answer.voter).collect())
+    }
+
+    pub(super) fn has_discarded(&self, voter: &Name) -> bool {
+        self.discarded.contains(voter)
+    }
 }
 
 impl Group {
@@ -162,13 +186,20 @@ impl Group {
         self.processes[process].add(record, &mut self.findings);
         match &record.fact {
             Fact::VoteCast { .. } => self.add_cast(record, process),
-            Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), round, .. } => {
+            Fact::RoundEnded { ballot: Ballot::Vote, won: Some(won), round, granted, .. } => {
                 let Some(term) = record.term else { return };
-                self.candidacy(term, process).won = Some((*round, record.source.span));
+                let candidacy = self.candidacy(term, process);
+                candidacy.tally = *granted;
+                match won {
+                    true => candidacy.won = Some((*round, record.source.span)),
+                    false => candidacy.is_lost = true,
+                }
             }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
-            | Fact::VoteRequested { ballot: Ballot::Vote, .. }
-            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, process),
+            | Fact::VoteRequested { ballot: Ballot::Vote, .. } => {
+                self.add_candidate(record, process)
+            }
+            Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_answer(record, process),
             Fact::Elected { .. }
             | Fact::Established { .. }
             | Fact::Exclusive { .. }
@@ -298,24 +329,55 @@ impl Group {
                     None => candidacy.asked.push((voter.clone(), at)),
                 }
             }
-            Fact::VoteCounted { counted: Some(false), .. } => {}
-            Fact::VoteCounted { voter, term: Some(term), granted, remaining, request, .. } => {
-                let answers = &mut self.candidacy(*term, process).answers;
-                let (granted, remaining, request) = (*granted, *remaining, *request);
-                let source = record.source.clone();
-                let answer =
-                    Answer { voter: voter.clone(), granted, remaining, request, at, source };
-
-                let detail = |answer: &Answer| (answer.granted, answer.remaining.is_some());
-                match answers.iter_mut().find(|known| known.voter == *voter) {
-                    None => answers.push(answer),
-                    // Spans record a response twice, once with all its fields.
-                    Some(known) if detail(&answer) > detail(known) => *known = answer,
-                    Some(_) => {}
-                }
-            }
             _ => {}
         }
+    }
+
+    fn add_answer(&mut self, record: &Record, process: usize) {
+        let Fact::VoteCounted {
+            voter,
+            term: Some(term),
+            granted,
+            reason,
+            counted,
+            remaining,
+            request,
+            ..
+        } = &record.fact
+        else {
+            return;
+        };
+
+        // A late reply may arrive in a term in which this process does not campaign.
+        if *counted == Some(false) {
+            return;
+        }
+
+        let candidacy = self.candidacy(*term, process);
+        if may_discard_vote(reason) && !candidacy.has_discarded(voter) {
+            candidacy.discarded.push(voter.clone());
+        }
+
+        let answer = Answer {
+            voter: voter.clone(),
+            granted: *granted,
+            is_counted: *granted && counted.is_some(),
+            remaining: *remaining,
+            request: *request,
+            at: When::of(record),
+            source: record.source.clone(),
+        };
+        let Some(known) = candidacy.answers.iter_mut().find(|known| known.voter == *voter) else {
+            return candidacy.answers.push(answer);
+        };
+
+        // Spans record a response twice, once with all its fields.
+        let is_counted = known.is_counted || answer.is_counted;
+        let detail = |answer: &Answer| (answer.granted, answer.remaining.is_some());
+        if detail(&answer) > detail(known) {
+            *known = answer;
+        }
+        known.is_counted = is_counted;
     }
 
     fn add_leader(&mut self, record: &Record, process: usize) {

@@ -312,7 +312,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         }
         Fact::VoteCounted { ballot: kind, voter, granted, reason, counted, .. } => {
             let kind = ballot(*kind);
-            let late = if *counted == Some(false) { ", too late to count" } else { "" };
+            let late = if *counted == Some(false) { ", not counted" } else { "" };
             match granted {
                 true => format!("receives a {kind} from {voter}{late}"),
                 false => format!("is refused a {kind} by {voter}: {}{late}", plain(reason)),

@@ -195,10 +195,7 @@ fn the_headline_names_the_leader_and_the_election_cause() {
     let (view, _directory) = new_view(3);
     let lines = drawn(&view, 80, 24);
     assert!(lines[1].starts_with(" n1 leads term 1, for 0."), "{}", lines[1]);
-    assert_eq!(
-        lines[2],
-        " Elected by n1, n2 and n3 (3 of 3 votes): no leader was known at startup."
-    );
+    assert_eq!(lines[2], " Elected by n1 and n2 (2 of 3 votes): no leader was known at startup.");
     let has = |text: &str| lines.iter().any(|line| line.contains(text));
     assert!(has("› n1      leader    1     n1"), "{lines:#?}");
     assert!(has("Election of term 1, won by n1"), "{lines:#?}");

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::codes::Problem;
 use super::event::Event;
 use super::moment::Moment;
+use crate::tools::trace::fact::may_discard_vote;
 use crate::tools::trace::{Ballot, Fact, Name, OrderBy};
 
 /// The most rounds searched, in each direction, for the round of a response.
@@ -54,9 +55,12 @@ pub(crate) struct Vote {
     pub(crate) handled: Option<(Moment, Moment)>,
     pub(crate) returned: Option<Moment>,
     pub(crate) answer: Answer,
+    /// The candidate has counted or discarded the vote, whatever the voter recorded.
+    is_settled: bool,
 }
 
-/// The result of a vote request. If records disagree, the later variant wins.
+/// The result of a vote request. If records disagree, the later variant wins, until the candidate
+/// has settled it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Answer {
     Unanswered,
@@ -112,12 +116,15 @@ impl Round {
         let place = self.votes.binary_search_by_key(&voter, |vote| &vote.voter);
         let place = place.unwrap_or_else(|place| {
             let (voter, answer) = (voter.clone(), Answer::Unanswered);
-            let vote = Vote { voter, asked: None, handled: None, returned: None, answer };
+            let (asked, handled, returned, is_settled) = Default::default();
+            let vote = Vote { voter, asked, handled, returned, answer, is_settled };
             self.votes.insert(place, vote);
             place
         });
         let vote = &mut self.votes[place];
-        vote.answer = answer.max(vote.answer.clone());
+        if !vote.is_settled {
+            vote.answer = answer.max(vote.answer.clone());
+        }
         vote
     }
 
@@ -129,6 +136,16 @@ impl Round {
 impl Vote {
     pub(crate) fn took(&self) -> Option<Duration> {
         Some(self.returned?.since(self.asked?))
+    }
+
+    /// Applies the candidate's own record of the answer. A grant that it has counted is final.
+    fn settle(&mut self, answer: Answer) {
+        let is_discarded =
+            matches!(&answer, Answer::Refused(reason, _) if may_discard_vote(reason));
+        if answer == Answer::Granted || (is_discarded && !self.is_settled) {
+            self.answer = answer;
+            self.is_settled = true;
+        }
     }
 }
 
@@ -257,7 +274,8 @@ impl<'h> Campaigns<'h> {
                     true => Answer::Granted,
                     false => Answer::Late,
                 };
-                let vote = round.vote(voter, answer);
+                let vote = round.vote(voter, answer.clone());
+                vote.settle(answer);
                 vote.returned = Some(at);
                 // Without the voter's record, assume equal latency in both directions.
                 let way = at.since(vote.asked?).saturating_sub(peer_took.unwrap_or_default()) / 2;
