@@ -122,6 +122,7 @@ fn a_connection_outlasts_new_files_until_the_collector_has_their_ca() {
 }
 
 #[test]
+#[ignore = "slow: .ci/backends runs it"]
 fn unusable_files_leave_the_previous_certificates_in_use_and_are_logged_once() {
     by_both(|export, first| {
         let assert_kept = |reason: &str| {

@@ -11,9 +11,12 @@ use super::process::{Process, When, mark_continuations};
 use super::thinned::Thinned;
 use super::{Alarm, Report};
 use crate::tools::trace::explain::Reason;
-use crate::tools::trace::fact::may_discard_vote;
 use crate::tools::trace::time::nanos;
 use crate::tools::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
+
+mod answers;
+
+pub(super) use answers::Answer;
 
 const ALARMS_MAX: usize = 20;
 /// The entry that bootstraps a cluster. No leader wrote it, so L4 does not apply to it.
@@ -96,20 +99,6 @@ pub(super) struct Candidacy {
     revoked: bool,
 }
 
-/// A vote response, as the candidate recorded it.
-#[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) voter: Name,
-    pub(super) granted: bool,
-    /// Whether a record says that this grant was counted. A request's span does not.
-    is_counted: bool,
-    /// The time left of the voter's lease grant to a former leader.
-    pub(super) remaining: Option<Duration>,
-    pub(super) request: Option<u64>,
-    pub(super) at: When,
-    pub(super) source: Source,
-}
-
 #[derive(Debug)]
 pub(super) struct Elected {
     pub(super) at: When,
@@ -152,28 +141,6 @@ impl Candidacy {
     pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
         matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
-
-    /// Returns the granted votes that it received, except those of earlier rounds.
-    pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
-        let is_late =
-            |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
-        self.answers.iter().filter(move |answer| answer.granted && !is_late(answer))
-    }
-
-    /// Returns the other voters whose grants it counted; `None` unless all of them are known.
-    pub(super) fn counted(&self) -> Option<Vec<&Name>> {
-        let others = self.tally?.saturating_sub(1);
-        let certain = self.grants().filter(|answer| answer.is_counted);
-
-        // Up to release 0.1.7, a request's span also showed a discarded vote as a grant.
-        let lists: [Vec<&Answer>; 2] = [certain.collect(), self.grants().collect()];
-        let complete = lists.into_iter().find(|list| list.len() as u64 >= others)?;
-        Some(complete.into_iter().map(|answer| &answer.voter).collect())
-    }
-
-    pub(super) fn has_discarded(&self, voter: &Name) -> bool {
-        self.discarded.contains(voter)
-    }
 }
 
 impl Group {
@@ -197,7 +164,7 @@ impl Group {
             }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
             | Fact::VoteRequested { ballot: Ballot::Vote, .. } => {
-                self.add_candidate(record, process)
+                self.add_candidate(record, process);
             }
             Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_answer(record, process),
             Fact::Elected { .. }
@@ -331,53 +298,6 @@ impl Group {
             }
             _ => {}
         }
-    }
-
-    fn add_answer(&mut self, record: &Record, process: usize) {
-        let Fact::VoteCounted {
-            voter,
-            term: Some(term),
-            granted,
-            reason,
-            counted,
-            remaining,
-            request,
-            ..
-        } = &record.fact
-        else {
-            return;
-        };
-
-        // A late reply may arrive in a term in which this process does not campaign.
-        if *counted == Some(false) {
-            return;
-        }
-
-        let candidacy = self.candidacy(*term, process);
-        if may_discard_vote(reason) && !candidacy.has_discarded(voter) {
-            candidacy.discarded.push(voter.clone());
-        }
-
-        let answer = Answer {
-            voter: voter.clone(),
-            granted: *granted,
-            is_counted: *granted && counted.is_some(),
-            remaining: *remaining,
-            request: *request,
-            at: When::of(record),
-            source: record.source.clone(),
-        };
-        let Some(known) = candidacy.answers.iter_mut().find(|known| known.voter == *voter) else {
-            return candidacy.answers.push(answer);
-        };
-
-        // Spans record a response twice, once with all its fields.
-        let is_counted = known.is_counted || answer.is_counted;
-        let detail = |answer: &Answer| (answer.granted, answer.remaining.is_some());
-        if detail(&answer) > detail(known) {
-            *known = answer;
-        }
-        known.is_counted = is_counted;
     }
 
     fn add_leader(&mut self, record: &Record, process: usize) {
