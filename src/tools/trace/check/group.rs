@@ -14,6 +14,10 @@ use crate::tools::trace::explain::Reason;
 use crate::tools::trace::time::nanos;
 use crate::tools::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
+mod answers;
+
+pub(super) use answers::Answer;
+
 const ALARMS_MAX: usize = 20;
 /// The entry that bootstraps a cluster. No leader wrote it, so L4 does not apply to it.
 const BOOTSTRAP_ENTRY: LogId = LogId { term: 0, index: 0 };
@@ -73,6 +77,12 @@ pub(super) struct Candidacy {
     /// The last log entry that it had in each round.
     logs: Vec<(Round, LogId)>,
     won: Option<Round>,
+    /// Whether its round is recorded as lost.
+    pub(super) is_lost: bool,
+    /// The number of grants with which its round ended.
+    tally: Option<u64>,
+    /// The voters whose votes it may have discarded.
+    discarded: Vec<Name>,
     /// Responses to lower request numbers belong to an earlier round.
     pub(super) first_request: Option<u64>,
     /// When it first asked each voter.
@@ -87,18 +97,6 @@ pub(super) struct Candidacy {
     ended: Option<(When, Source)>,
     /// It revoked its work's permission to act (the guard), and so gave up the lease.
     revoked: bool,
-}
-
-/// A vote response, as the candidate recorded it.
-#[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) voter: Name,
-    pub(super) granted: bool,
-    /// The time left of the voter's lease grant to a former leader.
-    pub(super) remaining: Option<Duration>,
-    pub(super) request: Option<u64>,
-    pub(super) at: When,
-    pub(super) source: Source,
 }
 
 #[derive(Debug)]
@@ -143,13 +141,6 @@ impl Candidacy {
     pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
         matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
-
-    /// Returns the granted votes that it received, except those of earlier rounds.
-    pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
-        let is_late =
-            |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
-        self.answers.iter().filter(move |answer| answer.granted && !is_late(answer))
-    }
 }
 
 impl Group {
@@ -162,13 +153,20 @@ impl Group {
         self.processes[process].add(record, &mut self.findings);
         match &record.fact {
             Fact::VoteCast { .. } => self.add_cast(record, process),
-            Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), round, .. } => {
+            Fact::RoundEnded { ballot: Ballot::Vote, won: Some(won), round, granted, .. } => {
                 let Some(term) = record.term else { return };
-                self.candidacy(term, process).won = Some((*round, record.source.span));
+                let candidacy = self.candidacy(term, process);
+                candidacy.tally = *granted;
+                match won {
+                    true => candidacy.won = Some((*round, record.source.span)),
+                    false => candidacy.is_lost = true,
+                }
             }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
-            | Fact::VoteRequested { ballot: Ballot::Vote, .. }
-            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, process),
+            | Fact::VoteRequested { ballot: Ballot::Vote, .. } => {
+                self.add_candidate(record, process);
+            }
+            Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_answer(record, process),
             Fact::Elected { .. }
             | Fact::Established { .. }
             | Fact::Exclusive { .. }
@@ -296,22 +294,6 @@ impl Group {
                     Some((_, known)) if at.time < known.time => *known = at,
                     Some(_) => {}
                     None => candidacy.asked.push((voter.clone(), at)),
-                }
-            }
-            Fact::VoteCounted { counted: Some(false), .. } => {}
-            Fact::VoteCounted { voter, term: Some(term), granted, remaining, request, .. } => {
-                let answers = &mut self.candidacy(*term, process).answers;
-                let (granted, remaining, request) = (*granted, *remaining, *request);
-                let source = record.source.clone();
-                let answer =
-                    Answer { voter: voter.clone(), granted, remaining, request, at, source };
-
-                let detail = |answer: &Answer| (answer.granted, answer.remaining.is_some());
-                match answers.iter_mut().find(|known| known.voter == *voter) {
-                    None => answers.push(answer),
-                    // Spans record a response twice, once with all its fields.
-                    Some(known) if detail(&answer) > detail(known) => *known = answer,
-                    Some(_) => {}
                 }
             }
             _ => {}
