@@ -265,7 +265,7 @@ fn the_votes_name_the_leader_of_a_term() {
     let ballots = checker.ballots(3).remove(0);
     assert_eq!((ballots.elected.len(), ballots.voters), (1, Some(3)));
     let told = ballots.to_string();
-    assert!(told.starts_with("demo/main T3: b leads by 2 of 3 votes\n  a voted for b"), "{told}");
+    assert!(told.starts_with("demo/main T3: b leads by 3 of 3 votes\n  a voted for b"), "{told}");
     assert!(checker.ballots(9).is_empty());
 }
 

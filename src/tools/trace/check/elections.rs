@@ -24,7 +24,8 @@ pub struct Ballots {
     pub group: Name,
     /// The term.
     pub term: u64,
-    /// Every vote that is known, except those that their candidate is known not to have counted.
+    /// Every vote that is known, even one that a winner no longer needed. A vote is left out if its
+    /// disk had no vote, or if it arrived after its candidate had lost.
     pub votes: Vec<BallotCast>,
     /// The number of voters, if recorded.
     pub voters: Option<u64>,
@@ -48,7 +49,7 @@ pub struct BallotCast {
     pub source: Option<Source>,
 }
 
-/// `planner/main T7: b leads by 2 of 3 votes`, and a line for each vote.
+/// `planner/main T7: b leads by 3 of 3 votes`, and a line for each vote.
 impl fmt::Display for Ballots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Ballots { cluster, group, term, votes, voters, elected, claimed } = self;
@@ -125,17 +126,12 @@ impl Term {
         votes
     }
 
-    /// Returns the candidate's own vote and those that it counted. If its records do not show which
-    /// it counted, returns all its votes.
-    fn counted_votes_for(&self, group: &Group, candidate: &Name) -> Votes {
-        let mut votes = self.votes_for(group, candidate);
+    /// Whether the candidate's records show that it did not count that vote.
+    fn is_uncounted(&self, group: &Group, candidate: &Name, voter: &Name) -> bool {
         let candidacies = self.candidacies_of(candidate, &group.processes);
         let counted: Vec<Vec<&Name>> = candidacies.filter_map(Candidacy::counted).collect();
-        if !counted.is_empty() {
-            let is_counted = |voter: &Name| counted.iter().any(|voters| voters.contains(&voter));
-            votes.retain(|voter, _| voter == candidate || is_counted(voter));
-        }
-        votes
+        let is_counted = counted.iter().any(|voters| voters.contains(&voter));
+        voter != candidate && !counted.is_empty() && !is_counted
     }
 }
 
@@ -230,12 +226,18 @@ impl Group {
 
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
         for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
-            let granted = term.counted_votes_for(self, &candidate);
-            let has_quorum = voters.is_some_and(|voters| granted.len() as u64 >= majority(voters));
+            let has_lost = !claimed.contains(&candidate)
+                && term.candidacies_of(&candidate, &self.processes).any(|it| it.is_lost);
+
+            let mut granted = term.votes_for(self, &candidate);
+            granted.retain(|voter, _| {
+                let is_void = has_lost || self.had_no_vote(number, &candidate, voter);
+                !is_void || !term.is_uncounted(self, &candidate, voter)
+            });
 
             // A candidate's own vote counts only once it is on its disk, which may take too long.
-            let has_lost = term.candidacies_of(&candidate, &self.processes).any(|it| it.is_lost);
-            if has_quorum && (!has_lost || claimed.contains(&candidate)) {
+            let has_quorum = voters.is_some_and(|voters| granted.len() as u64 >= majority(voters));
+            if has_quorum && !has_lost {
                 elected.push(candidate.clone());
             }
             votes.extend(granted.into_iter().map(|(voter, (confirmed, source))| BallotCast {

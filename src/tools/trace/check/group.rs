@@ -2,7 +2,7 @@
 //! (`judge`). Most checks are in votes.rs, elections.rs, leases.rs and log.rs. Rule ids such as S8
 //! are stated in `findings::RULES`. In a *thinned* term, a journal has omitted repeated events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +33,8 @@ pub(super) struct Group {
     pub(super) terms: BTreeMap<u64, Term>,
     /// Each node's ranges of terms with missing events. Filled in by `judge`.
     gaps: BTreeMap<Name, Vec<(u64, u64)>>,
+    /// The term, candidate and voter of each election in which the voter's disk had no vote.
+    voteless_disks: BTreeSet<(u64, Name, Name)>,
     pub(super) thinned: Thinned,
     findings: Findings,
     alarms: Vec<Alarm>,
@@ -166,7 +168,12 @@ impl Group {
             | Fact::VoteRequested { ballot: Ballot::Vote, .. } => {
                 self.add_candidate(record, process);
             }
-            Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_answer(record, process),
+            Fact::VoteCounted { ballot, .. } => {
+                self.note_voteless_disk(record);
+                if *ballot == Ballot::Vote {
+                    self.add_answer(record, process);
+                }
+            }
             Fact::Elected { .. }
             | Fact::Established { .. }
             | Fact::Exclusive { .. }

@@ -46,6 +46,25 @@ impl Candidacy {
 }
 
 impl Group {
+    /// Whether the voter's last recorded answer to that candidate, in a pre-vote or a vote for
+    /// `term`, came from a disk without a vote. Spans have no record of a late answer.
+    pub(in super::super) fn had_no_vote(&self, term: u64, candidate: &Name, voter: &Name) -> bool {
+        self.voteless_disks.contains(&(term, candidate.clone(), voter.clone()))
+    }
+
+    pub(super) fn note_voteless_disk(&mut self, record: &Record) {
+        let Fact::VoteCounted { voter, term, granted, reason, .. } = &record.fact else { return };
+        // A refused pre-vote does not name the term that was asked for.
+        let Some(term) = term.or(record.term.map(|own| own.saturating_add(1))) else { return };
+
+        let election = (term, record.who.node.clone(), voter.clone());
+        if may_discard_vote(reason) {
+            self.voteless_disks.insert(election);
+        } else if *granted {
+            self.voteless_disks.remove(&election);
+        }
+    }
+
     pub(super) fn add_answer(&mut self, record: &Record, process: usize) {
         let Fact::VoteCounted {
             voter,
