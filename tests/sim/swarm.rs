@@ -28,12 +28,12 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 /// The runs are identical on every platform. After an intended change of the core's behaviour,
-/// `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned -- --ignored` records the new ones.
+/// `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` records the new ones.
 #[test]
 fn pinned_seeds_replay_to_the_last_event() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/pinned.txt");
     let mut actual = String::from(
-        "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned -- --ignored\n",
+        "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned\n",
     );
     for bias in Bias::ALL {
         for seed in 0..8 {
