@@ -25,12 +25,12 @@ pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Upgrade that follower if it runs 
      With a later release, stop any second process that runs under its name, and restart it. \
      Stop no other member until it is ready.";
 
-/// The words and the advice for that cause if it blocks no rollout. The follower then votes, and the
-/// replaced disk is that of a second process.
+/// The words and the advice for that cause if it blocks no rollout. The member then votes, and the
+/// disk without a vote is that of a second process.
 pub(crate) const SECOND_PROCESS_WORDS: &str =
-    "a second process runs under a follower's name, on a disk that has no vote";
-pub(crate) const SECOND_PROCESS_ADVICE: &str = "Stop the second process, which usually runs on that follower's former host. \
-     A member that reaches it gets no vote from it in an election, so check each member's address for that follower.";
+    "a second process runs under a member's name, on a disk that has no vote";
+pub(crate) const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, which is usually that on the member's former host. \
+     Then check that every member's address for it leads to the other process.";
 
 /// Ends the status text of a voter whose restart quarantine outlasts the present lease.
 pub(crate) const LONG_QUARANTINE_MARK: &str = "[restart_quarantine]";
@@ -117,7 +117,7 @@ kinds! {
         "this node is not a member of the cluster: ask the leader to add it",
     /// The membership record lists another disk for this node, which therefore cannot vote. A
     /// leader reports it for followers on replaced disks, which are then the condition's peers. It
-    /// blocks no rollout if such a disk is that of a second process, and the follower itself votes.
+    /// blocks no rollout if such a disk is that of a second process, and the member itself votes.
     DiskNotAdmitted "disk_not_admitted" Ticket Waits
         "this disk has no vote until a leader has admitted it",
     /// A write to this node's storage failed, so it does not vote.

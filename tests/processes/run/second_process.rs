@@ -14,7 +14,7 @@ use crate::support::waiting::wait_for;
 const NODES: [&str; 3] = ["a", "b", "c"];
 /// The name of the process on the new host, and of its directory.
 const NEW_C: &str = "c-new";
-const SECOND_PROCESS: &str = "a second process runs under a follower's name";
+const SECOND_PROCESS: &str = "a second process runs under a member's name";
 
 struct Move {
     cluster: RunCluster,
@@ -95,7 +95,7 @@ fn a_forgotten_process_is_named_and_does_not_stop_the_failover() {
 
     // Nobody calls the old process any more, so it is no reason to stop a rollout.
     let status = it.wait_for_status(SECOND_PROCESS);
-    assert!(status.contains("Stop the second process"), "{status}");
+    assert!(status.contains("Stop the process that should not run"), "{status}");
     wait_for("a rollout to be allowed", || it.cluster.status_code("a") == Some(0));
 
     // It asks for pre-votes many times a second, and none of them may count as the member's own.
@@ -107,7 +107,7 @@ fn a_forgotten_process_is_named_and_does_not_stop_the_failover() {
     assert_eq!(scrape(&it.cluster, "raft_members_can_vote"), Some(3.0));
 
     let why = it.why();
-    assert!(why.contains("spare 1") && why.contains("stop the second process"), "{why}");
+    assert!(why.contains("spare 1") && why.contains("a second process of c"), "{why}");
 
     it.fail_over();
 }
@@ -128,6 +128,24 @@ fn a_follower_that_reaches_only_the_old_process_is_no_spare_until_the_name_moves
     let took = it.fail_over();
     println!("work resumed after {took:?}");
     assert!(took < Duration::from_secs(6), "{took:?}");
+}
+
+/// The witness wins every election, and its handovers fail, because `b` cannot get its vote.
+#[test]
+#[ignore = "slow: .ci/faults runs it"]
+fn after_the_crash_the_follower_itself_names_the_second_process() {
+    let mut it = Move::prepare();
+    it.move_c(&["a"]);
+    it.wait_for_status("b to c: a second process answers");
+
+    it.cluster.kill("a");
+    wait_for("its condition", || {
+        it.cluster.get("b", "/status").1["conditions"].to_string().contains(SECOND_PROCESS)
+    });
+
+    it.proxies.redirect("b", "c", it.cluster.address(NEW_C));
+    wait_for("b's work", || it.cluster.get("b", "/leader").0 == 200);
+    assert!(!it.cluster.status("b").contains("Broken link from b to c"));
 }
 
 #[test]

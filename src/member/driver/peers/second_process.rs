@@ -8,13 +8,14 @@
 //! So a member that such a disk answers asks its transport for a new connection. A follower calls
 //! nobody, and therefore probes a connection that is in doubt. If new connections do not help, it
 //! reports the link to its leader (`links.rs`). The leader also hears the second process itself,
-//! which gets no heartbeats and keeps asking for pre-votes.
+//! which gets no heartbeats and keeps asking for pre-votes. If `c` itself leads, only the follower
+//! can know of both processes.
 
 use std::time::Duration;
 
 use super::admission::disk_in_record;
 use super::links::other_followers;
-use super::{Admission, Peers, members};
+use super::{Admission, Peers, members, other_members};
 use crate::member::driver::connections::CHECK_EVERY;
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
@@ -31,6 +32,8 @@ pub(super) struct Signs {
     requests: Option<Series>,
     /// Its replies to this node's calls, since the listed disk last answered one.
     replies: Option<Series>,
+    /// When the listed disk last sent a request.
+    listed_heard_at: Option<Time>,
     /// The connection may lead to it, and has not been probed since.
     is_in_doubt: bool,
     next_probe_at: Time,
@@ -59,8 +62,11 @@ impl Peers {
     /// Notes a request from an unlisted disk. Returns whether it must stay out of the member's row,
     /// because this node leads and is in contact with that member on another disk.
     pub(super) fn screen_request(&mut self, now: Time, node: &Node, from: &Identity) -> bool {
-        // The leader is never probed. This also spares its heartbeats the lookup.
-        if node.leader() == Some(&from.node) || is_listed(node, from) != Some(false) {
+        let Some(is_listed) = is_listed(node, from) else { return false };
+        if is_listed {
+            if let Some(signs) = self.row_mut(&from.node).and_then(|peer| peer.signs.as_mut()) {
+                signs.listed_heard_at = Some(now);
+            }
             return false;
         }
 
@@ -84,6 +90,7 @@ impl Peers {
     ) -> bool {
         // A leader admits a new disk that answers it, and so must keep that connection.
         if node.role() == Role::Leader {
+            self.forget_replies(&from.node);
             return self.last_state(&from.node).is_some_and(|state| {
                 state.admission == Admission::Replaced && state.disk_id == from.disk
             });
@@ -108,7 +115,7 @@ impl Peers {
         }
     }
 
-    /// On a follower: returns the other followers to probe now, to learn which disk answers.
+    /// On a follower: returns the members to probe now, to learn which disk answers.
     pub(crate) fn take_disk_probes(&mut self, now: Time, node: &Node) -> Vec<NodeId> {
         // After an admission, a connection may still lead to the member's former process.
         let disks = members(node).filter_map(|(name, _)| disk_in_record(node, name));
@@ -120,7 +127,7 @@ impl Peers {
         }
 
         let mut due = Vec::new();
-        for name in other_followers(node) {
+        for name in other_members(node) {
             let Some(signs) = self.row_mut(name).and_then(|it| it.signs.as_mut()) else { continue };
             if signs.is_in_doubt && now >= signs.next_probe_at {
                 signs.is_in_doubt = false;
@@ -147,7 +154,23 @@ impl Peers {
             .last_state(name)
             .is_some_and(|it| it.admission == Admission::Admitted && it.is_heard(now, node));
 
-        is_voting && requests.is_some_and(|it| it.persists(now, lasted, requests_gap_max(node)))
+        let leads = node.role() == Role::Leader;
+        leads
+            && is_voting
+            && requests.is_some_and(|it| it.persists(now, lasted, requests_gap_max(node)))
+    }
+
+    /// Whether this node's calls to that member reach an unlisted disk, while its listed disk calls
+    /// this node. Otherwise the unlisted one may be the member's only process.
+    pub(crate) fn calls_second_process(&self, now: Time, node: &Node, name: &NodeId) -> bool {
+        let heard_at = self.row(name).and_then(|peer| peer.signs.as_ref()?.listed_heard_at);
+        let replies = self.row(name).and_then(|peer| peer.signs.as_ref()?.replies);
+
+        // A member that has restarted on another disk was last heard on the listed one before that.
+        let runs_beside = heard_at.zip(replies).is_some_and(|(heard_at, replies)| {
+            heard_at > replies.first && now.since(heard_at) < requests_gap_max(node)
+        });
+        runs_beside && self.reaches_unlisted_disk(now, name)
     }
 
     fn signs_of(&mut self, name: &NodeId) -> &mut Signs {

@@ -95,6 +95,7 @@ impl GroupMut<'_> {
             && self.io.connections.take_redial(now, &reply.from.node)
         {
             self.io.inbox.request_redial(&reply.from.node);
+            diagnosis.is_stale = true;
         }
     }
 

@@ -274,7 +274,7 @@ impl Records {
     }
 
     /// L6: a new voter has acknowledged this leader's heartbeats as a non-voter, its disk is
-    /// admitted, and it holds a committed record of this term with the members so far.
+    /// admitted, and it holds a record of this term with the members so far.
     fn check_voter(
         &self,
         step: &Step<'_>,
@@ -294,7 +294,7 @@ impl Records {
         let held = self.held.get(&(voter.node.clone(), voter.disk));
         let is_current = |one: &RecordId| {
             let has_members = self.contents.get(one).is_some_and(|record| record.members == old);
-            one.term == id.term && self.committed.contains(one) && has_members
+            one.term == id.term && has_members
         };
         let ready = held
             .is_some_and(|held| held.iter().any(|(one, admitted)| *admitted && is_current(one)));

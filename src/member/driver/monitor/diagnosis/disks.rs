@@ -1,12 +1,11 @@
 //! The condition `disk_not_admitted`. A member raises it for its own disk. A leader raises it for
-//! followers on replaced disks, because release 0.1.6 and earlier do not. It also raises it for a
-//! second process under a follower's name, which cannot know that it was replaced.
+//! followers on replaced disks, because release 0.1.6 and earlier do not. A member also raises it for
+//! a second process under another's name, which cannot know that it was replaced.
 
 use super::conditions::Finding;
 use crate::member::driver::peers::{Admission, Peers, other_members};
 use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, CAUSE_REPLACED_DISK};
 use crate::observe::observer::{ConditionKind, PeerCause};
-use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Time};
 
@@ -49,14 +48,12 @@ fn of_followers(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
 /// A second process harms only a follower that reaches it, which `followers_disconnected` rates. So
 /// this finding blocks no rollout. By that, readers tell it from the finding for a replaced disk.
 fn of_second_processes(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
-    if node.role() != Role::Leader {
-        return None;
-    }
-
     let mut links = peers.broken_links(now, node);
     links.retain(|link| link.leads_to_second_process() && link.counts_at <= now);
     let has_second = |name: &&NodeId| {
-        peers.hears_second_process(now, node, name) || links.iter().any(|link| link.to == *name)
+        peers.hears_second_process(now, node, name)
+            || peers.calls_second_process(now, node, name)
+            || links.iter().any(|link| link.to == *name)
     };
     let names = Vec::from_iter(other_members(node).filter(has_second));
     if names.is_empty() {

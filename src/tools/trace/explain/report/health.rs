@@ -79,7 +79,7 @@ impl Health {
         // The member that reports a difference need not be the one that is wrong.
         let nodes = match kind {
             ConditionKind::ClocksDiffer => self.wrong_clock.as_slice(),
-            ConditionKind::OtherCluster => &[],
+            ConditionKind::OtherCluster | ConditionKind::FollowersDisconnected => &[],
             _ if is_of_job_table(&condition.code) => &[],
             _ => &self.conditions[&condition.code],
         };
@@ -92,6 +92,11 @@ impl Health {
         let detailed = self.reported.iter().filter(|it| it.details.is_some());
         let replaced = self.reported.iter().filter(|it| it.is_of_follower_disks);
         self.reported.iter().chain(detailed).chain(replaced).map(|it| (&*it.code, it)).collect()
+    }
+
+    fn is_of_second_processes(&self, code: &Name) -> bool {
+        let mut reports = self.reported.iter().filter(|it| it.code == *code).peekable();
+        reports.peek().is_some() && reports.all(|it| it.is_of_second_process)
     }
 
     /// Names the members that have the condition's problem.
@@ -183,6 +188,9 @@ impl fmt::Display for Health {
                 (true, Some(node)) => write!(f, "; the clock of {node} is off")?,
                 (true, None) => f.write_str("; the clocks differ")?,
                 _ if *code == ConditionKind::NoLeader.code() && *nodes == self.apart => {}
+                _ if self.is_of_second_processes(code) => {
+                    write!(f, "; a second process of {}", self.affected_by(code))?;
+                }
                 _ if is_of_job_table(code) => write!(f, "; {}", plain(code))?,
                 _ => write!(f, "; {} on {}", plain(code), self.affected_by(code))?,
             }

@@ -98,9 +98,10 @@ fn severity(report: &Fact, code: &Name) -> Severity {
 fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
     match report {
         Fact::ConditionDetails(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
-        // A leader's own disk is admitted.
+        // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
         Fact::Alive(sign) => {
-            sign.role == Role::Leader && *code == ConditionKind::DiskNotAdmitted.code()
+            (sign.role == Role::Leader || sign.minor_conditions.contains(code))
+                && *code == ConditionKind::DiskNotAdmitted.code()
         }
         _ => false,
     }
