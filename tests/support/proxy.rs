@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::ports;
@@ -39,6 +39,7 @@ struct Link {
 struct Faults {
     loses_large_packets: AtomicBool,
     cut: watch::Sender<Option<Cut>>,
+    closed: Notify,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,6 +108,11 @@ impl Proxies {
         upstream.clone_into(&mut self.link(from, to).upstream.lock().unwrap());
     }
 
+    /// Closes the open connections of one link, which accepts new ones at once.
+    pub(crate) fn close(&self, from: &str, to: &str) {
+        self.link(from, to).faults.closed.notify_waiters();
+    }
+
     /// Returns the number of connections that one link has accepted.
     pub(crate) fn connections(&self, from: &str, to: &str) -> usize {
         self.link(from, to).accepted_at.lock().unwrap().len()
@@ -165,6 +171,7 @@ async fn relay(mut client: TcpStream, to: String, faults: Arc<Faults>) -> io::Re
     let mut cut = faults.cut.subscribe();
     tokio::select! {
         () = async { drop(cut.wait_for(|cut| *cut == Some(Cut::Reset)).await) } => Ok(()),
+        () = faults.closed.notified() => Ok(()),
         ended = copy(from_client, to_server, &faults) => ended,
         ended = copy(from_server, to_client, &faults) => ended,
     }

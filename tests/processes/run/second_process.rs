@@ -63,7 +63,7 @@ impl Move {
             self.proxies.redirect(node, "c", self.cluster.address(NEW_C));
         }
 
-        self.proxies.restart(Duration::ZERO, |from, to| (from, to) == ("a", "c"));
+        self.proxies.close("a", "c");
         wait_for("the admission", || self.cluster.get(NEW_C, "/ready").0 == 200);
     }
 
