@@ -354,6 +354,15 @@ NODE = [
             "jobs.mjs": "stubs/jobs.mjs",
         },
         expected=(),
+        releases=(V0_1_2, V0_1_4, V0_1_5, V0_1_6),
+    ),
+    Scenario(
+        "node-test-with-job",
+        situations.without_member,
+        "node test.mjs",
+        files={"test.mjs": Excerpt("FakeMember.start", "clients/node")},
+        expected=(),
+        releases=(V0_1_7,),
     ),
 ]
 
