@@ -1,6 +1,8 @@
 //! Lints for the source tree: layering, purity, links and log targets. Each has a test that makes it fail.
 
 mod cancel_safety;
+#[cfg(feature = "cli")]
+mod cli;
 mod documents;
 mod layers;
 mod log_targets;
@@ -18,7 +20,7 @@ const WITH_OPENTELEMETRY: [&str; 4] = [
     "src/telemetry",
     "src/app/agent",
     "src/tools/collected_spans.rs",
-    "src/bin/hustings/input/protobuf.rs",
+    "src/bin/hustings/evidence/input/protobuf.rs",
 ];
 /// The folders of the driver beside its loop.
 const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];

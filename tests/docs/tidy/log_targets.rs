@@ -10,7 +10,6 @@ use super::{Source, none, only, root, sources};
 const LIST: &str = "tests/docs/tidy/log_targets.txt";
 const MACROS: [&str; 7] =
     ["trace!(", "debug!(", "info!(", "warn!(", "error!(", "event!(", "span!("];
-const CLI: &str = "src/bin/hustings/";
 
 #[test]
 fn released_log_targets_are_kept() {
@@ -32,7 +31,7 @@ fn released_log_targets_are_kept() {
 
 /// The default target is the module's path, which changes when its file moves.
 #[test]
-fn the_library_names_the_target_of_each_log_line() {
+fn each_log_line_names_its_target() {
     let constants = constants();
     none(sources("src").into_iter().flat_map(|source| default_targets(source, &constants)));
 }
@@ -70,9 +69,6 @@ fn constants() -> Constants {
 }
 
 fn default_targets(source: &Source, constants: &Constants) -> Vec<String> {
-    if source.path.starts_with(CLI) {
-        return Vec::new();
-    }
     let unnamed = calls(source, constants).into_iter().filter(|call| call.has_default_target);
     unnamed.map(|call| source.at(call.line, "logs without `target:`")).collect()
 }
@@ -112,7 +108,7 @@ fn resolve(source: &Source, target: &str, constants: &Constants) -> String {
 }
 
 fn module_path(path: &str) -> String {
-    let inner = path.trim_start_matches(CLI).trim_start_matches("src/").trim_end_matches(".rs");
+    let inner = path.trim_start_matches("src/").trim_end_matches(".rs");
     format!("hustings::{}", inner.replace('/', "::"))
 }
 
@@ -124,5 +120,4 @@ fn default_targets_are_found() {
         "src/a.rs:2: logs without `target:`"
     );
     assert!(found("src/a.rs", "warn!(\n name: \"a.b\",\n target: \"x\", \"lost\");").is_empty());
-    assert!(found("src/bin/hustings/run.rs", "warn!(\"lost\");").is_empty());
 }

@@ -1,0 +1,102 @@
+//! Judges members that could not be queried, as the leader sees them, or else another member that
+//! replied.
+
+use hustings::NodeId;
+use hustings::observer::ConditionKind;
+use hustings::status::{MemberStatus, Status};
+use hustings::trace::printable;
+
+use super::disks;
+use super::problem::{Problem, inferred};
+use crate::cluster::survey::{Group, format_age};
+
+pub(super) const UNREACHABLE_REMEDY: &str = "Start that member, or repair the network to it.";
+
+/// A member counts as in contact for three heartbeat intervals, and for at least this long.
+pub(super) const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
+
+/// Whether the reporting member is in contact with another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Contact {
+    Recent,
+    Lost,
+    /// Followers do not talk to each other.
+    Unknown,
+}
+
+pub(crate) fn contact(group: &Group, node: &NodeId) -> Contact {
+    let Some((reporter, member)) = member_view(group, node) else { return Contact::Unknown };
+    let limit =
+        reporter.heartbeat_ms.unwrap_or_default().saturating_mul(3).max(CONTACT_WINDOW_MS_MIN);
+
+    // Heartbeats show contact only if one of the two is the leader.
+    if !reporter.leader.as_ref().is_some_and(|leader| leader == node || *leader == reporter.node) {
+        Contact::Unknown
+    } else if member.heard_ms.is_some_and(|ms| ms <= limit) {
+        Contact::Recent
+    } else {
+        Contact::Lost
+    }
+}
+
+pub(crate) fn member_view<'g>(
+    group: &'g Group,
+    node: &NodeId,
+) -> Option<(&'g Status, &'g MemberStatus)> {
+    let reporter = group.reporter()?;
+    Some((reporter, reporter.member(node)?))
+}
+
+/// Lists the members that replied.
+pub(crate) fn sources(group: &Group) -> String {
+    group.statuses.keys().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the problem that the reporter sees in a member that could not be queried.
+pub(super) fn problem(group: &Group, node: &NodeId) -> Option<Problem> {
+    let (Status { node: by, .. }, member) = member_view(group, node)?;
+    let silence = match (contact(group, node), member.heard_ms) {
+        (Contact::Unknown, _) => return None,
+        (Contact::Recent, _) => return problem_in_contact(group, member),
+        (Contact::Lost, Some(ms)) => format!("for {}", format_age(ms)),
+        (Contact::Lost, None) => format!("since {by} started"),
+    };
+
+    let text = format!("{by} has not heard from {node} {silence}");
+    Some(Problem::outage("unreachable", Some(node), text).with_remedy(UNREACHABLE_REMEDY))
+}
+
+fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
+    let MemberStatus { node, disk, .. } = member;
+    let without_vote = format!("{node} does not vote: its disk is {disk}");
+    let text = match disk.as_str() {
+        "amnesiac" => {
+            // The general remedy is to wait, and the leader's condition has a better one.
+            let mut problem = inferred(ConditionKind::DiskNotAdmitted, node, &without_vote);
+            problem.remedy.take_if(|_| disks::leader_reports_replaced(group));
+            return Some(problem);
+        }
+        "failed" => return Some(inferred(ConditionKind::StorageFailed, node, &without_vote)),
+        _ if !member.voter => format!("{node} is not a voter yet"),
+        _ if member.willingness.as_deref() == Some("work_running") => {
+            format!("{node} still runs work of an earlier term: restart it if that lasts")
+        }
+        _ => return marked_condition(node, member.says.as_deref()?),
+    };
+    Some(Problem::unsettled("unready", node, text))
+}
+
+/// Finds the code of a condition, in brackets, in a member's status text, which the leader knows.
+fn marked_condition(node: &NodeId, says: &str) -> Option<Problem> {
+    let says = printable(says);
+    for kind in [ConditionKind::CommandFailing, ConditionKind::WorkAbsent] {
+        if says.starts_with(&format!("[{}]", kind.code())) {
+            let text = format!("{node} cannot take over the work: {says}");
+            return Some(inferred(kind, node, &text));
+        }
+    }
+
+    let (_, jobs) = says.split_once("[job_undeclared] ")?;
+    let text = format!("{node} declares a job that the leader does not run ({jobs})");
+    Some(inferred(ConditionKind::JobUndeclared, node, &text))
+}

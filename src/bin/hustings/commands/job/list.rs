@@ -1,0 +1,198 @@
+//! `hustings job list`: each job's state, its lost runs, and the latest orders.
+
+use std::io::{self, Write};
+
+use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, OrderedRunStatus, Status};
+use serde_json::json;
+
+use super::cluster::Cluster;
+use super::{Failure, knows_orders, warn, warn_of_older_members};
+use crate::cluster::admin::Target;
+use crate::cluster::survey::{Group, format_age};
+use crate::terminal::table::table;
+use crate::verdict::Verdict;
+
+const JOBS: &[&str] = &["job", "schedule", "next due", "last success", "took", "state"];
+const LOSSES: &[&str] = &["job", "due", "reason", "error"];
+const ORDERS: &[&str] = &["job", "order", "id", "by", "at", "due", "result"];
+
+pub(super) async fn run(
+    target: &Target,
+    name: Option<&str>,
+    is_json: bool,
+    out: &mut dyn Write,
+) -> Result<Verdict, Failure> {
+    let group = Cluster::connect(target).await?.survey().await;
+    let status = best_status(&group).ok_or(Failure::NotDone("no member answers".to_owned()))?;
+    let is_selected = |job: &str| name.is_none_or(|name| name == job);
+    let jobs: Vec<_> = status.jobs.iter().filter(|job| is_selected(&job.name)).collect();
+    let orders = status.job_orders.iter().filter(|order| is_selected(&order.job));
+
+    if let (Some(name), []) = (name, &jobs[..]) {
+        let known: Vec<&str> = status.jobs.iter().map(|job| job.name.as_str()).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        return Err(Failure::NotDone(format!("there is no job {name}. Known jobs: {known}")));
+    }
+    warn_of_gaps(&group, status);
+
+    if is_json {
+        for job in jobs {
+            let mut object = json!(job);
+            object["orders"] =
+                json!(Vec::from_iter(orders.clone().filter(|it| it.job == job.name)));
+            writeln!(out, "{object}")?;
+        }
+    } else if jobs.is_empty() {
+        writeln!(out, "group {} has no jobs", status.group)?;
+    } else {
+        let losses = jobs.iter().flat_map(|job| job.lost.iter().map(|loss| loss_row(job, loss)));
+        section("Jobs", JOBS, jobs.iter().copied().map(job_row), out)?;
+        section("\nLost runs (up to ten rows for each job)", LOSSES, losses, out)?;
+        section("\nOrders", ORDERS, orders.map(order_row), out)?;
+    }
+    Ok(Verdict::Success)
+}
+
+/// Returns the leader's status, or a follower's if only that has history and orders.
+fn best_status(group: &Group) -> Option<&Status> {
+    group.statuses.values().max_by_key(|status| {
+        let leads = status.leader.as_ref() == Some(&status.node);
+        (status.leader.is_some(), status.term, knows_orders(status), leads)
+    })
+}
+
+/// Warns if the list may be outdated or incomplete, or if an order may not be obeyed.
+fn warn_of_gaps(group: &Group, status: &Status) {
+    let node = &status.node;
+    if status.leader.is_none() {
+        warn(&format!("{node} knows no leader, so this list may be outdated"));
+    }
+    if !knows_orders(status) {
+        warn(&format!("{node} runs an older release, which reports no history and no orders"));
+    }
+
+    // A pause that an older leader is ignoring is not listed.
+    let has_older_leader = group.leaders().into_iter().any(|leader| !knows_orders(leader));
+    let is_ordered = |job: &JobStatus| job.paused.is_some() || job.ordered.is_some();
+    if status.jobs.iter().any(is_ordered) || (has_older_leader && !status.job_orders.is_empty()) {
+        warn_of_older_members(group);
+    }
+}
+
+/// Prints a table under a title, unless it has no rows.
+fn section(
+    title: &str,
+    header: &[&str],
+    rows: impl Iterator<Item = Vec<String>>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let header = header.iter().copied().map(str::to_owned).collect();
+    let rows: Vec<_> = std::iter::once(header).chain(rows).collect();
+    if rows.len() == 1 {
+        return Ok(());
+    }
+
+    writeln!(out, "{title}:")?;
+    table(&rows, out)
+}
+
+fn job_row(job: &JobStatus) -> Vec<String> {
+    let success = job.last_success.as_ref();
+    let will_start = job.declared && job.paused.is_none();
+    vec![
+        job.name.clone(),
+        or_dash(if job.next_due.is_none() { Some("continuous") } else { job.schedule.as_deref() }),
+        or_dash(if will_start { job.next_due.as_deref() } else { None }),
+        or_dash(success.map(|success| success.due.as_str())),
+        or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
+        state(job),
+    ]
+}
+
+fn state(job: &JobStatus) -> String {
+    let mut parts = Vec::new();
+    if !job.declared {
+        parts.push("not declared".to_owned());
+    }
+    if let Some(pause) = &job.paused {
+        parts.push(format!("paused by {} at {}", pause.by, pause.at));
+    }
+    if job.held && job.running_since.is_none() {
+        parts.push("held back, to be made up".to_owned());
+    }
+    parts.extend(job.ordered.as_ref().map(ordered_run));
+    parts.extend(last_attempt(job));
+
+    if parts.is_empty() {
+        parts.push("idle".to_owned());
+    }
+    parts.extend(wait(job));
+    parts.join("; ")
+}
+
+/// Leaves out the end of a wait that the row shows already.
+fn wait(job: &JobStatus) -> Option<String> {
+    let code = job.waits_for.as_deref()?;
+    let text = format!("waits for: {}", code.replace('_', " "));
+    Some(match &job.waits_until {
+        Some(until) if code != "due_time" && job.retry_at.is_none() => {
+            format!("{text}, until {until}")
+        }
+        _ => text,
+    })
+}
+
+pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
+    let Some(outcome) = &run.outcome else { return format!("ordered: waiting (due {})", run.due) };
+
+    let mut text = format!("ordered: {outcome} (due {}, attempt {})", run.due, run.attempt);
+    text.extend(run.retry_at.iter().map(|at| format!(", retry at {at}")));
+    text.extend(run.error.iter().map(|error| format!(", last error: {error}")));
+    text
+}
+
+/// Describes the job's last attempt. `None` if its run succeeded, even by an operator's retry.
+fn last_attempt(job: &JobStatus) -> Option<String> {
+    let mut text = job.reason.clone().or_else(|| job.outcome.clone())?;
+    let repeated = job.last_success.as_ref().is_some_and(|it| Some(&it.due) == job.due.as_ref());
+    if text == "succeeded" || repeated {
+        return None;
+    }
+
+    if let Some(since) = &job.running_since {
+        text += &format!(" since {since}");
+    }
+    if let Some(due) = &job.due {
+        text += &format!(" (due {due}, attempt {})", job.attempt);
+    }
+    if job.gave_up.is_some() && job.gave_up == job.due {
+        return Some(text + ", gave up");
+    }
+
+    if let (Some(at), None) = (&job.retry_at, &job.paused) {
+        text += &format!(", retry at {at}");
+    }
+    if let Some(error) = &job.error {
+        text += &format!(", last error: {error}");
+    }
+    Some(text)
+}
+
+fn loss_row(job: &JobStatus, loss: &JobLossStatus) -> Vec<String> {
+    let due = match loss.count {
+        1 => loss.due.clone(),
+        count => format!("{} to {} ({count})", loss.first, loss.due),
+    };
+    let caveat = if loss.uncertain { ", may have done its work" } else { "" };
+    vec![job.name.clone(), due, loss.reason.clone() + caveat, or_dash(loss.error.as_deref())]
+}
+
+fn order_row(order: &JobOrderStatus) -> Vec<String> {
+    let JobOrderStatus { job, action, id, by, at, due, result, .. } = order.clone();
+    let result = result.as_deref().or(due.is_some().then_some("open"));
+    vec![job, action, id, by, at, or_dash(due.as_deref()), or_dash(result)]
+}
+
+fn or_dash(text: Option<&str>) -> String {
+    text.unwrap_or("-").to_owned()
+}

@@ -1,0 +1,523 @@
+//! Serves the socket client that holds leadership: renews its lease, and determines when its work
+//! has ended.
+//!
+//! Renewals are long polls: the client renews as soon as it has a response, and the member holds
+//! the next response back until the lease has grown or there is an order for the client.
+//!
+//! A lease is a `Deadline` (`run/deadline.rs`): the client learns that it ends at `terminate`, and
+//! the member assumes that the work may run until the later `kill`. So only a release or the end of
+//! the client's process ends the work sooner; a closed connection does not.
+
+use std::future::pending;
+use std::time::Duration;
+
+use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
+use hustings::jobs::internal::{defers_stop, record_orphaned_attempts, schedule};
+use hustings::types::Time;
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use super::client::{Client, cancel_watch};
+use super::connection::Connection;
+use super::jobs::RemoteJobs;
+use super::process::Process;
+use super::protocol::{FEATURES, Grant, Renewal, Request, Response, Sleep, millis};
+use super::sparing::Sparing;
+use super::{HANG_LIMIT, Policy, RENEWAL_TIMEOUT_DEFAULT};
+use crate::commands::run::deadline::{Deadline, TICK, Timestamp};
+use crate::commands::run::signals::SIGNAL_SKEW;
+
+const LOG_TARGET: &str = "hustings::run::socket::holder";
+
+/// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
+/// This is below the longest usual heartbeat interval, so the client's lease survives the same
+/// pauses as the member's.
+const GROWTH_STEP_MAX: Duration = Duration::from_millis(200);
+
+/// A client counts its lease from before its request, so it sees the end before the member does.
+/// A lease counts as running out in its last sixteenth, and for at most this long.
+const EXPIRY_MARGIN_MAX: Duration = Duration::from_millis(250);
+
+/// The state of the client's renewals.
+#[derive(Clone, Copy, PartialEq)]
+enum Renewals {
+    Timely,
+    /// The member's last response may have come after the client had given up its lease.
+    AnsweredLate,
+    /// The client has let its lease run out, and that is recorded.
+    Missed,
+}
+
+/// The member's request that the client stop its work.
+#[derive(Clone, Copy)]
+struct Stop {
+    cause: LossCause,
+    since: Time,
+    /// A response has passed the request on to the client.
+    is_sent: bool,
+}
+
+/// The time at which a pending request gets its response.
+#[derive(Clone, Copy, PartialEq)]
+enum Respond {
+    Now,
+    /// Only once the lease has grown or ended, or there is an order for the client.
+    OnChange,
+}
+
+/// The state of one client's leadership.
+pub(super) struct Holder<'a> {
+    lead: &'a Leadership,
+    policy: &'a Policy,
+    connection: &'a mut Connection,
+    /// See [`Client::release_watch`].
+    release_watch: &'a mut Option<AbortHandle>,
+    /// Sent in the first response only.
+    grant: Option<Grant>,
+    /// The number of progress reports left until `FEATURES` is sent; `None` afterwards. A client
+    /// without jobs needs no feature sooner, so its grant keeps the format of release 0.1.2.
+    features_countdown: Option<u8>,
+    /// The arrival time of the request that awaits a response.
+    requested_at: Option<Timestamp>,
+    /// The latest end of any lease that the client was granted.
+    granted: Option<Deadline>,
+    /// See [`EXPIRY_MARGIN_MAX`].
+    expiry_margin: Duration,
+    /// The time of the last response with a lease.
+    answered_at: Time,
+    /// When the work counts as stalled. The elector acts on that only until a handover begins.
+    stalls_at: Time,
+    has_renewed: bool,
+    renewals: Renewals,
+    /// Set once the leadership is lost or being handed over.
+    stop: Option<Stop>,
+    /// `None` if the client has declared no job.
+    jobs: Option<RemoteJobs<'a>>,
+    /// `None` unless a hang would get the client killed.
+    sparing: Option<Sparing<'a>>,
+}
+
+/// Returns once the client's work or lease has ended. `requested_at`: when its `lead` arrived.
+pub(super) async fn hold(
+    elector: &Elector,
+    lead: &Leadership,
+    policy: &Policy,
+    client: &mut Client,
+    requested_at: Timestamp,
+) -> WorkEnd {
+    let has_jobs = client.plan.names().next().is_some();
+    let grant = Grant {
+        fence: lead.fence().get(),
+        cluster: policy.cluster.clone(),
+        group: policy.group.clone(),
+        node: lead.node().to_string(),
+        bootstrap: lead.bootstrap_hex(),
+        traceparent: lead.election_context().to_traceparent(),
+        drain_limit_ms: millis(policy.drain_limit),
+        work_timeout_ms: policy.work_timeout.map(millis),
+    };
+    let may_be_killed = policy.kills_holder && client.process.kill_handle().is_ok();
+    let mut holder = Holder {
+        lead,
+        policy,
+        connection: &mut client.connection,
+        release_watch: &mut client.release_watch,
+        grant: Some(grant),
+        features_countdown: Some(if has_jobs { 0 } else { 2 }),
+        requested_at: Some(requested_at),
+        granted: None,
+        expiry_margin: Duration::ZERO,
+        answered_at: hustings::clock::now(),
+        stalls_at: hustings::clock::now() + policy.stall_limit,
+        has_renewed: false,
+        renewals: Renewals::Timely,
+        stop: None,
+        jobs: None,
+        sparing: may_be_killed.then(|| Sparing::begin(elector, lead, policy)),
+    };
+
+    if !has_jobs {
+        return holder.serve(&client.process).await;
+    }
+
+    let (sender, attempts) = unbounded_channel();
+    holder.jobs = Some(RemoteJobs::new(&client.plan, attempts));
+
+    // In its own task, an idle scheduler is not polled at each of the holder's ticks.
+    let mut scheduler = JoinSet::new();
+    let lead = lead.clone();
+    let plan = client.plan.clone();
+    scheduler.spawn(async move { schedule(&lead, &plan, sender).await });
+
+    let end = holder.serve(&client.process).await;
+    match scheduler.join_all().await.pop() {
+        Some(Err(failure)) => WorkEnd::Failed(failure),
+        _ => end,
+    }
+}
+
+impl Holder<'_> {
+    /// Serves the client until its work has ended, and then answers any pending request.
+    async fn serve(mut self, process: &Process) -> WorkEnd {
+        self.lead.report_work(WorkEvent::Renewed);
+        let end = self.run(process).await;
+        if end == WorkEnd::Killed {
+            record_orphaned_attempts(self.lead);
+        }
+        if self.requested_at.is_some() {
+            self.connection.send(&Response::Idle);
+        }
+
+        if end == WorkEnd::Stopped && self.has_stalled() && self.is_silent() {
+            let limit = self.policy.work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT);
+            warn!(
+                target: LOG_TARGET,
+                "the client has stopped renewing its lease: it is frozen, or its event loop is \
+                 blocked. That is tolerated for at most {limit:?}, whatever a job's timeout. Move \
+                 blocking calls to a thread, or raise --work-timeout"
+            );
+        }
+
+        // A client that never got its grant has nothing to release.
+        if self.granted.is_none() {
+            cancel_watch(self.release_watch);
+        }
+        end
+    }
+
+    /// Answers renewals until the client releases, its process ends, or its last lease expires.
+    async fn run(&mut self, process: &Process) -> WorkEnd {
+        loop {
+            self.check_hang().await;
+            if let Err(error) = self.respond(Respond::OnChange) {
+                return self
+                    .fail_after_lease(format!("cannot write the socket's lock file: {error}"))
+                    .await;
+            }
+
+            let left = self.granted.map_or(Duration::ZERO, |granted| granted.kill.remaining());
+            if let Some(end) = self.end_without_release()
+                && left.is_zero()
+            {
+                return end;
+            }
+
+            // Poll faster near the lease's end, so that an extension reaches the client in time.
+            let tick = if left.is_zero() {
+                TICK
+            } else {
+                (left / 32).clamp(Duration::from_millis(1), TICK)
+            };
+            tokio::select! {
+                biased;
+                cause = self.lead.lost(), if self.stop.is_none() => {
+                    self.stop = Some(Stop { cause, since: hustings::clock::now(), is_sent: false });
+                }
+                request = self.connection.next(), if self.connection.is_open() => match request {
+                    Some(Ok(Request::Release { error, finished })) => {
+                        return self.release(error, finished);
+                    }
+                    Some(Ok(Request::Renew(renewal))) => self.renew(renewal),
+                    Some(Ok(Request::Lead {} | Request::Leader {} | Request::Job(_))) => {
+                        let remedy = "send release first, or use another connection";
+                        self.refuse(&Response::refused("already_leading", remedy));
+                    }
+                    Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
+                    None => {}
+                },
+                () = process.ended() => return self.end_of_process().await,
+                () = receive_attempts(self.jobs.as_mut()) => {}
+                () = sleep(tick) => self.check_silence(),
+            }
+        }
+    }
+
+    /// Answers the pending request, if any. Fails if the lease cannot be stored.
+    fn respond(&mut self, when: Respond) -> std::io::Result<()> {
+        let Some(requested_at) = self.requested_at else { return Ok(()) };
+
+        let end = self.lead.lease_end().map(|end| match end {
+            // A single member's lease never ends, but its client must stop if the member dies.
+            Time::NEVER => hustings::clock::now() + self.policy.single_lease,
+            end => end,
+        });
+        let Some(deadline) = end.map(Deadline::of_lease) else {
+            self.mark_answered();
+            self.connection.send(&Response::Idle);
+            return Ok(());
+        };
+        if when == Respond::OnChange && !self.has_update(deadline) {
+            return Ok(());
+        }
+
+        // Store the lease before granting it, in case this process is killed.
+        self.policy.leases().record(deadline.kill.remaining())?;
+
+        if self.is_response_overdue() {
+            self.renewals = Renewals::AnsweredLate;
+        }
+        self.expiry_margin =
+            (deadline.terminate.remaining() / 16).clamp(self.expiry_margin, EXPIRY_MARGIN_MAX);
+        self.answered_at = hustings::clock::now();
+
+        if self.granted.is_none_or(|granted| granted.kill <= deadline.kill) {
+            self.granted = Some(deadline);
+        }
+        self.mark_answered();
+
+        self.connection.send(&Response::Leading {
+            lease_ms: millis(Duration::from_nanos(
+                deadline.terminate.0.saturating_sub(requested_at.0),
+            )),
+            stop: self.stop.is_some_and(|stop| stop.is_sent),
+            grant: self.grant.take(),
+            features: self.features_countdown.take_if(|left| *left == 0).map(|_| FEATURES),
+            orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
+        });
+        Ok(())
+    }
+
+    fn mark_answered(&mut self) {
+        self.requested_at = None;
+        if self.is_stop_due()
+            && let Some(stop) = &mut self.stop
+        {
+            stop.is_sent = true;
+        }
+    }
+
+    /// Whether the client is to learn of the stop now. Its continuous jobs go on while the handover
+    /// waits for a scheduled run.
+    fn is_stop_due(&self) -> bool {
+        self.stop.is_some_and(|stop| !stop.is_sent) && !defers_stop(self.lead)
+    }
+
+    /// Whether a response with `deadline` would bring the client a longer lease or an order.
+    fn has_update(&self, deadline: Deadline) -> bool {
+        let step =
+            (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), GROWTH_STEP_MAX);
+        let has_grown =
+            self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
+        let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
+
+        has_grown || has_orders || self.is_stop_due()
+    }
+
+    /// Whether the client asked in time, and its lease is running out while it waits.
+    fn is_response_overdue(&self) -> bool {
+        let (Some(requested_at), Some(granted)) = (self.requested_at, self.granted) else {
+            return false;
+        };
+        requested_at < granted.terminate && granted.terminate.remaining() <= self.expiry_margin
+    }
+
+    /// Called when the client's work ends. If the member extended the lease too late, reports that
+    /// as the cause, whatever reason the client gives.
+    fn check_lapse(&self) {
+        let has_run_out = self.renewals == Renewals::AnsweredLate || self.is_response_overdue();
+        if has_run_out && self.lead.is_valid() {
+            self.lead.report_work(WorkEvent::LeaseRanOut);
+        }
+    }
+
+    /// Records, once, that a frozen or blocked client has let its lease run out.
+    fn check_silence(&mut self) {
+        if self.is_silent() && self.renewals == Renewals::Timely && self.may_work() {
+            self.renewals = Renewals::Missed;
+            self.lead.report_work(WorkEvent::FellSilent);
+        }
+    }
+
+    fn is_silent(&self) -> bool {
+        let owes_renewal = self.requested_at.is_none() && self.connection.is_open();
+        owes_renewal && self.granted.is_some_and(|granted| granted.kill.has_passed())
+    }
+
+    /// With `kill_holder`, hands over if the work hangs, unless the client is spared. Ends the
+    /// drain of work that hung before it, since a long drain limit is meant for healthy work.
+    async fn check_hang(&mut self) {
+        let Some(sparing) = &mut self.sparing else { return };
+
+        if let Some(stop) = self.stop
+            && hustings::clock::now() >= stop.since.max(self.stalls_at) + HANG_LIMIT
+            && self.lead.holds_lease()
+        {
+            warn!(target: LOG_TARGET, "the client's work shows no progress, so it does not get the whole drain_limit");
+            self.lead.report_work(WorkEvent::DrainStalled);
+        }
+
+        let has_lease = self.granted.is_some_and(|granted| !granted.kill.has_passed());
+        let is_renewing = self.connection.is_open() && (has_lease || self.requested_at.is_some());
+        sparing.check(is_renewing).await;
+    }
+
+    /// Whether the member holds its lease, and has not given up on the work.
+    fn may_work(&self) -> bool {
+        self.lead.holds_lease() && !self.has_stalled()
+    }
+
+    fn has_stalled(&self) -> bool {
+        self.stop.is_some_and(|stop| {
+            stop.cause == LossCause::WorkStalled || hustings::clock::now() >= self.stalls_at
+        })
+    }
+
+    /// Responds to the pending request now, since each request gets one response, in order.
+    fn respond_to_previous(&mut self) {
+        if self.respond(Respond::Now).is_err() {
+            self.connection.send(&Response::Idle);
+        }
+        self.requested_at = None;
+    }
+
+    fn renew(&mut self, renewal: Renewal) {
+        self.respond_to_previous();
+        self.requested_at = Some(Timestamp::now());
+        self.has_renewed = true;
+
+        // A renewal alone resets the elector's work timeout if the user has set none, or if there
+        // are jobs, whose attempts are timed separately.
+        let resets_timeout = self.policy.work_timeout.is_none() || self.jobs.is_some();
+        if self.jobs.is_some() {
+            self.lead.report_work(WorkEvent::Excused);
+        } else if resets_timeout {
+            self.lead.report_work(WorkEvent::Untimed);
+        }
+
+        // A long final save shows no progress, so a drain that began healthy needs only renewals.
+        let is_healthy_drain = self.stop.is_some() && !self.has_stalled();
+        if resets_timeout || renewal.progress || is_healthy_drain {
+            self.stalls_at = hustings::clock::now() + self.policy.stall_limit;
+        }
+        self.record(renewal);
+
+        if self.renewals == Renewals::Missed && self.may_work() {
+            self.lead.report_work(WorkEvent::Resumed);
+        }
+        self.renewals = Renewals::Timely;
+    }
+
+    /// Passes on what a renewal reports: progress, the wish to leave (`stop`), and job attempts.
+    fn record(&mut self, renewal: Renewal) {
+        self.lead.report_work(WorkEvent::Renewed);
+        // A client renews as soon as it has a response. If it is later, it was blocked, and its
+        // progress may date from before that.
+        if renewal.progress {
+            self.lead.report_work(WorkEvent::Progressed(self.answered_at));
+            self.features_countdown = self.features_countdown.map(|left| left.saturating_sub(1));
+        }
+
+        if let Some(Sleep { ms, id }) = renewal.sleep {
+            let attempt = self.jobs.as_ref().and_then(|jobs| jobs.lead_of(id?));
+            attempt.unwrap_or(self.lead).report_work(WorkEvent::Sleeps(Duration::from_millis(ms)));
+        }
+
+        if renewal.stop && self.lead.is_valid() {
+            self.lead.report_work(WorkEvent::Released);
+        }
+        if let Some(jobs) = &mut self.jobs {
+            if let Some(blocker) = &renewal.blocker {
+                jobs.record_blocker(blocker);
+            }
+            jobs.record(renewal.ended, &renewal.alive, self.answered_at);
+        }
+    }
+
+    fn refuse(&mut self, refusal: &Response) {
+        self.respond_to_previous();
+        self.connection.send(refusal);
+    }
+
+    /// Handles the client's report that its work has ended: failed, `finished`, or else given up.
+    fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
+        cancel_watch(self.release_watch);
+        self.check_lapse();
+
+        // One response for a pending renewal, and one for the release.
+        if self.requested_at.take().is_some() {
+            self.connection.send(&Response::Idle);
+        }
+        self.connection.send(&Response::Idle);
+
+        if !self.lead.is_valid() {
+            return WorkEnd::Stopped;
+        }
+        // All jobs have failed, which the scheduler reports.
+        if self.jobs.as_ref().is_some_and(RemoteJobs::is_done) {
+            return WorkEnd::Stopped;
+        }
+
+        match error {
+            Some(error) => failed(&error),
+            None if finished => WorkEnd::Finished,
+            None => {
+                self.lead.report_work(WorkEvent::Released);
+                WorkEnd::Stopped
+            }
+        }
+    }
+
+    /// The process may have sent outcomes or a release just before it ended.
+    async fn end_of_process(&mut self) -> WorkEnd {
+        let requests: Vec<Request> = self.connection.last_requests().collect();
+        for request in requests {
+            match request {
+                Request::Release { error, finished } => return self.release(error, finished),
+                Request::Renew(renewal) => self.record(renewal),
+                Request::Lead {} | Request::Leader {} | Request::Job(_) => {}
+            }
+        }
+
+        // A signal to all processes may have ended the client first. For its runs, that is a
+        // planned stop and no crash.
+        if self.jobs.as_ref().is_some_and(RemoteJobs::has_scheduled_run) {
+            let _ = timeout(SIGNAL_SKEW, self.lead.lost()).await;
+        }
+        self.end_unreleased(WorkEnd::Failed(WorkFailure::HolderDied))
+    }
+
+    fn end_unreleased(&self, failure: WorkEnd) -> WorkEnd {
+        self.check_lapse();
+        if self.lead.is_valid() { failure } else { WorkEnd::Stopped }
+    }
+
+    /// The outcome to report once the client's lease has expired; `None` if it may still renew.
+    fn end_without_release(&self) -> Option<WorkEnd> {
+        if self.granted.is_none() {
+            Some(WorkEnd::Stopped)
+        } else if self.lead.lease_end().is_none() {
+            let is_idle = self.jobs.as_ref().is_some_and(RemoteJobs::is_client_idle);
+            Some(if is_idle { WorkEnd::Stopped } else { WorkEnd::Killed })
+        } else if self.has_stalled() {
+            Some(WorkEnd::Stopped)
+        } else if !self.connection.is_open() {
+            Some(self.end_unreleased(failed("the holder's connection closed without a release")))
+        } else if !self.has_renewed {
+            Some(self.end_unreleased(failed("the holder did not renew its first lease")))
+        } else {
+            None
+        }
+    }
+
+    /// Fails the work, but only once the lease that the client holds has ended.
+    async fn fail_after_lease(&mut self, reason: String) -> WorkEnd {
+        self.respond_to_previous();
+        while self.granted.is_some_and(|granted| !granted.kill.has_passed()) {
+            sleep(TICK).await;
+        }
+        failed(&reason)
+    }
+}
+
+async fn receive_attempts(jobs: Option<&mut RemoteJobs<'_>>) {
+    match jobs {
+        Some(jobs) => jobs.receive().await,
+        None => pending().await,
+    }
+}
+
+fn failed(reason: &str) -> WorkEnd {
+    WorkEnd::Failed(WorkFailure::Error(reason.into()))
+}

@@ -1,0 +1,4 @@
+//! Tests of what `status` prints.
+
+mod disks;
+mod voters;

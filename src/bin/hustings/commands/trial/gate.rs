@@ -1,0 +1,153 @@
+//! Waits until the member can work: the first step of a trial, and all of `--ready-only`.
+
+use std::time::Duration;
+
+use humantime::format_duration;
+use hustings::message::CallError;
+use hustings::status::Status;
+use tokio::time::Instant;
+
+use super::evidence::{blocking, describe, exit_since};
+use super::{Arguments, Step, Stop, older};
+use crate::cluster::admin::handover::leads;
+
+/// How long TLS errors and rejected queries are tolerated. A starting member may cause a few.
+const REJECTED_MAX: Duration = Duration::from_secs(5);
+/// Within this time, a member notices that its clients have stopped crashing.
+const RECOVERY_MAX: Duration = Duration::from_secs(60);
+
+pub(super) struct Gate<'a> {
+    arguments: &'a Arguments,
+    began: Instant,
+    ready_since: Option<Instant>,
+    rejected_since: Option<Instant>,
+    /// The application was seen outside of a crash loop, so a later one is this release's.
+    was_healthy: bool,
+    is_up: bool,
+    /// How often the member's process has ended. The first may be that of the former release.
+    exits: u32,
+}
+
+impl<'a> Gate<'a> {
+    pub(super) fn new(arguments: &'a Arguments) -> Gate<'a> {
+        Gate {
+            arguments,
+            began: Instant::now(),
+            ready_since: None,
+            rejected_since: None,
+            was_healthy: false,
+            is_up: false,
+            exits: 0,
+        }
+    }
+
+    pub(super) fn check(&mut self, answer: &Result<Vec<Status>, CallError>) -> Result<Step, Stop> {
+        let ready_since = self.ready_since.take().unwrap_or_else(Instant::now);
+        let statuses = match answer {
+            Ok(statuses) => statuses,
+            Err(error) => return self.record_silence(error),
+        };
+        self.is_up = true;
+        self.rejected_since = None;
+
+        self.check_standby(&statuses[0])?;
+        self.check_crash_loop(&statuses[0])?;
+        if let Some(obstacle) = statuses.iter().find_map(|it| self.obstacle(it, ready_since)) {
+            return Ok(Step::Waiting(obstacle));
+        }
+
+        self.ready_since = Some(ready_since);
+        let Arguments { ready_only, watch, .. } = *self.arguments;
+        if ready_only && ready_since.elapsed() < watch {
+            return Ok(Step::Waiting(format!("it must stay ready for {}", format_duration(watch))));
+        }
+        Ok(Step::Done)
+    }
+
+    fn record_silence(&mut self, error: &CallError) -> Result<Step, Stop> {
+        match error {
+            CallError::Refused => self.exits += u32::from(std::mem::take(&mut self.is_up)),
+            CallError::Tls(_) | CallError::Malformed(_) => {
+                let since = self.rejected_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= REJECTED_MAX {
+                    return Err(Stop::Undecided(format!("its status cannot be read: {error}")));
+                }
+            }
+            _ => {}
+        }
+
+        if self.exits > 1 {
+            return Err(Stop::Failed("its process keeps exiting: read its log".to_owned()));
+        }
+        Ok(Step::Waiting(format!("it does not answer: {error}")))
+    }
+
+    /// A trial never undoes a drain, which may be another operator's.
+    fn check_standby(&self, status: &Status) -> Result<(), Stop> {
+        let cause = match (self.arguments.ready_only, status.witness, status.drained) {
+            (false, true, _) => "it is a witness, and runs no work: use --ready-only",
+            (false, _, true) => "it is drained: run `hustings undrain` first, or use --ready-only",
+            (true, false, true) if older::is_older(status) => {
+                "it is drained, and its release of hustings then does not report its application: \
+                 run `hustings undrain` first"
+            }
+            _ => return Ok(()),
+        };
+        Err(Stop::Undecided(cause.to_owned()))
+    }
+
+    /// A sidecar still reports the former release's crash loop for a while after the fix.
+    fn check_crash_loop(&mut self, status: &Status) -> Result<(), Stop> {
+        if application(status) != "failing" {
+            self.was_healthy = true;
+            return Ok(());
+        }
+
+        if let Some(exit) = exit_since(status, self.began) {
+            return Err(Stop::Failed(exit));
+        }
+        if self.was_healthy || self.began.elapsed() >= RECOVERY_MAX {
+            return Err(Stop::Failed("its application keeps exiting: read its log".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Returns why the member could not take over this group's work now.
+    fn obstacle(&self, status: &Status, ready_since: Instant) -> Option<String> {
+        if let Some(reason) = &status.unready {
+            return Some(format!("it is not ready: {reason}"));
+        }
+        if is_new_group(status) {
+            return None;
+        }
+
+        let own = status.member(&status.node).and_then(|own| own.willingness.as_deref());
+        let state = match application(status) {
+            _ if status.witness => None,
+            "ready" if own == Some("unfit") => Some("reports that it is unfit"),
+            "ready" => None,
+            "absent" => Some("is starting, is down or does not ask to lead"),
+            _ => Some("has exited, and has not run steadily since"),
+        };
+        if let Some(state) = state {
+            return Some(format!("its application {state} (group {})", status.group));
+        }
+
+        // The trial itself judges a leader's conditions. Those of jobs concern the whole group.
+        if leads(status) && !self.arguments.ready_only {
+            return None;
+        }
+        let condition = blocking(status).find(|it| !it.kind.starts_with("job_"));
+        condition.map(describe).or_else(|| exit_since(status, ready_since))
+    }
+}
+
+pub(super) fn application(status: &Status) -> &str {
+    let reported = status.work.as_ref().and_then(|work| work.application.as_deref());
+    reported.unwrap_or_else(|| older::application(status))
+}
+
+/// Whether the release adds this group, which starts only when all members run it.
+pub(super) fn is_new_group(status: &Status) -> bool {
+    status.ready && status.term == 0
+}

@@ -1,0 +1,122 @@
+//! Text helpers for the screens: truncation, alignment, wrapping and gauges.
+
+use std::time::Duration;
+
+const GAP: usize = 2;
+const COLUMN_MIN: usize = 4;
+
+pub(crate) fn ellipsize(text: &str, room: usize) -> String {
+    if text.chars().count() <= room {
+        return text.to_owned();
+    }
+    let kept: String = text.chars().take(room.saturating_sub(1)).collect();
+    if room == 0 { kept } else { kept + "…" }
+}
+
+/// Aligns rows in columns, and shrinks the widest column until they fit in `room` characters.
+pub(crate) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
+    let columns = rows.iter().map(|row| row.len()).max().unwrap_or(0);
+    let width = |column: usize| {
+        let cells = rows.iter().filter_map(|row| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+    };
+    let mut widths: Vec<usize> = (0..columns).map(width).collect();
+    while widths.iter().sum::<usize>() + GAP * columns.saturating_sub(1) > room {
+        match widths.iter_mut().max() {
+            Some(widest) if *widest > COLUMN_MIN => *widest -= 1,
+            _ => break,
+        }
+    }
+    let line = |row: &&[String]| {
+        let cells = row.iter().zip(&widths);
+        let cells: Vec<String> =
+            cells.map(|(cell, width)| format!("{:width$}", ellipsize(cell, *width))).collect();
+        cells.join(&" ".repeat(GAP)).trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+/// Wraps `text` at `room` characters, and keeps each paragraph's indentation.
+pub(crate) fn wrapped(text: &str, room: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    for paragraph in text.lines() {
+        let indent: String = paragraph.chars().take_while(|c| *c == ' ').collect();
+        let mut line = indent.clone();
+        for word in paragraph.split_whitespace() {
+            let has_word = line.len() > indent.len();
+            if has_word && line.chars().count() + 1 + word.chars().count() > room {
+                lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
+            } else if has_word {
+                line.push(' ');
+            }
+
+            // A word that is longer than a line, such as a URL, continues on the next one.
+            let mut used = line.chars().count();
+            for character in word.chars() {
+                if used >= room && !line.trim_start().is_empty() {
+                    lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
+                    used = line.len();
+                }
+                line.push(character);
+                used += 1;
+            }
+        }
+        lines.push(line);
+    }
+    lines
+}
+
+/// Draws the remaining part of a duration: `━━━━━─── 143 ms`.
+pub(crate) fn gauge(left: Duration, all: Duration, width: usize) -> String {
+    let part = left.as_secs_f64() / all.as_secs_f64().max(1e-9);
+    let full = ((part * width as f64).ceil() as usize).min(width);
+    format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), format_ms(left))
+}
+
+/// Formats `143 ms` with a fixed width, so that a countdown does not shift the line.
+pub(crate) fn format_ms(duration: Duration) -> String {
+    format!("{:>3} ms", duration.as_millis())
+}
+
+/// `n1`, `n1 and n2`, `n1, n2 and n3`.
+pub(crate) fn join_names(names: &[&str]) -> String {
+    match names {
+        [] => "nobody".to_owned(),
+        [one] => (*one).to_owned(),
+        [some @ .., last] => format!("{} and {last}", some.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(cells: &[&str]) -> Vec<String> {
+        cells.iter().map(|cell| (*cell).to_owned()).collect()
+    }
+
+    #[test]
+    fn the_widest_column_is_truncated_first() {
+        let rows = [row(&["a", "a long cell", "x"]), row(&["abc", "b", "yz"])];
+        let rows: Vec<&[String]> = rows.iter().map(Vec::as_slice).collect();
+        assert_eq!(aligned(&rows, 80), ["a    a long cell  x", "abc  b            yz"]);
+        assert_eq!(aligned(&rows, 15), ["a    a lon…  x", "abc  b       yz"]);
+    }
+
+    #[test]
+    fn words_that_fit_stay_whole_and_keep_their_indentation() {
+        assert_eq!(
+            wrapped("one two three\n  four five", 9),
+            ["one two", "  three", "  four", "    five"]
+        );
+        assert_eq!(wrapped("overlong", 5), ["overl", "  ong"]);
+    }
+
+    #[test]
+    fn a_gauge_shows_the_remaining_fraction() {
+        let gauge = |left| gauge(Duration::from_millis(left), Duration::from_millis(100), 4);
+        assert_eq!(gauge(250), "━━━━ 250 ms");
+        assert_eq!(gauge(50), "━━──  50 ms");
+        assert_eq!(gauge(0), "────   0 ms");
+    }
+}

@@ -1,0 +1,93 @@
+//! The parts of the CLI are layers too, and its folder `commands` has what `--help` lists.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use super::{Source, none, only, sources};
+
+const CLI: &str = "src/bin/hustings";
+/// Each part imports only those before it.
+const PARTS: [&str; 6] = ["terminal", "verdict", "cluster", "evidence", "commands", "help"];
+/// The same within `cluster`: asking, then judging, then the words for the result.
+const CLUSTER: [&str; 9] = [
+    "survey",
+    "admin",
+    "jobs",
+    "health::problem",
+    "health::disks",
+    "health::partial",
+    "health::voters",
+    "health",
+    "summary",
+];
+
+#[test]
+fn each_part_imports_only_earlier_ones() {
+    none(sources(CLI).into_iter().flat_map(wrong_imports));
+}
+
+#[test]
+fn the_commands_are_named_as_in_the_help() {
+    let help = Command::new(env!("CARGO_BIN_EXE_hustings")).arg("--help").output();
+    let help = String::from_utf8(help.expect("it runs").stdout).expect("text");
+    let names = help.lines().filter_map(|line| line.strip_prefix("  ")?.split_once("  "));
+    let is_name = |name: &&str| name.starts_with(char::is_lowercase) && !name.contains(' ');
+    let listed = names.map(|(name, _)| name).filter(is_name).filter(|name| *name != "help");
+
+    let files = sources(&format!("{CLI}/commands")).into_iter().map(module);
+    let modules = files.filter_map(|it| Some(it.split("::").nth(1)?.replace('_', "-")));
+    assert_eq!(BTreeSet::from_iter(modules), listed.map(str::to_owned).collect());
+}
+
+fn module(source: &Source) -> String {
+    source.module_path().trim_start_matches("bin::hustings::").to_owned()
+}
+
+/// The position of a module's part, and its position within `cluster`.
+fn rank(path: &str) -> Option<(usize, Option<usize>)> {
+    let position = |names: &[&str], path: &str| {
+        names.iter().position(|name| format!("{path}::").starts_with(&format!("{name}::")))
+    };
+    let within = path.strip_prefix("cluster::").and_then(|rest| position(&CLUSTER, rest));
+    Some((position(&PARTS, path)?, within))
+}
+
+fn wrong_imports(source: &Source) -> Vec<String> {
+    let own = module(source);
+    if own == "main" {
+        return Vec::new();
+    }
+    let Some(own_rank) = rank(&own) else {
+        return vec![source.at(1, "is in no part of the CLI")];
+    };
+
+    let judge = |(line, imported): (usize, String)| {
+        let imported = imported.trim_start_matches("bin::hustings::");
+        let fault = match rank(imported) {
+            None => "is in `main.rs`",
+            Some(other) if other > own_rank => "is in a later part",
+            Some(_) => return None,
+        };
+        Some(source.at(line, &format!("`crate::{imported}` {fault}")))
+    };
+    source.imports().into_iter().filter_map(judge).collect()
+}
+
+#[test]
+fn wrong_imports_are_found() {
+    let found = |path, text| wrong_imports(&Source::new(&format!("{CLI}/{path}"), text));
+    assert_eq!(
+        only(found("cluster/survey.rs", "use crate::commands::status;")),
+        "src/bin/hustings/cluster/survey.rs:1: `crate::commands::status` is in a later part"
+    );
+    for (path, text) in [
+        ("terminal/output.rs", "use super::super::evidence::store;"),
+        ("cluster/survey.rs", "use super::health::disks;"),
+        ("cluster/health/disks.rs", "use super::Health;"),
+        ("commands/why.rs", "use crate::Arguments;"),
+        ("novelty.rs", ""),
+    ] {
+        assert_eq!(found(path, text).len(), 1, "{path}: {text}");
+    }
+    assert!(found("cluster/health/voters.rs", "use super::disks; use crate::terminal;").is_empty());
+}
