@@ -78,6 +78,8 @@ pub(crate) struct Input {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct WindowCache {
+    /// When the reading began, by this machine's clock.
+    began: OnceCell<Moment>,
     /// Resolved on first use, and again once `corrected_now` is known.
     window: RefCell<Option<Result<Window, String>>>,
     /// The corrected time of the download from running members, once their journals are read.
@@ -104,7 +106,8 @@ pub(crate) struct StoreArgs {
     /// The latest end of a search so far.
     #[arg(skip)]
     searched_until: Cell<Option<Moment>>,
-    /// The newest time that Tempo's searches are known to show.
+    /// The newest time that Tempo's first search is known to show. A later search sees further, but
+    /// does not add what the first one has missed.
     #[arg(skip)]
     shown_until: Cell<Option<Moment>>,
 }
@@ -256,12 +259,18 @@ impl Input {
         self.stores.searched_until.get().map_or(wanted, |searched| searched.min(wanted))
     }
 
-    /// The earliest of `--until` and the clocks of the members that sent a journal, or else now.
+    /// The earliest of `--until` and the clocks of the members that sent a journal, or else
+    /// the time at which the reading began.
     fn wanted_until(&self) -> Moment {
         let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
         let fetched = self.times.corrected_now.get().copied().or(fetched);
-        until.into_iter().chain(fetched).min().unwrap_or_else(now)
+        until.into_iter().chain(fetched).min().unwrap_or_else(|| self.began())
+    }
+
+    /// The clock is read once, or the time that a slow search takes would count as silence.
+    fn began(&self) -> Moment {
+        *self.times.began.get_or_init(now)
     }
 
     /// Returns the members that sent no journal and have no records in another input. `scope`
@@ -364,7 +373,7 @@ impl Input {
         // refers to the day of the newest record, as with `--at`. Finding that takes an extra pass
         // over the files, so it is done only on demand.
         let members_now = self.times.corrected_now.get().copied().or(self.live()?.borrow().now());
-        let now = members_now.unwrap_or_else(now);
+        let now = members_now.unwrap_or_else(|| self.began());
         let newest = OnceCell::new();
         let base = |text: &str| {
             // A time with a date parses alike against any base.
@@ -455,7 +464,7 @@ impl StoreArgs {
 
     fn add_search(&self, range: Range, shown: Option<Moment>) {
         self.searched_until.set(self.searched_until.get().max(Some(range.until)));
-        self.shown_until.set(self.shown_until.get().max(shown));
+        self.shown_until.set(self.shown_until.get().or(shown));
     }
 
     fn given_stores(&self) -> impl Iterator<Item = Store> + use<> {
@@ -486,4 +495,31 @@ fn range_around_trace(answer: &[u8]) -> Option<Range> {
         from: Moment(*first).before(TRACE_MARGIN),
         until: Moment(*last).after(TRACE_MARGIN),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_is_judged_as_of_the_beginning_of_a_slow_search() {
+        let input = Input::default();
+        let range = input.range().expect("the default range");
+        while now() == range.until {}
+
+        input.stores.add_search(input.range().expect("the default range"), None);
+        assert_eq!(input.observed_until(), range.until);
+    }
+
+    #[test]
+    fn a_later_search_does_not_move_the_time_up_to_which_tempo_has_shown_spans() {
+        let input = Input::default();
+        let range = input.range().expect("the default range");
+        let [first, later] = [30, 10].map(|ago| range.until.before(Duration::from_secs(ago)));
+
+        for shown in [None, Some(first), Some(later)] {
+            input.stores.add_search(range, shown);
+        }
+        assert_eq!(input.observed_until(), first);
+    }
 }
