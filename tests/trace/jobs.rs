@@ -5,6 +5,7 @@
 
 mod edges;
 mod facts;
+mod selection;
 mod undone;
 
 use std::collections::BTreeMap;
