@@ -48,7 +48,8 @@ def false_statements(truth: ServiceTruth, why: dict[str, Any]) -> Iterator[str]:
         yield "nothing to do after a lost run or an outage"
     if truth.is_broken() and why["state"]["status"] == "healthy":
         yield "healthy while the fault lasts"
-    if truth.kind.effect == "control" and not truth.harm() and not why["nothing_to_do"]:
+    is_clean = truth.kind.effect == "control" and not (truth.harm() or truth.has_cut_off_run())
+    if is_clean and not why["nothing_to_do"]:
         yield f"a false alarm: {why['advice']}"
 
     trigger = why.get("trigger") or {}

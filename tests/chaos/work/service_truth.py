@@ -63,6 +63,15 @@ class ServiceTruth:
         over = [due for due, at in last_starts.items() if at + NIGHTLY_RUN + 1 < self.end]
         return [due for due in over if due not in done]
 
+    def has_cut_off_run(self) -> bool:
+        """Whether a run began again, although it had neither succeeded nor met a staged fault."""
+        last: dict[tuple[str, int], str] = {}
+        for it in (it for it in self.effects if it.job != "consumer"):
+            if it.what == "start" == last.get((it.job, it.due)):
+                return True
+            last[it.job, it.due] = it.what
+        return False
+
     def harm(self) -> list[str]:
         lost = {"frequent": self.lost_frequent(), "nightly": self.lost_nightly()}
         outages = [f"an outage of {gap.length:.1f} s" for gap in self.outages()]

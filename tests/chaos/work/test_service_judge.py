@@ -120,6 +120,19 @@ def test_a_clean_deploy_must_be_quiet() -> None:
     assert judge_why(clean, answer("planned"), True).breaches
 
 
+@pytest.mark.parametrize(
+    ("nightly", "false_alarms"),
+    [
+        ("68 a nightly@68 start\n76 b nightly@68 start\n82 b nightly@68 done", 0),
+        ("60 a nightly@60 start\n66 a nightly@60 done", 1),
+    ],
+    ids=["cut off", "finished"],
+)
+def test_advice_is_no_false_alarm_if_a_deploy_cut_off_a_run(nightly, false_alarms) -> None:
+    truth = incident("deploy_at_night", log() + nightly)
+    assert len(judge_why(truth, answer("planned"), True).breaches) == false_alarms
+
+
 def test_a_fault_without_effect_is_not_scored() -> None:
     assert not HANG.flaw()
     assert incident("consumer_hangs", log(idle=range(20, 30))).flaw()
