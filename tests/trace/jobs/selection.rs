@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicUsize;
 
 use super::undone::order;
 use super::*;
+use crate::trace::incidents::{findings, whole};
 
 /// A job whose ordered run never ends at its first attempt.
 fn nightly() -> Job {
@@ -88,4 +89,11 @@ async fn failed_runs_do_not_outweigh_a_later_outage_by_the_time_for_which_they_r
     journal.flush().expect("it is written");
     let review = why(&std::fs::read_to_string(file.path()).expect("it is read"));
     assert_eq!(review.to_json()["cause"]["cause"], "no_quorum", "{review}");
+}
+
+/// A job hung for 30 s beside others that ran. The restart that ended this cost them 4 ms.
+#[test]
+fn a_silent_job_outweighs_the_restart_that_ended_it() {
+    let (_, review) = whole("restart_ends_silent_job.journal");
+    assert_eq!(findings(&review)[0], "work_silent b", "{review}");
 }

@@ -67,16 +67,19 @@ fn newest_fault<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<&'e 
     Some(fault)
 }
 
-/// Whether `fault` came during `outage` or in the minute after it, is over, and is proven to be
-/// smaller. The relation has no cycles, so the loop in `newest_fault` ends.
+/// Whether `fault` came during `outage` or in the minute after it, is over, and is smaller. The
+/// relation has no cycles, so the loop in `newest_fault` ends.
 fn follows_from(fault: &Episode<'_>, outage: &Episode<'_>) -> bool {
     // The most that an outage may have cost includes the time in which its failed runs worked.
     let proven = outage.gap.map_or(outage.cost(), |gap| gap.downtime_min);
     let is_smaller = match (fault.stops_group(), outage.stops_group()) {
         (true, true) => fault.cost() * 2 < proven,
         (false, true) => !fault.is_outage() || proven >= OUTAGE_MIN,
-        // A restart that ends one job's outage costs the other work a moment.
-        (_, false) => fault.cost() < OUTAGE_MIN && outage.is_over && proven >= OUTAGE_MIN * 2,
+        // A restart that ends one job's outage costs the other work a moment. A job's silence
+        // proves no time without work, so its whole length counts.
+        (_, false) => {
+            fault.cost() < OUTAGE_MIN && outage.is_over && outage.cost() >= OUTAGE_MIN * 2
+        }
     };
     is_smaller
         && fault.is_over
