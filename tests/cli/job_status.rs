@@ -44,7 +44,7 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
         .await;
     until("the second run starts", || *has_second_run.borrow()).await;
     let (exit, out, _) = until_told("status shows that run", async || {
-        Some(ask(&["status", &address]).await).filter(|(_, out, _)| out.contains("running since"))
+        Some(ask(&["status", &address]).await).filter(|(_, out, _)| out.contains("  running "))
     })
     .await;
     assert_eq!(exit, 0, "{out}");
@@ -74,8 +74,17 @@ async fn status_shows_a_pause_and_a_success_and_passes_while_a_run_is_retried() 
 
     let (exit, out, _) = ask(&["status", &address]).await;
     assert_eq!(exit, 0, "{out}");
-    let success = format!("{} in ", run.due.unwrap());
-    for text in ["; job report paused", "paused by ann", &success, "still being retried"] {
+    for text in
+        ["; job report paused", "report: paused by ann", "3 attempts of mail failed: no server"]
+    {
+        assert!(out.contains(text), "{text}: {out}");
+    }
+    let row = out.lines().find(|line| line.starts_with("  report ")).unwrap();
+    assert!(row.contains("s ago ") && row.ends_with("paused"), "{out}");
+
+    // `job list` has what the table leaves out.
+    let (_, out, _) = ask(&["job", "list", &address]).await;
+    for text in [&run.due.unwrap(), "attempt  failures  missed"] {
         assert!(out.contains(text), "{text}: {out}");
     }
 }

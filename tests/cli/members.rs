@@ -86,7 +86,7 @@ async fn status_says_for_each_member_why_its_elections_are_not_exported() {
         (status == 0).then_some(out)
     })
     .await;
-    assert!(out.contains("of n0 are not exported: telemetry is off: set OTEL_"), "{out}");
-    assert!(out.contains("of n1, n2 are not exported: no global tracer provider"), "{out}");
+    assert!(out.contains("no traces from n0: telemetry is off: set OTEL_"), "{out}");
+    assert!(out.contains("no traces from n1 and n2: no global tracer provider"), "{out}");
     super::advice::assert_no_rust(&out);
 }

@@ -45,7 +45,8 @@ async fn a_group_that_a_panic_has_ended_fails_the_status_and_no_probe() {
         out.contains("site/billing: n0 leads") && out.contains("site/search: no leader"),
         "{out}"
     );
-    assert_eq!(out.matches("it panicked: the tenant's data is bad").count(), 2, "{out}");
+    assert!(out.contains("on n0 and n1\n  not ready: "), "{out}");
+    assert_eq!(out.matches("it panicked: the tenant's data is bad").count(), 1, "{out}");
     assert!(billing.iter().all(|elector| elector.readiness().is_ready()));
 
     journal.flush().expect("it is written");

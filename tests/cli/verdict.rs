@@ -55,8 +55,8 @@ async fn status_and_watch_show_one_verdict_and_the_worst_condition_first() {
     let verdict = "DEGRADED (page): urgent, mild; a rollout must wait";
 
     let out = assert_headline(&[&a], 1, verdict).await;
-    let problems = "c, for 5s: trouble [urgent: page, blocks a rollout]\n  End urgent.\n\n\
-                    a, for 5s: trouble [mild: ticket]\n  End mild.\n";
+    let problems = "urgent (page, blocks a rollout) on c, for 5s\n  trouble\n  Do: End urgent.\n\
+                    mild (ticket) on a, for 5s\n  trouble\n  Do: End mild.\n";
     assert!(out.contains(problems), "{out}");
 
     let mut watch = Watch::start(&a);
@@ -322,6 +322,29 @@ async fn a_closed_pipe_does_not_hide_the_verdict() {
     let exit = command.args(["status", &a]).stdout(without_reader).status().await.unwrap();
 
     assert_eq!(exit.code(), Some(1));
+}
+
+#[tokio::test]
+#[ignore = "needs script (util-linux)"]
+async fn a_terminal_gets_the_words_of_a_pipe_and_the_verdict_again_if_it_is_too_short() {
+    crate::support::process::find("script");
+    let mut urgent = condition("urgent", "page", true);
+    urgent["message"] = "trouble ".repeat(30).into();
+    let [a, ..] = group(|[a, ..]| a["conditions"] = json!([urgent])).await;
+    let (_, piped, _) = ask(&["status", "--timeout", "60s", &a]).await;
+
+    let verdict = "demo/main: DEGRADED (page): urgent; a rollout must wait";
+    for (rows, repeated) in [(24, ""), (12, verdict)] {
+        let tool = env!("CARGO_BIN_EXE_hustings");
+        let line = format!("stty rows {rows} cols 80; '{tool}' status --timeout 60s {a}");
+        let mut script = tokio::process::Command::new("script");
+        let output = script.args(["-qec", &line, "/dev/null"]).output().await.unwrap();
+
+        let screen = String::from_utf8(output.stdout).unwrap();
+        let expected = piped.split_whitespace().chain(repeated.split_whitespace());
+        assert!(screen.split_whitespace().eq(expected), "{screen}");
+        assert!(screen.lines().all(|row| row.len() <= 80), "{screen}");
+    }
 }
 
 #[tokio::test]

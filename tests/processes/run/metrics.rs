@@ -88,7 +88,7 @@ fn no_export_setting_changes_the_page_and_the_status_still_describes_traces() {
         assert_eq!(scrape(&cluster, "raft_leader_changes_total"), Some(1.0), "{variables:?}");
         assert_eq!(scrape(&cluster, "raft_work_running"), Some(1.0), "{variables:?}");
         let status = cluster.status("a");
-        assert_eq!(!status.contains("not exported"), exports_traces, "{variables:?}: {status}");
+        assert_eq!(!status.contains("no traces from"), exports_traces, "{variables:?}: {status}");
         assert!(!cluster.log("a").contains("is not supported"), "{variables:?}");
     }
 }

@@ -9,7 +9,7 @@ mod problem;
 pub(crate) mod voters;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use hustings::NodeId;
@@ -20,8 +20,9 @@ use hustings::trace::explain::Status as GroupStatus;
 use hustings::trace::printable;
 use serde_json::{Value, json};
 
-pub(crate) use self::problem::{Problem, describe_condition_rating, remedy};
+pub(crate) use self::problem::{OVERRUN_REMEDY, Problem, describe_rating, filled_in, remedy};
 use crate::cluster::survey::{Group, format_age};
+use crate::terminal::text::{grouped, listed};
 
 const LINK_REMEDY: &str =
     "Unless it has just started, check its connection to the leader, and both peer lists.";
@@ -144,7 +145,9 @@ fn leadership(group: &Group) -> Option<Problem> {
         }
 
         let text = format!("no leader is known to {}", partial::sources(group));
-        return Some(Problem::outage("no_leader", None, text));
+        return Some(Problem::outage("no_leader", None, text).with_remedy(
+            "If this lasts, start or reconnect the missing voters. --elections shows why a voter refuses.",
+        ));
     }
 
     Some(Problem::outage("several_leaders", None, several_leaders(group)?).with_remedy(
@@ -171,7 +174,7 @@ fn conditions(group: &Group, status: &Status) -> Vec<Problem> {
         let is_false_page = it.kind == "no_leader" && !reports_broken_link(status);
         !(misses_leader && (is_false_page || it.kind.starts_with("job_")))
     });
-    own.map(|condition| Problem::of_condition(status, condition)).collect()
+    own.map(|condition| Problem::of_condition(group, status, condition)).collect()
 }
 
 /// Whether the member knows from other voters that there is a leader, which it does not hear.
@@ -196,12 +199,13 @@ fn outside_view(group: &Group) -> Vec<Problem> {
             // Its own reason would promise an admission.
             problems.extend(disks::unreported_problem(group, &status.node));
         } else if let Some(reason) = &status.unready {
-            let text = format!("{} is not ready: {}", status.node, printable(reason));
+            let text = format!("not ready: {}", printable(reason));
             // A member whose driver does not answer lists no members, and raises no conditions.
-            problems.push(match status.members.is_empty() && status.conditions.is_empty() {
+            let problem = match status.members.is_empty() && status.conditions.is_empty() {
                 true => Problem::outage("unready", Some(&status.node), text),
                 false => Problem::unsettled("unready", &status.node, text),
-            });
+            };
+            problems.push(problem.with_remedy(partial::UNREADY_REMEDY));
         }
     }
 
@@ -262,38 +266,29 @@ fn other_leader(group: &Group, status: &Status) -> Option<Problem> {
     let text = match &status.leader {
         Some(named) if (named, *term) == leader => return None,
         None if status.role == "stopped" => return None,
-        Some(named) => format!("{node} follows {named} in term {term}"),
-        None => format!("{node} knows no leader in term {term}"),
+        Some(named) => format!("follows {named} in term {term}"),
+        None => format!("knows no leader in term {term}"),
     };
-    Some(Problem::unsettled("other_leader", node, text))
+    Some(Problem::unsettled("other_leader", node, text).with_remedy(LINK_REMEDY))
 }
 
 /// The leader raises its condition only after a while, and a rollout must wait from the start.
 fn missing_successor(group: &Group) -> Option<Problem> {
     let kind = ConditionKind::FollowersDisconnected;
     let is_new = voters::lacks_successor(group) && !voters::leader_reports_no_successor(group);
-    is_new.then(|| Problem {
-        code: kind.code().to_owned(),
-        node: None,
-        severity: Some(kind.severity()),
-        blocks_rollout: true,
-        text: format!("{}, so that none of them could take over", kind.words()),
-        remedy: Some(kind.advice()),
-    })
+    let text = format!("{}, so that none of them could take over", kind.words());
+    is_new.then(|| problem::inferred(kind, None, text))
 }
 
 /// Every rolling upgrade passes through mixed versions, so they are only mentioned.
 fn mixed_versions(group: &Group) -> Option<Problem> {
-    let versions: BTreeMap<&str, &NodeId> =
-        group.statuses.values().map(|status| (status.version.as_str(), &status.node)).collect();
-    let each: Vec<_> = versions.iter().map(|(version, node)| format!("{node} {version}")).collect();
+    let versions = grouped(group.statuses.values().map(|it| (&it.version, it.node.as_str())));
+    let each = versions.iter().map(|(version, nodes)| format!("{version} on {}", listed(nodes)));
+    let each = Vec::from_iter(each).join("; ");
 
-    (each.len() > 1).then(|| Problem {
+    (versions.len() > 1).then(|| Problem {
         code: "mixed_versions".to_owned(),
-        node: None,
-        severity: None,
-        blocks_rollout: false,
-        text: format!("members run different versions: {}", printable(&each.join(", "))),
-        remedy: None,
+        text: format!("members run different versions: {}", printable(&each)),
+        ..Problem::default()
     })
 }

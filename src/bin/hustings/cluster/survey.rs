@@ -56,7 +56,10 @@ impl ConnectionArgs {
     pub(crate) fn tls_flag(&self) -> String {
         #[cfg(feature = "tls-no-provider")]
         if let Some(directory) = &self.tls {
-            return format!(" --tls {}", directory.display());
+            return format!(
+                " --tls {}",
+                crate::terminal::text::quoted(&directory.to_string_lossy())
+            );
         }
         String::new()
     }
@@ -109,6 +112,8 @@ pub(crate) struct Group {
     pub(crate) partial: Option<PartialView>,
     /// The members of release 0.1.6 or earlier whose disks the record has replaced.
     pub(crate) on_replaced_disks: BTreeSet<NodeId>,
+    /// The [`ConnectionArgs::tls_flag`] that a suggested command needs.
+    pub(crate) tls_flag: String,
 }
 
 /// The reason that only the members at the given addresses replied.
@@ -136,6 +141,7 @@ pub(crate) struct Surveyor<'a> {
     security: &'a Security,
     timeout: Duration,
     is_given_only: bool,
+    tls_flag: String,
     /// The members listed in the last replies.
     found: Vec<(Query, ExpectedMember)>,
 }
@@ -147,7 +153,19 @@ impl<'a> Surveyor<'a> {
         timeout: Duration,
         is_given_only: bool,
     ) -> Surveyor<'a> {
-        Surveyor { addresses, security, timeout, is_given_only, found: Vec::new() }
+        Surveyor {
+            addresses,
+            security,
+            timeout,
+            is_given_only,
+            tls_flag: String::new(),
+            found: Vec::new(),
+        }
+    }
+
+    /// Sets [`Group::tls_flag`] in each survey.
+    pub(crate) fn with_tls_flag(self, tls_flag: String) -> Surveyor<'a> {
+        Surveyor { tls_flag, ..self }
     }
 
     /// Queries all members once, and decides which missing replies mean that a member is down.
@@ -155,6 +173,7 @@ impl<'a> Surveyor<'a> {
         let (mut survey, answered) = self.query_all().await;
         survey.groups.retain(|_, group| !group.statuses.is_empty());
         for group in survey.groups.values_mut() {
+            group.tls_flag.clone_from(&self.tls_flag);
             group.partial = match self.is_given_only {
                 true => Some(PartialView::NotQueried),
                 false => group.is_forwarded(&answered).then_some(PartialView::Forwarded),

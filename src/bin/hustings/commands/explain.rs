@@ -2,13 +2,14 @@
 
 mod arguments;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use clap::Args;
 use hustings::trace::explain::{self as trace, History, Moment, Review, Wanted};
 
 use crate::evidence::histories::{ReportArgs, group_name, note_left_out, read_lean_histories};
 use crate::evidence::input::warn;
+use crate::terminal::text::fitted;
 use crate::verdict::Verdict;
 
 /// The arguments that select an incident.
@@ -106,15 +107,6 @@ pub(super) fn print(
         }
     }
     Ok(Verdict::Success)
-}
-
-/// Wraps the text at words for a terminal. In a pipe, each statement stays on one line for `grep`.
-fn fitted(text: &str) -> String {
-    let size = io::stdout().is_terminal().then(ratatui::crossterm::terminal::size);
-    match size {
-        Some(Ok((columns @ 1.., _))) => trace::wrapped(text, columns.into()),
-        _ => text.to_owned(),
-    }
 }
 
 /// Takes out the clusters that had been replaced by the wanted time, which by default is now.

@@ -7,7 +7,7 @@ mod notes;
 mod tests;
 mod voters;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use clap::Args;
@@ -17,11 +17,13 @@ use hustings::trace::printable;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::cluster::health::Health;
 use crate::cluster::health::partial::{Contact, contact};
-use crate::cluster::health::{Health, Problem};
-use crate::cluster::summary::{election_summary, headline, last_election, partial};
+use crate::cluster::summary::{self, partial, problems, work};
 use crate::cluster::survey::{ConnectionArgs, Group, PartialView, Survey, Surveyor, format_age};
+use crate::evidence::store;
 use crate::terminal::table::table;
+use crate::terminal::text::{fitted, grouped, is_taller_than_terminal, listed};
 use crate::verdict::Verdict;
 
 #[derive(Debug, Args)]
@@ -45,11 +47,18 @@ pub(crate) struct StatusArgs {
 pub(crate) async fn run(arguments: StatusArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let StatusArgs { addresses, json, elections, alone, reach } = arguments;
     let security = reach.security().map_err(io::Error::other)?;
-    let survey = Surveyor::new(&addresses, &security, reach.timeout(), alone).survey().await;
+    let surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone);
+    let survey = surveyor.with_tls_flag(reach.tls_flag()).survey().await;
     if json {
         print_json(&survey, out)?;
     } else {
-        print(&survey, elections, out)?;
+        let mut text = Vec::new();
+        print(&survey, elections, &mut text)?;
+        let mut text = String::from_utf8_lossy(&text).into_owned();
+        if is_taller_than_terminal(&text) {
+            text += &verdicts(&survey);
+        }
+        write!(out, "{}", fitted(&text))?;
     }
 
     let any_group_is =
@@ -94,58 +103,88 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
 }
 
 pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()> {
-    let mut remedies = BTreeSet::new();
-    for (name, group) in &survey.groups {
-        let mut health = Health::of(group);
-        for problem in &mut health.problems {
-            problem.remedy.take_if(|remedy| !remedies.insert(remedy.clone()));
-        }
-
-        writeln!(out, "{}: {}", printable(name), headline(group))?;
-        writeln!(out, "  {health}")?;
-        for sentence in health.progress().into_iter().chain(last_election(group)) {
-            writeln!(out, "  {sentence}")?;
-        }
-        if let Some(id) = group.reporter().and_then(|status| status.election_trace_id.as_deref()) {
-            writeln!(out, "  trace of the election: {}", printable(id))?;
-        }
-        let pace = group.reporter().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
-        if let Some((heartbeat, promise)) = pace.filter(|_| !group.is_single()) {
-            writeln!(out, "  heartbeats every {heartbeat} ms, lease {promise} ms")?;
-        }
-        let answers = group.statuses.values();
-        let expiries = answers.filter_map(|it| Some((it.certificate_remaining_ms?, &it.node)));
-        if let Some((ms, node)) = expiries.min() {
-            writeln!(out, "  first certificate expiry: {node}, {} left", format_age(ms))?;
-        }
-        for line in voters::describe(group) {
-            writeln!(out, "  {line}")?;
-        }
-        writeln!(out)?;
-        table(&members::rows(group), out)?;
-        jobs::print(group, out)?;
-
-        let problems = health.problems.iter().map(Problem::to_string);
-        let notes = partial::note(group).into_iter().chain(problems);
-        for problem in notes.chain(notes::of_work(group)).chain(notes::missing_traces(group)) {
-            writeln!(out, "\n{problem}")?;
-        }
+    for (at, (name, group)) in survey.groups.iter().enumerate() {
+        let gap = if at > 0 { "\n" } else { "" };
+        writeln!(out, "{gap}{}: {}", printable(name), summary::headline(group))?;
+        print_group(group, out)?;
 
         if elections && let Some(status) = group.reporter() {
             for election in &status.elections {
                 write!(out, "\n{} ago, seen by {}: ", format_age(election.ago_ms), status.node)?;
-                let steps = election.told.trim_end().lines().skip(1);
-                for line in [&*election_summary(group, election)].into_iter().chain(steps) {
-                    writeln!(out, "{}", printable(line))?;
+                let steps = election.told.trim_end().lines().skip(1).map(summary::rounded);
+                for line in [summary::election_summary(group, election)].into_iter().chain(steps) {
+                    writeln!(out, "{}", printable(&line))?;
                 }
             }
         }
+    }
+
+    if !survey.unanswered.is_empty() && !survey.groups.is_empty() {
         writeln!(out)?;
     }
     for (address, error) in &survey.unanswered {
         writeln!(out, "{}", printable(&format!("{address}: {error}")))?;
     }
     Ok(())
+}
+
+/// Prints what follows a group's first line.
+fn print_group(group: &Group, out: &mut dyn Write) -> io::Result<()> {
+    let (health, now) = (Health::of(group), store::now());
+    writeln!(out, "  {health}")?;
+    for line in health.progress().into_iter().chain(facts(group)).chain(voters::describe(group)) {
+        writeln!(out, "  {line}")?;
+    }
+
+    for rows in [members::rows(group), jobs::rows(crate::cluster::jobs::of(group), now)] {
+        if rows.len() > 1 {
+            writeln!(out)?;
+            table(&rows, out)?;
+        }
+    }
+
+    let entries = problems::entries(group, &health);
+    let notes = [notes::of_jobs(group, &entries, now), notes::of_work(group)].concat();
+    let lines =
+        [Vec::from_iter(partial::note(group)), entries, notes, notes::missing_traces(group)]
+            .concat();
+    if !lines.is_empty() {
+        writeln!(out, "\n{}", lines.join("\n"))?;
+    }
+    Ok(())
+}
+
+/// Describes the last election, its trace, the lease, and the first certificate to expire.
+fn facts(group: &Group) -> impl Iterator<Item = String> {
+    // While the work keeps failing, each election is only its next retry.
+    let has_election = !group.is_single() && work::failing_members(group).is_empty();
+    let election = summary::last_election(group).filter(|_| has_election);
+    let pace = group.reporter().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
+    let trace = group.reporter().and_then(|status| status.election_trace_id.as_deref());
+    let expiries =
+        group.statuses.values().filter_map(|it| Some((it.certificate_remaining_ms?, &it.node)));
+
+    let lines = [
+        election,
+        trace.map(|id| format!("trace of the election: {}", printable(id))),
+        pace.filter(|_| has_election)
+            .map(|(beat, lease)| format!("heartbeats every {beat} ms, lease {lease} ms")),
+        expiries
+            .min()
+            .map(|(ms, node)| format!("first certificate expiry: {node}, {} left", format_age(ms))),
+    ];
+    lines.into_iter().flatten()
+}
+
+/// Repeats each distinct verdict with its groups. The worst comes last, next to the prompt.
+fn verdicts(survey: &Survey) -> String {
+    let mut all = Vec::from_iter(survey.groups.iter().map(|(name, it)| (Health::of(it), name)));
+    all.sort_by_key(|(health, _)| (health.severity(), health.blocks_rollout()));
+
+    let all = grouped(all.iter().map(|(health, name)| (health.to_string(), printable(name))));
+    all.iter().fold("\n".to_owned(), |text, (verdict, names)| {
+        format!("{text}{}: {verdict}\n", listed(names))
+    })
 }
 
 /// A group fails if a problem blocks a rollout. It is inconclusive if, behind a forwarded port, the

@@ -14,15 +14,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
 use hustings::observer::Severity;
-use hustings::status::{ConditionStatus, JobStatus, Status};
+use hustings::status::{ConditionStatus, JobLossStatus, JobStatus, Status};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::health::{Health, Problem, describe_condition_rating, remedy};
+use crate::cluster::health::{Health, Problem, describe_rating, remedy};
 use crate::cluster::health::{disks, several_leaders};
 use crate::cluster::jobs;
 use crate::cluster::summary::{self, partial, work};
-use crate::cluster::survey::{ConnectionArgs, Group, Survey, Surveyor};
+use crate::cluster::survey::{ConnectionArgs, Group, Survey, Surveyor, is_only_member};
 use crate::verdict::Verdict;
 pub(crate) use change_log::ChangeLog;
 
@@ -49,7 +49,8 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
     let Watch { addresses, reach, json, alone, .. } = arguments;
     let security = reach.security().map_err(io::Error::other)?;
-    let mut surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone);
+    let mut surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone)
+        .with_tls_flag(reach.tls_flag());
     let mut previous = Facts::new();
     let mut log = ChangeLog::default();
     let started = Instant::now();
@@ -180,7 +181,7 @@ fn facts(survey: &Survey) -> Facts {
             facts.insert(format!("{name} {node}"), role_fact(name, status));
             for condition in &status.conditions {
                 let subject = format!("{name} {node} {}", condition.kind);
-                facts.insert(subject, condition_fact(name, status, condition));
+                facts.insert(subject, condition_fact(name, group, status, condition));
             }
             // Even if the leader reports it too: a fact that disappears reads as an all-clear.
             if let Some(problem) = disks::replaced_problem(group, node) {
@@ -220,10 +221,10 @@ fn role_fact(group: &str, status: &Status) -> Fact {
     Fact::new(Topic::Role { group: group.to_owned(), is_ready: status.ready }, words.join(", "))
 }
 
-fn condition_fact(group: &str, status: &Status, condition: &ConditionStatus) -> Fact {
+fn condition_fact(name: &str, group: &Group, status: &Status, condition: &ConditionStatus) -> Fact {
     let ConditionStatus { kind, message, advice, .. } = condition;
     let topic = match kind.as_str() {
-        "job_overdue" => Topic::Overdue { group: group.to_owned() },
+        "job_overdue" => Topic::Overdue { group: name.to_owned() },
         _ => Topic::Condition,
     };
 
@@ -231,15 +232,19 @@ fn condition_fact(group: &str, status: &Status, condition: &ConditionStatus) -> 
     Fact {
         fields: json!({ "severity": severity.code(), "blocks_rollout": blocks, "advice": advice }),
         rating: Some(rating),
-        suffix: format!(" [{}]", describe_condition_rating(status, condition)),
-        remedy: Some(remedy(status, condition)),
+        suffix: format!(
+            " [{}]",
+            describe_rating(Some(severity), blocks && !is_only_member(status))
+        ),
+        remedy: Some(remedy(group, status, condition)),
         ..Fact::new(topic, message.clone())
     }
 }
 
 /// Shows a problem like the condition that a member of a later release would report.
 fn problem_fact(problem: Problem) -> Fact {
-    let Problem { severity, blocks_rollout, text, remedy, .. } = problem;
+    let Problem { code, severity, blocks_rollout, text, remedy, .. } = problem;
+    let text = format!("{text} [{code}: {}]", describe_rating(severity, blocks_rollout));
     let code = severity.map(Severity::code);
     Fact {
         fields: json!({ "severity": code, "blocks_rollout": blocks_rollout, "advice": remedy }),
@@ -251,10 +256,17 @@ fn problem_fact(problem: Problem) -> Fact {
 
 /// Leaves out successes, which would make a line of every run.
 fn job_fact(job: &JobStatus) -> Option<Fact> {
-    let state = summary::jobs::note(job)?;
+    let mut parts = summary::jobs::orders(job);
+    if let Some(JobLossStatus { first, due, count, reason, .. }) = jobs::last_loss(job) {
+        parts.push(match count {
+            1 => format!("last lost the run due {due} ({reason})"),
+            _ => format!("last lost {count} runs, due {first} to {due} ({reason})"),
+        });
+    }
+
     let fields =
         json!({ "paused": job.paused, "ordered": job.ordered, "last_loss": jobs::last_loss(job) });
-    Some(Fact { fields, ..Fact::new(Topic::Condition, state) })
+    (!parts.is_empty()).then(|| Fact { fields, ..Fact::new(Topic::Condition, parts.join("; ")) })
 }
 
 fn leader_fact(group: &Group) -> Fact {

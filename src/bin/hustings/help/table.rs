@@ -83,6 +83,8 @@ status text set by the application, or why a member did not answer. The second l
 HEALTHY, DEGRADED, LEADERLESS or UNKNOWN. Each member rates its conditions as a page or a ticket,
 and says which block a rollout. A run that gave up does not, so that its fix can be rolled out.
 `spare` counts the voters that can stop before the quorum is lost. With 0, restart none.
+Each problem follows the tables once, with its members and its remedy. `job list` has the details
+of jobs. If the output is taller than the terminal, the verdict is repeated last.
 
 With --json, each line's `group_verdict` has `verdict`, `severity`, `blocks_rollout` and `problems`.
 The line's own `verdict` covers only that member. Besides the members' conditions, a problem can be

@@ -48,7 +48,7 @@ pub(crate) fn replaced_problem(group: &Group, node: &NodeId) -> Option<Problem> 
     }
 
     let text = format!("{node} cannot vote: the membership record does not name its disk");
-    let problem = inferred(ConditionKind::DiskNotAdmitted, node, &text);
+    let problem = inferred(ConditionKind::DiskNotAdmitted, Some(node), text);
     Some(problem.with_remedy(REPLACED_REMEDY))
 }
 

@@ -11,6 +11,8 @@ use super::problem::{Problem, inferred};
 use crate::cluster::survey::{Group, format_age};
 
 pub(super) const UNREACHABLE_REMEDY: &str = "Start that member, or repair the network to it.";
+pub(super) const UNREADY_REMEDY: &str =
+    "If this lasts, repair the other problems first, and then read that member's log.";
 
 /// A member counts as in contact for three heartbeat intervals, and for at least this long.
 pub(super) const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
@@ -72,18 +74,18 @@ fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
     let text = match disk.as_str() {
         "amnesiac" => {
             // The general remedy is to wait, and the leader's condition has a better one.
-            let mut problem = inferred(ConditionKind::DiskNotAdmitted, node, &without_vote);
+            let mut problem = inferred(ConditionKind::DiskNotAdmitted, Some(node), without_vote);
             problem.remedy.take_if(|_| disks::leader_reports_replaced(group));
             return Some(problem);
         }
-        "failed" => return Some(inferred(ConditionKind::StorageFailed, node, &without_vote)),
+        "failed" => return Some(inferred(ConditionKind::StorageFailed, Some(node), without_vote)),
         _ if !member.voter => format!("{node} is not a voter yet"),
         _ if member.willingness.as_deref() == Some("work_running") => {
             format!("{node} still runs work of an earlier term: restart it if that lasts")
         }
         _ => return marked_condition(node, member.says.as_deref()?),
     };
-    Some(Problem::unsettled("unready", node, text))
+    Some(Problem::unsettled("unready", node, text).with_remedy(UNREADY_REMEDY))
 }
 
 /// Finds the code of a condition, in brackets, in a member's status text, which the leader knows.
@@ -92,11 +94,11 @@ fn marked_condition(node: &NodeId, says: &str) -> Option<Problem> {
     for kind in [ConditionKind::CommandFailing, ConditionKind::WorkAbsent] {
         if says.starts_with(&format!("[{}]", kind.code())) {
             let text = format!("{node} cannot take over the work: {says}");
-            return Some(inferred(kind, node, &text));
+            return Some(inferred(kind, Some(node), text));
         }
     }
 
     let (_, jobs) = says.split_once("[job_undeclared] ")?;
     let text = format!("{node} declares a job that the leader does not run ({jobs})");
-    Some(inferred(ConditionKind::JobUndeclared, node, &text))
+    Some(inferred(ConditionKind::JobUndeclared, Some(node), text))
 }

@@ -1,18 +1,18 @@
 //! A member's condition or another problem of a group, with its rating and its remedy.
 
-use std::fmt;
-
 use hustings::NodeId;
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{ConditionStatus, Status};
 use hustings::trace::printable;
 
-use crate::cluster::survey::{format_age, is_only_member};
+use crate::cluster::survey::Group;
+use crate::terminal::text::untrusted_argument;
 
-const OVERRUN_REMEDY: &str = "After an `overrun`, make the job faster or its period longer.";
+pub(crate) const OVERRUN_REMEDY: &str =
+    "After an `overrun`, make the job faster or its period longer.";
 
 /// A member's condition, or a problem that only shows from outside. Its texts are escaped.
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Problem {
     pub(crate) code: String,
     /// The member that has it; `None` for the whole group.
@@ -22,6 +22,8 @@ pub(crate) struct Problem {
     pub(crate) blocks_rollout: bool,
     pub(crate) text: String,
     pub(crate) remedy: Option<String>,
+    /// The age of a condition.
+    pub(crate) for_ms: Option<u64>,
 }
 
 impl Problem {
@@ -33,7 +35,7 @@ impl Problem {
             severity: Some(Severity::Page),
             blocks_rollout: true,
             text,
-            remedy: None,
+            ..Problem::default()
         }
     }
 
@@ -42,24 +44,20 @@ impl Problem {
         Problem { severity: Some(Severity::Ticket), ..Problem::outage(code, Some(node), text) }
     }
 
-    pub(super) fn of_condition(status: &Status, condition: &ConditionStatus) -> Problem {
+    pub(super) fn of_condition(
+        group: &Group,
+        status: &Status,
+        condition: &ConditionStatus,
+    ) -> Problem {
         let (severity, blocks_rollout) = status.rate(condition);
-        let code = printable(&condition.kind).into_owned();
-        let text = format!(
-            "{}, for {}: {} [{code}: {}]",
-            status.node,
-            format_age(condition.for_ms),
-            printable(&condition.message),
-            describe_condition_rating(status, condition)
-        );
-
         Problem {
-            code,
+            code: printable(&condition.kind).into_owned(),
             node: Some(status.node.clone()),
             severity: Some(severity),
             blocks_rollout,
-            text,
-            remedy: Some(printable(&remedy(status, condition)).into_owned()),
+            text: printable(&condition.message).into_owned(),
+            remedy: Some(printable(&remedy(group, status, condition)).into_owned()),
+            for_ms: Some(condition.for_ms),
         }
     }
 
@@ -68,33 +66,48 @@ impl Problem {
     }
 }
 
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)?;
-        self.remedy.iter().try_for_each(|remedy| write!(f, "\n  {remedy}"))
-    }
-}
-
 /// `page, blocks a rollout`
-pub(super) fn describe_rating((severity, blocks_rollout): (Severity, bool)) -> String {
-    format!("{}{}", severity.code(), if blocks_rollout { ", blocks a rollout" } else { "" })
-}
-
-/// Like [`describe_rating`], but mentions no rollout for a group of one member.
-pub(crate) fn describe_condition_rating(status: &Status, condition: &ConditionStatus) -> String {
-    let (severity, blocks_rollout) = status.rate(condition);
-    describe_rating((severity, blocks_rollout && !is_only_member(status)))
+pub(crate) fn describe_rating(severity: Option<Severity>, blocks_rollout: bool) -> String {
+    let words = severity.map(Severity::code).into_iter();
+    Vec::from_iter(words.chain(blocks_rollout.then_some("blocks a rollout"))).join(", ")
 }
 
 /// Returns the member's advice for a condition, and what else its status calls for.
-pub(crate) fn remedy(status: &Status, condition: &ConditionStatus) -> String {
-    let advice = &condition.advice;
+pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus) -> String {
+    let advice = filled_in(group, &condition.advice, &condition.jobs);
 
     // The advice of release 0.1.6 and earlier has this sentence for every missed run.
     if has_overrun(status, condition) && !advice.contains(OVERRUN_REMEDY) {
         return format!("{advice} {OVERRUN_REMEDY}");
     }
-    advice.clone()
+    advice
+}
+
+/// Completes the commands in a remedy: `ADDRESS`, and `NAME` if it concerns one job.
+pub(crate) fn filled_in(group: &Group, remedy: &str, jobs: &[String]) -> String {
+    let Some(target) = target(group) else { return remedy.to_owned() };
+    let name = if let [job] = jobs { untrusted_argument(job) } else { None };
+
+    let parts = remedy.split("ADDRESS NAME").map(|part| part.replace("ADDRESS", &target));
+    Vec::from_iter(parts).join(&format!("{target} {}", name.as_deref().unwrap_or("NAME")))
+}
+
+/// Returns the arguments with which an admin command reaches the group from here.
+fn target(group: &Group) -> Option<String> {
+    // Any member that knows the leader will do, but behind a forwarded port only the leader.
+    let reporter = group.reporter()?;
+    let is_fit = |status: &&Status| match group.partial {
+        Some(_) => status.node == reporter.node,
+        None => status.leader == reporter.leader,
+    };
+    let mut members = group.statuses.values().filter(is_fit);
+    let mut target = members.find_map(|it| untrusted_argument(group.reached_at.get(&it.node)?))?;
+
+    // Without the flag, a command goes to the member's first group.
+    if group.statuses.values().any(|status| status.groups.len() > 1) {
+        target += &format!(" --group {}", untrusted_argument(reporter.group.as_str())?);
+    }
+    Some(target + &group.tls_flag)
 }
 
 /// Whether the condition is `job_missed`, and one of its jobs last missed a due time because the
@@ -110,14 +123,11 @@ fn has_overrun(status: &Status, condition: &ConditionStatus) -> bool {
 
 /// Gives a condition the default rating of its kind, since its member cannot be asked or does not
 /// report it.
-pub(super) fn inferred(kind: ConditionKind, node: &NodeId, text: &str) -> Problem {
-    let rating = describe_rating((kind.severity(), kind.blocks_rollout()));
+pub(super) fn inferred(kind: ConditionKind, node: Option<&NodeId>, text: String) -> Problem {
     Problem {
-        code: kind.code().to_owned(),
-        node: Some(node.clone()),
         severity: Some(kind.severity()),
         blocks_rollout: kind.blocks_rollout(),
-        text: format!("{text} [{}: {rating}]", kind.code()),
-        remedy: Some(kind.advice().to_owned()),
+        remedy: Some(kind.advice()),
+        ..Problem::outage(kind.code(), node, text)
     }
 }

@@ -1,10 +1,14 @@
 //! The words for the state of a group's jobs.
 
-use hustings::status::{JobLossStatus, JobStatus, Status};
+use hustings::status::{JobStatus, Status};
 use hustings::trace::printable;
 
-use crate::cluster::jobs::{active, last_loss};
-use crate::cluster::survey::has_condition;
+use crate::cluster::jobs::{self, active};
+use crate::cluster::survey::{Group, has_condition};
+use crate::terminal::text::{grouped, listed};
+
+/// The most losses that the job table keeps for one job.
+const LOSSES_MAX: usize = 10;
 
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
 /// affect the exit status.
@@ -41,21 +45,45 @@ fn all_jobs_failed(leader: &Status) -> bool {
     leader.working == "yes" && active(leader).next().is_some() && active(leader).all(has_failed)
 }
 
-/// Describes the job's pause, its ordered run and its latest loss, if it has any of them.
-pub(crate) fn note(job: &JobStatus) -> Option<String> {
-    let mut parts = Vec::new();
-    if let Some(pause) = &job.paused {
-        parts.push(format!("paused by {} at {}", pause.by, pause.at));
-    }
-    if let Some(run) = &job.ordered {
-        let outcome = run.outcome.as_deref().unwrap_or("waiting");
-        parts.push(format!("ordered run due {} ({outcome})", run.due));
-    }
-    if let Some(JobLossStatus { first, due, count, reason, .. }) = last_loss(job) {
-        parts.push(match count {
-            1 => format!("last lost the run due {due} ({reason})"),
-            _ => format!("last lost {count} runs, due {first} to {due} ({reason})"),
-        });
-    }
-    (!parts.is_empty()).then(|| parts.join("; "))
+/// Describes the job's pause and its ordered run.
+pub(crate) fn orders(job: &JobStatus) -> Vec<String> {
+    let pause = job.paused.iter().map(|pause| format!("paused by {} at {}", pause.by, pause.at));
+    let run = job.ordered.iter().map(|run| {
+        format!("ordered run due {} ({})", run.due, run.outcome.as_deref().unwrap_or("waiting"))
+    });
+    pause.chain(run).collect()
+}
+
+/// Returns a line for each distinct error: `2 attempts of billing and export failed: no database`.
+pub(crate) fn errors(jobs: &[JobStatus]) -> Vec<String> {
+    let failed =
+        jobs.iter().filter_map(|job| Some((job.error.as_ref()?, (&job.name, job.failures))));
+    let line = |(error, jobs): (&String, Vec<(&String, u32)>)| {
+        let count = jobs.iter().map(|job| u64::from(job.1.max(1))).sum::<u64>();
+        let names = listed(&Vec::from_iter(jobs.iter().map(|job| job.0)));
+        let attempts = if count == 1 { "attempt" } else { "attempts" };
+        printable(&format!("{count} {attempts} of {names} failed: {error}")).into_owned()
+    };
+    grouped(failed).into_iter().map(line).collect()
+}
+
+/// Whether the last failure of the member's work is one of the [`errors`].
+pub(crate) fn explains_last_failure(group: &Group, status: &Status) -> bool {
+    let failure = status.work.as_ref().and_then(|work| work.last_failure.as_ref());
+    let mut errors = jobs::of(group).iter().filter_map(|job| job.error.as_deref());
+    failure.is_some_and(|failure| errors.any(|error| failure.message.ends_with(error)))
+}
+
+/// `lost 12 runs of billing and export`, if any job has lost a run.
+pub(crate) fn lost(jobs: &[JobStatus]) -> Option<String> {
+    let losses = jobs.iter().flat_map(|job| &job.lost);
+    let count = losses.map(|loss| loss.count).reduce(u64::saturating_add)?;
+    let plus = if jobs.iter().any(|job| job.lost.len() >= LOSSES_MAX) { "at least " } else { "" };
+    let runs = if count == 1 { "run" } else { "runs" };
+    Some(format!("lost {plus}{count} {runs} of {}", printable(&listed(&losers(jobs)))))
+}
+
+/// Returns the names of the jobs that have lost a run.
+pub(super) fn losers(jobs: &[JobStatus]) -> Vec<String> {
+    jobs.iter().filter(|job| !job.lost.is_empty()).map(|job| job.name.clone()).collect()
 }

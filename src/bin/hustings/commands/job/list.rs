@@ -12,7 +12,17 @@ use crate::cluster::survey::{Group, format_age};
 use crate::terminal::table::table;
 use crate::verdict::Verdict;
 
-const JOBS: &[&str] = &["job", "schedule", "next due", "last success", "took", "state"];
+const JOBS: &[&str] = &[
+    "job",
+    "schedule",
+    "next due",
+    "last success",
+    "took",
+    "attempt",
+    "failures",
+    "missed",
+    "state",
+];
 const LOSSES: &[&str] = &["job", "due", "reason", "error"];
 const ORDERS: &[&str] = &["job", "order", "id", "by", "at", "due", "result"];
 
@@ -105,6 +115,9 @@ fn job_row(job: &JobStatus) -> Vec<String> {
         or_dash(if will_start { job.next_due.as_deref() } else { None }),
         or_dash(success.map(|success| success.due.as_str())),
         or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
+        or_dash((job.attempt > 0).then(|| job.attempt.to_string()).as_deref()),
+        job.failures.to_string(),
+        job.missed.to_string(),
         state(job),
     ]
 }
@@ -165,11 +178,13 @@ fn last_attempt(job: &JobStatus) -> Option<String> {
     if let Some(due) = &job.due {
         text += &format!(" (due {due}, attempt {})", job.attempt);
     }
-    if job.gave_up.is_some() && job.gave_up == job.due {
-        return Some(text + ", gave up");
+    if job.late {
+        text += ", returned late";
     }
 
-    if let (Some(at), None) = (&job.retry_at, &job.paused) {
+    if job.gave_up.is_some() && job.gave_up == job.due {
+        text += ", gave up";
+    } else if let (Some(at), None) = (&job.retry_at, &job.paused) {
         text += &format!(", retry at {at}");
     }
     if let Some(error) = &job.error {

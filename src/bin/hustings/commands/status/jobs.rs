@@ -1,90 +1,62 @@
-//! The lines of `hustings status` about named jobs.
+//! The table of jobs in `hustings status`. `hustings job list` has the details.
 
-use std::io::{self, Write};
-use std::time::Duration;
+use hustings::status::JobStatus;
+use hustings::trace::explain::Moment;
+use hustings::trace::printable;
+use unicode_width::UnicodeWidthStr;
 
-use hustings::status::{JobStatus, JobSuccessStatus};
-use hustings::trace::explain::spoken;
+use crate::cluster::survey::format_age;
 
-use crate::cluster::jobs::of;
-use crate::cluster::summary::jobs::note;
-use crate::cluster::survey::Group;
-use crate::terminal::table::table;
+const HEADER: [&str; 5] = ["job", "schedule", "last run", "last success", "next due"];
+const COLUMNS_MAX: usize = 80;
+/// The width to which a name or a schedule can be cut.
+const CELL_MIN: usize = 12;
 
-const HEADER: [&str; 10] = [
-    "job",
-    "schedule",
-    "last due",
-    "attempt",
-    "outcome",
-    "failures",
-    "missed",
-    "next due",
-    "last success",
-    "error",
-];
-
-/// Prints the table of jobs, and their notes.
-pub(super) fn print(group: &Group, out: &mut dyn Write) -> io::Result<()> {
-    let jobs = of(group);
-    if jobs.is_empty() {
-        return Ok(());
-    }
-
+/// Returns the table, with `HEADER` first. Long schedules are cut, and then long names.
+pub(super) fn rows(jobs: &[JobStatus], now: Moment) -> Vec<Vec<String>> {
     let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
-    rows.extend(jobs.iter().map(row));
-    writeln!(out)?;
-    table(&rows, out)?;
+    rows.extend(jobs.iter().map(|job| row(job, now)));
 
-    let notes = jobs.iter().filter_map(|job| Some(vec![format!("job {}:", job.name), note(job)?]));
-    let notes: Vec<_> = notes.collect();
-    if !notes.is_empty() {
-        writeln!(out)?;
+    for column in [1, 0] {
+        let width = |at: usize| rows.iter().map(|row| row[at].width()).max().unwrap_or(0);
+        let total: usize = (0..HEADER.len()).map(|at| width(at) + 2).sum();
+        let room = (COLUMNS_MAX + width(column)).saturating_sub(total).max(CELL_MIN);
+        for row in rows.iter_mut().filter(|row| row[column].width() > room) {
+            // Names often differ only at their end.
+            let cell = Vec::from_iter(row[column].chars());
+            let kept = (room - 1).min(cell.len()) / 2;
+            row[column] =
+                cell[..kept].iter().chain(&['…']).chain(&cell[cell.len() - kept..]).collect();
+        }
     }
-    table(&notes, out)
+    rows
 }
 
-fn row(job: &JobStatus) -> Vec<String> {
-    let or_dash = |text: Option<&str>| text.unwrap_or("-").to_owned();
-    let is_continuous = job.next_due.is_none();
-    vec![
-        job.name.clone(),
-        or_dash(if is_continuous { Some("continuous") } else { job.schedule.as_deref() }),
-        or_dash(job.due.as_deref()),
-        if job.attempt == 0 { or_dash(None) } else { job.attempt.to_string() },
-        outcome(job),
-        job.failures.to_string(),
-        job.missed.to_string(),
-        or_dash(if job.declared { job.next_due.as_deref() } else { Some("not declared") }),
-        or_dash(job.last_success.as_ref().map(success).as_deref()),
-        or_dash(job.error.as_deref()),
-    ]
+fn row(job: &JobStatus, now: Moment) -> Vec<String> {
+    let schedule =
+        if job.next_due.is_none() { Some("continuous") } else { job.schedule.as_deref() };
+    let last_run = match &job.running_since {
+        Some(since) => Some(format!("running {}", relative(since, now).trim_end_matches(" ago"))),
+        None if job.gave_up.is_some() && job.gave_up == job.due => Some("gave up".to_owned()),
+        None => job.outcome.clone(),
+    };
+    let next_due = match &job.next_due {
+        _ if !job.declared => Some("not declared".to_owned()),
+        _ if job.paused.is_some() => Some("paused".to_owned()),
+        due => due.as_ref().map(|due| relative(due, now)),
+    };
+    let success = job.last_success.as_ref().map(|success| relative(&success.at, now));
+
+    let cells =
+        [Some(&*job.name), schedule, last_run.as_deref(), success.as_deref(), next_due.as_deref()];
+    cells.map(|cell| printable(cell.unwrap_or("-")).into_owned()).to_vec()
 }
 
-/// `interrupted (planned_stop), returned late, gave up`
-fn outcome(job: &JobStatus) -> String {
-    let mut text = job.outcome.as_deref().unwrap_or("-").to_owned();
-    if let Some(reason) = job.reason.as_ref().filter(|reason| **reason != text) {
-        text += &format!(" ({reason})");
-    }
-    if let Some(since) = &job.running_since {
-        text += &format!(" since {since}");
-    }
-    if job.late {
-        text += ", returned late";
-    }
-
-    if job.gave_up.is_some() && job.gave_up == job.due {
-        text += ", gave up";
-    } else if let (Some(at), None) = (&job.retry_at, &job.paused) {
-        text += &format!(", retry at {at}");
-    }
-    text
-}
-
-fn success(success: &JobSuccessStatus) -> String {
-    match success.ran_ms {
-        Some(ms) => format!("{} in {}", success.due, spoken(Duration::from_millis(ms))),
-        None => success.due.clone(),
-    }
+/// `24s ago` or `in 3m 5s`, by this host's clock.
+pub(super) fn relative(time: &str, now: Moment) -> String {
+    let Ok(time) = Moment::parse(time, now) else { return time.to_owned() };
+    let age = |from: Moment, to: Moment| {
+        format_age(to.since(from).as_secs().max(1).saturating_mul(1_000))
+    };
+    if time > now { format!("in {}", age(now, time)) } else { format!("{} ago", age(time, now)) }
 }

@@ -1,4 +1,6 @@
 //! Tests of what `status` prints.
 
+mod complete;
 mod disks;
+mod screen;
 mod voters;

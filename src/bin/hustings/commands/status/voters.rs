@@ -1,6 +1,5 @@
 //! The lines of `hustings status` about the voters and their links.
 
-use hustings::NodeId;
 use hustings::trace::printable;
 
 use crate::cluster::health::partial::Contact;
@@ -8,6 +7,7 @@ use crate::cluster::health::voters::{
     contact, counts_for_quorum, lacks_successor, link_error, spare, voters,
 };
 use crate::cluster::survey::Group;
+use crate::terminal::text::{grouped, listed};
 
 /// Returns `Voters: 3, needed 2, spare 1`, a sentence if no voter or no worker is spare, and the broken links.
 pub(super) fn describe(group: &Group) -> Vec<String> {
@@ -34,7 +34,7 @@ pub(super) fn describe(group: &Group) -> Vec<String> {
     }
 
     let unknown = voters.iter().filter(|node| contact(group, node) == Contact::Unknown);
-    let unknown = Vec::from_iter(unknown.map(|node| node.as_str())).join(", ");
+    let unknown = listed(&Vec::from_iter(unknown.map(|node| node.as_str())));
     let sentence = if !unknown.is_empty() {
         Some(format!("The count leaves out {unknown}, whose state is not known from here."))
     } else if running.len() < needed {
@@ -56,19 +56,20 @@ pub(super) fn describe(group: &Group) -> Vec<String> {
     [counts].into_iter().chain(sentences).chain(broken_links(group)).collect()
 }
 
-/// Describes each lost connection between two voters that both run.
+/// Lists the lost connections between voters that both run, in one line for each error.
 fn broken_links(group: &Group) -> Vec<String> {
     let mut running = voters(group);
     running.retain(|node| contact(group, node) == Contact::Recent);
 
     let links = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
-    let describe = |(from, to): (&&NodeId, &&NodeId)| {
-        Some(format!(
-            "Broken link from {from} to {to}: {}",
-            printable(link_error(group, from, to)?)
-        ))
+    let broken = links.filter_map(|(from, to)| {
+        Some((printable(link_error(group, from, to)?), format!("from {from} to {to}")))
+    });
+    let line = |(error, links): (_, Vec<String>)| {
+        let noun = if links.len() == 1 { "link" } else { "links" };
+        format!("Broken {noun} {}: {error}", listed(&links))
     };
-    links.filter_map(describe).collect()
+    grouped(broken).into_iter().map(line).collect()
 }
 
 /// Returns a warning if one member runs work and all others report that no work waits there.

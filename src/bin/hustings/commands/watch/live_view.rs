@@ -20,8 +20,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::work_lanes::JobLanes;
 use super::{ChangeLog, POLL_INTERVAL, Watch};
+use crate::cluster::health::Health;
 use crate::cluster::health::disks;
-use crate::cluster::health::{Health, Problem};
 use crate::cluster::survey::{Group, Survey, Surveyor, format_age};
 use crate::cluster::{admin, summary};
 use crate::terminal::screen::draw::{PANEL_MIN, panel_width};
@@ -75,7 +75,8 @@ pub(crate) fn watch(arguments: &Watch, out: &mut dyn Write) -> io::Result<Verdic
     let (updates, receiver) = mpsc::channel();
     let (request_tx, request_rx) = unbounded_channel();
     let (addresses, timeout) = (arguments.addresses.clone(), arguments.reach.timeout());
-    let poller = Poller { addresses, security, timeout, updates };
+    let poller =
+        Poller { addresses, security, timeout, tls_flag: arguments.reach.tls_flag(), updates };
     std::thread::Builder::new().name("members".to_owned()).spawn(move || poller.run(request_rx))?;
     event_loop::show(&mut LiveView::new(receiver, request_tx))?;
     Ok(Verdict::Success)
@@ -101,6 +102,7 @@ struct Poller {
     addresses: Vec<String>,
     security: Security,
     timeout: Duration,
+    tls_flag: String,
     updates: Sender<Update>,
 }
 
@@ -109,7 +111,8 @@ impl Poller {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Ok(runtime) = runtime else { return };
         runtime.block_on(async {
-            let mut surveyor = Surveyor::new(&self.addresses, &self.security, self.timeout, false);
+            let mut surveyor = Surveyor::new(&self.addresses, &self.security, self.timeout, false)
+                .with_tls_flag(self.tls_flag.clone());
             loop {
                 while let Ok(order) = request_rx.try_recv() {
                     self.order(order);
@@ -288,7 +291,8 @@ impl LiveView {
             let wrapped = texts.iter().flat_map(|text| wrapped(text, width.saturating_sub(2)));
             wrapped.map(|line| Line::from(format!("  {line}"))).collect()
         };
-        let (mut problems, remedies) = repetitions_last(&health.problems);
+        let mut problems = summary::problems::entries(group, health);
+        let entries = problems.len();
         problems.extend(summary::partial::note(group));
 
         let elections = group.reporter().map(|reporter| reporter.elections.iter().rev());
@@ -324,9 +328,9 @@ impl LiveView {
         if !problems.is_empty() {
             let mut panel = panel("Problems and remedies", lines(&problems));
             panel.kind = PanelKind::Problems;
-            // On a small screen, reserve enough lines to show each distinct remedy once.
+            // On a small screen, reserve enough lines to show each remedy.
             panel.min_lines =
-                lines(&problems[..remedies]).len().max(panel.min_lines).max(PANEL_MIN - 1);
+                lines(&problems[..entries]).len().max(panel.min_lines).max(PANEL_MIN - 1);
             panels.insert(0, panel);
         }
         panels.push(Panel { kind: PanelKind::Log, ..panel("Changes", changes) });
@@ -420,7 +424,8 @@ impl View for LiveView {
 
 /// `2 problems; last progress 3s ago.`
 fn note(health: &Health) -> String {
-    let problems = match health.problems.len() {
+    let codes = BTreeSet::from_iter(health.problems.iter().map(|problem| &problem.code));
+    let problems = match codes.len() {
         0 if health.verdict == GroupStatus::Unknown => "No problem is visible".to_owned(),
         0 => "No problems".to_owned(),
         1 => "1 problem".to_owned(),
@@ -428,14 +433,6 @@ fn note(health: &Health) -> String {
     };
     let progress = health.progress().map(|age| format!("; {age}"));
     format!("{problems}{}.", progress.unwrap_or_default())
-}
-
-/// Describes the first problem of each kind, and then the rest. Also returns the number of kinds.
-fn repetitions_last(problems: &[Problem]) -> (Vec<String>, usize) {
-    let mut kinds = BTreeSet::new();
-    let (first, rest): (Vec<&Problem>, Vec<&Problem>) =
-        problems.iter().partition(|problem| kinds.insert(&problem.code));
-    (first.into_iter().chain(rest).map(Problem::to_string).collect(), kinds.len())
 }
 
 fn mark(group: &Group, node: &NodeId) -> Mark {

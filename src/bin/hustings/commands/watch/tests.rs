@@ -143,10 +143,10 @@ fn status_and_watch_print_a_remedy_once_for_all_members() {
     crate::commands::status::print(&survey, false, &mut status).expect("it is printed");
     let watched = ChangeLog::default().lines(&survey, Duration::ZERO).join("\n");
 
-    for text in [String::from_utf8(status).expect("UTF-8"), watched] {
+    for (text, ratings) in [(String::from_utf8(status).expect("UTF-8"), 1), (watched, 3)] {
         assert_eq!(
             (text.matches("page, blocks").count(), text.matches(REMEDY).count()),
-            (3, 1),
+            (ratings, 1),
             "{text}"
         );
     }

@@ -78,18 +78,30 @@ fn member_status(row: &Row, stage: &Stage, node: &str) -> Agreement {
 }
 
 fn status(row: &Row, stage: &Stage) -> Agreement {
+    const FOLDED: [&str; 5] =
+        ["work_failing", "job_failing", "job_retrying", "job_gave_up", "job_missed"];
+
     let output = cli(stage, "status").output().expect("it runs");
     let text = String::from_utf8_lossy(&output.stdout);
 
     // A group of one member has no rollouts.
     let is_single = text.contains("\n  Voters: 1. ") && !text.contains("a rollout");
     let rollout = if row.blocks_rollout && !is_single { ", blocks a rollout" } else { "" };
-    let parts = [
-        format!("\n  {} ({})", row.verdict, row.worst),
-        format!("[{}: {}{rollout}]", row.kind(), row.severity),
-        advice(row),
-    ];
-    let has_parts = parts.iter().all(|part| text.contains(part));
+    let rating = format!("{}{rollout})", row.severity);
+    let has_rating = |line: &str| {
+        let after_code = line.split_once(row.kind()).and_then(|it| it.1.split_once(" ("));
+        !line.starts_with(' ') && after_code.is_some_and(|it| it.1.starts_with(&rating))
+    };
+
+    // `status` completes the commands, and has its own two remedies while jobs keep failing.
+    let advice = advice(row);
+    let has_advice =
+        advice.split("ADDRESS").all(|it| text.contains(it.trim_start_matches(" NAME")))
+            || (FOLDED.contains(&row.kind()) && text.contains("Do: If this began with a deploy"));
+    let has_parts = text.contains(&format!("\n  {} ({})", row.verdict, row.worst))
+        && text.lines().any(has_rating)
+        && has_advice
+        && !text.contains("ADDRESS");
     agrees(
         has_parts && output.status.code() == Some(row.exit),
         format!("{}\n{text}", output.status),

@@ -60,13 +60,13 @@ fn control_characters_from_members_are_escaped() {
     let mut printed = Vec::new();
     crate::commands::status::print(&survey, true, &mut printed).expect("memory");
     let printed = String::from_utf8(printed).expect("UTF-8");
-    assert_eq!(printed.matches(escaped).count(), 4, "{printed}");
+    assert_eq!(printed.matches(escaped).count(), 3, "{printed}");
 
     let (mut view, updates, _request_rx) = view();
     updates.send(Update::Survey(survey)).expect("somebody listens");
     view.advance(Duration::from_secs(1));
     let screen = drawn(&view, 120, 40).join("\n");
-    assert_eq!(screen.matches(escaped).count(), 4, "{screen}");
+    assert_eq!(screen.matches(escaped).count(), 3, "{screen}");
     for shown in [printed, screen] {
         assert!(
             shown.contains(r"  x\u{1b}\u{202e}y") && !shown.contains(['\x1b', '\u{202e}']),
@@ -82,7 +82,7 @@ fn members_their_leader_and_their_elections_are_shown() {
     view.advance(Duration::from_secs(1));
     updates.send(Update::Survey(survey_of("b", 4))).expect("somebody listens");
     view.advance(Duration::from_secs(30));
-    let lines = drawn(&view, 80, 28);
+    let lines = drawn(&view, 80, 29);
     assert_eq!(lines[1], " b leads term 4 for 1m 5s, work is running");
     assert_eq!(lines[2], " DEGRADED (page): unreachable; a rollout must wait");
     assert_eq!(lines[3], " b elected leader of T4, 1m 5s ago");
