@@ -119,13 +119,16 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         }
     }
 
-    if !survey.unanswered.is_empty() && !survey.groups.is_empty() {
+    if survey.unanswered.is_empty() {
+        return Ok(());
+    }
+    if !survey.groups.is_empty() {
         writeln!(out)?;
     }
     for (address, error) in &survey.unanswered {
         writeln!(out, "{}", printable(&format!("{address}: {error}")))?;
     }
-    Ok(())
+    writeln!(out, "  Do: Check the address and --tls, that the member runs, and the network to it.")
 }
 
 /// Prints what follows a group's first line.

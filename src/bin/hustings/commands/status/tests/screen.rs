@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hustings::message::CallError;
 use hustings::observer::ConditionKind;
 use hustings::status::Status;
 use hustings::trace::explain::wrapped;
@@ -144,6 +145,13 @@ fn a_suggested_command_reaches_the_group_and_has_no_hostile_address() {
             assert!(text.contains(&command), "{command}: {text}");
         }
     }
+}
+
+#[test]
+fn an_address_that_does_not_answer_has_a_remedy() {
+    let unanswered = vec![("x:1".to_owned(), CallError::Refused)];
+    let text = printed(&Survey { unanswered, ..Survey::default() });
+    assert!(text.starts_with("x:1: connection refused\n  Do: "), "{text}");
 }
 
 #[test]
