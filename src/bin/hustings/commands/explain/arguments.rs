@@ -3,6 +3,7 @@
 use hustings::logging::address_without_password;
 
 use crate::terminal::passwords::{split_credentials, unless_file};
+use crate::terminal::text::quoted;
 
 /// The flags that name a trace backend.
 const BACKENDS: [&str; 2] = ["--jaeger", "--tempo"];
@@ -49,14 +50,6 @@ fn with_placeholders(address: &str) -> String {
         (Some(_), host) => format!("{scheme}USER:PASSWORD@{host}"),
         (None, _) => address,
     }
-}
-
-fn quoted(argument: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@,+".contains(c);
-    if !argument.is_empty() && argument.chars().all(is_plain) {
-        return argument.to_owned();
-    }
-    format!("'{}'", argument.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

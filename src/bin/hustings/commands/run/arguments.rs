@@ -228,7 +228,7 @@ fn socket_path(command: &[OsString], settings: &Settings) -> Option<PathBuf> {
 
     match &configured {
         None if settings.witness => {
-            warn!(target: LOG_TARGET, "HUSTINGS_SOCKET has no effect on a witness")
+            warn!(target: LOG_TARGET, "HUSTINGS_SOCKET has no effect on a witness");
         }
         None => return Some(of_clients),
         Some(path) if *path != of_clients => warn!(
