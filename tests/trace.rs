@@ -12,6 +12,7 @@ mod trace {
     mod check;
     mod clock_faults;
     mod clocks;
+    mod complete;
     mod explain;
     mod facts;
     mod impasse;

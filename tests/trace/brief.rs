@@ -31,7 +31,7 @@ fn a_usual_incident_fits_one_screen_with_its_cause_and_each_vote() {
         assert!(rows <= ROWS_MAX, "{rows} rows:\n{text}");
         assert!(findings(&review)[0].starts_with(cause), "{text}");
         assert!(text.contains("Won T2: n1 requested votes; n2 granted, n0 "), "{text}");
-        assert!(text.contains("`hustings explain`") && !text.contains("signal 15"), "{text}");
+        assert!(!text.contains("signal 15"), "{text}");
     }
 }
 

@@ -58,8 +58,8 @@ fn a_link_is_broken_only_if_both_of_its_ends_ran() {
 fn the_facts_precede_the_cause_and_the_steps_follow_their_order() {
     for sample in ["deploy_with_a_member_down.journal", "jobs_without_quorum.journal"] {
         let (_, review) = whole(sample);
-        let text = review.brief();
-        let places = ["\nGap: ", "\nVoters: ", "\nChanges", "\nCause: "].map(|it| text.find(it));
+        let text = review.to_string();
+        let places = ["\nVoters: ", "\nGap: ", "\nChanges", "\nCause: "].map(|it| text.find(it));
         assert!(places[0].is_some() && places.is_sorted(), "{text}");
 
         let printed = text.lines().filter_map(|line| line.trim().strip_prefix("Do: "));

@@ -3,6 +3,7 @@
 //! Each run of a job commits a new version of the job table. Journals and spans *summarize* these
 //! routine commits instead of recording all of their events.
 
+mod complete;
 mod edges;
 mod facts;
 mod undone;
@@ -290,8 +291,10 @@ async fn orders_and_losses_are_read_back_and_shown() {
             "by ann: cancel job long",
             "9 runs of job sync (paused)",
         ] {
-            assert!(review.brief().contains(text), "{text}: {review}");
+            assert!(review.to_string().contains(text), "{text}: {review}");
         }
+        let lost = "Lost: 10 runs of jobs long and sync (1 cancelled, 9 paused)";
+        assert!(review.brief().contains(lost), "{}", review.brief());
         assert_eq!(check(&evidence).overall(false), Overall::Holds);
     }
 }

@@ -33,13 +33,13 @@ pub use diagnosis::impasse::{Impasse, ImpasseKind, impasses};
 pub use diagnosis::workers::{WorkerState, WorkerStates};
 pub use report::explanation::{Explanation, Wanted};
 pub use report::finding::{Diagnosis, Finding};
-pub(super) use report::length::Length;
-#[doc(hidden)]
-pub use report::length::wrapped;
+pub(super) use report::lines::Form;
 pub(super) use report::review::Reviewer;
 pub use report::review::{Review, explain, review};
 pub use report::slo::{Judged, Objective, ObjectiveVerdict};
 pub use report::stats::{Stats, stats};
+#[doc(hidden)]
+pub use report::wrap::wrapped;
 pub use timeline::agent_state::AgentState;
 pub(super) use timeline::campaign::{Answer, Campaign, Round, Vote, campaigns};
 pub(super) use timeline::codes::{

@@ -1,5 +1,5 @@
 //! A past must not change the answer: `why` says the same about an incident on a new cluster and on
-//! one with deploys and earlier faults, and its report fits a terminal.
+//! one with deploys and earlier faults.
 
 mod alone;
 mod selection;
@@ -10,7 +10,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use self::stage::{APART, DAY, Evidence, Pace, Setup, Stage, explains, fits, screen};
+use self::stage::{APART, DAY, Evidence, Pace, Setup, Stage, explains, screen};
 use super::*;
 
 /// The time from a fault, or from its repair, until the operator asks.
@@ -176,7 +176,6 @@ struct Answer {
     /// Whether the cause names a member that the fault hit, and one that it spared.
     names: (bool, bool),
     steps: Vec<String>,
-    fits: bool,
 }
 
 impl Answer {
@@ -214,7 +213,6 @@ impl Answer {
             cause: diagnosis.cause,
             names: (about().any(|it| is_hit(it)), about().any(|it| !is_hit(it))),
             steps: steps.iter().map(|step| without_names_and_times(step)).collect(),
-            fits: fits(&why),
         };
         (answer, format!("staged at {began} on {hit:?}\n{}", screen(&why).join("\n")))
     }
@@ -261,7 +259,7 @@ async fn compare(incident: Incident, past: &[Event], seed: u64, pace: Pace) -> R
     let (answer, report) = Answer::to(incident, &stage, seed).await;
 
     let (Incident::Ongoing(fault) | Incident::Over(fault)) = incident;
-    let is_right = expected.explains_incident && expected.cause == fault.cause() && expected.fits;
+    let is_right = expected.explains_incident && expected.cause == fault.cause();
     if is_right && answer == expected {
         return Ok(());
     }

@@ -71,7 +71,7 @@ async fn a_job_waits_no_longer_once_its_retry_has_started() {
     sleep(10 * SECOND).await;
     for review in group.reviews() {
         assert!(waits_for(&review).is_null(), "{review}");
-        assert!(review.brief().contains("no wait is recorded"), "{review}");
+        assert!(!review.to_string().contains("waits for"), "{review}");
     }
 }
 

@@ -92,9 +92,12 @@ async fn why_names_both_followers_during_the_break_and_after_it() {
     let after = why();
 
     let link = format!("is broken (m{one} to m{other}: ");
-    assert!(during.contains("Condition (ticket)") && !during.contains(", spare"), "{during}");
+    assert!(
+        during.contains("followers_disconnected (ticket)") && !during.contains(", spare"),
+        "{during}"
+    );
     assert!(during.contains(&link) && after.contains(&link), "{during}\n{after}");
-    assert!(!after.contains("Condition") && after.contains("spare 1"), "{after}");
+    assert!(!after.contains("(ticket)") && after.contains("spare 1"), "{after}");
 }
 
 #[tokio::test(start_paused = true)]

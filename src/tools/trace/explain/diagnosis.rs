@@ -16,6 +16,7 @@ pub(super) mod links;
 pub(super) mod lost_steps;
 pub(super) mod member_faults;
 pub(super) mod pauses;
+pub(super) mod present;
 pub(super) mod quorum;
 pub(super) mod ranking;
 pub(super) mod selection;

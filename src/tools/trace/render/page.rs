@@ -19,7 +19,7 @@ use super::message::{Message, messages};
 use super::picture::picture;
 use super::svg::{MARKS, escape};
 use super::{Chart, GroupChart, Part, describe};
-use crate::tools::trace::explain::{Event, Length, Moment, Review, Reviewer, Round, Vote, phases};
+use crate::tools::trace::explain::{Event, Form, Moment, Review, Reviewer, Round, Vote, phases};
 use crate::tools::trace::time::{Band, date, joined, nanos};
 use crate::tools::trace::{Fact, OrderBy, printable};
 use tasks::TasksData;
@@ -395,7 +395,7 @@ fn election_review(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value
 /// Returns a review as `[label, text]` lines; `None` if it has no explanation.
 fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
-    let causes = review.cause_lines(Length::Full);
+    let causes = review.cause_lines(Form::Full);
     let mut lines = Vec::new();
     for line in &causes {
         let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));

@@ -2,6 +2,7 @@
 
 use hustings::trace::explain::stats;
 
+use super::stage::fits;
 use super::*;
 
 const ONLY_OF_SEVERAL: [&str; 8] = [

@@ -12,7 +12,6 @@ fn assert_explains(why: &Review, cause: Cause, at: Moment) {
     let report = format!("expected {cause:?} at {at}\n{}", screen(why).join("\n"));
     assert!(explains(why, at), "{report}");
     assert_eq!(why.explanation.as_ref().unwrap().cause.cause, cause, "{report}");
-    assert!(fits(why), "{report}");
 }
 
 fn newest(stage: &Stage) -> Review {

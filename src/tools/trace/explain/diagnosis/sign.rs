@@ -220,6 +220,8 @@ pub(crate) enum Sign {
     /// Losses of one job, for one reason.
     RunsLost(Vec<LostRuns>),
     StepLost(LostStep),
+    /// The scheduled jobs that were running when the process died.
+    JobsRunning(Vec<Name>),
     /// A condition, and a time up to which it was observed.
     Condition(Reported, Moment),
 

@@ -1,6 +1,7 @@
 //! Adds to the diagnosis (`Verdict`) of an outage or fault (`Episode`) what happened around it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::cause::Cause;
@@ -14,11 +15,13 @@ use super::selection::nearest;
 use super::sign::Sign;
 use super::verdict::Verdict;
 use crate::observe::conditions::ConditionKind;
-use crate::tools::trace::explain::timeline::{History, Maintenance, Members, Moment};
-use crate::tools::trace::{Name, OrderBy};
+use crate::tools::trace::explain::timeline::{History, JobOutcome, Maintenance, Members, Moment};
+use crate::tools::trace::{Fact, Name, OrderBy};
 
 /// The most episodes, and the most changes by operators, that are shown around one.
 const NEAR_MAX: usize = 16;
+/// How far from the gap the record of a run that it cut off may be.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 /// The cancelled work, stalls and operators' changes around an episode.
 #[derive(Debug, Clone, Default)]
@@ -69,6 +72,7 @@ impl Verdict {
         self.remove_repeats();
         self.others.order_by_key(|fault| (!own.contains(fault), fault.at));
         self.settle_remedies(history, episode);
+        self.causes.iter_mut().for_each(|fault| name_running_jobs(fault, history, episode));
 
         let incidents = [episode].into_iter().chain(near).flat_map(|it| &it.incidents);
         let mut maintenance =
@@ -134,6 +138,28 @@ impl Verdict {
             self.causes[0].remedy = Remedy::Of(kind, Vec::new());
         }
     }
+}
+
+/// Adds the jobs that ran when a leader or its program died, since one of them may have killed it.
+fn name_running_jobs(fault: &mut Fault, history: &History, episode: &Episode<'_>) {
+    let has_died = match &fault.signs[0] {
+        Sign::WorkFailed(runs) => runs.last.has_died && runs.jobs.is_empty(),
+        _ => matches!(fault.cause, Cause::Crash | Cause::RestartLoop),
+    };
+    let events = history.during(fault.at.before(REPORT_DELAY), episode.until.after(REPORT_DELAY));
+    let jobs = events.iter().filter(|_| has_died).filter_map(|event| {
+        let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
+        // A member reports the runs of its dead program, and the next leader those of a dead member.
+        let ran_on = match attempt.ending() {
+            JobOutcome::Interrupted if fault.is_of_work() => event.node(),
+            JobOutcome::Unknown => &history.eras_until(event.at).iter().nth_back(1)?.leader,
+            _ => return None,
+        };
+        (attempt.due.is_some() && fault.members.contains(ran_on)).then(|| attempt.job.clone())
+    });
+
+    let jobs = Vec::from_iter(BTreeSet::from_iter(jobs));
+    fault.signs.extend((!jobs.is_empty()).then_some(Sign::JobsRunning(jobs)));
 }
 
 /// If `REPEATED` or more cuts share a member with the cut `first`, turns it into a flapping link

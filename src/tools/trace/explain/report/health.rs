@@ -1,12 +1,12 @@
 //! The text and JSON of a group's state at the end of the evidence.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::{Value, json};
 
 use super::remedies::{as_step, table_advice};
-use super::words::list;
+use super::words::{list, short_list};
 use crate::observe::conditions::{
     ConditionKind, FOLLOWER_DISK_ADVICE, SECOND_PROCESS_ADVICE, Severity,
 };
@@ -99,11 +99,19 @@ impl Health {
         reports.peek().is_some() && reports.all(|it| it.is_of_second_process)
     }
 
-    /// Names the members that have the condition's problem.
-    fn affected_by(&self, code: &Name) -> String {
+    /// Says after `name` which members have the condition's problem.
+    pub(super) fn locate(&self, code: &Name, name: &str) -> String {
         let reports = self.reported.iter().filter(|it| it.code == *code);
-        let nodes = Vec::from_iter(BTreeSet::from_iter(reports.flat_map(Reported::affected)));
-        if nodes.is_empty() { "a follower".to_owned() } else { list(&nodes) }
+        let nodes = short_list(reports.flat_map(Reported::affected));
+        let nodes = if nodes.is_empty() { "a follower" } else { &nodes };
+        match (*code == ConditionKind::ClocksDiffer.code(), &self.wrong_clock) {
+            (true, Some(node)) => format!("{name}: the clock of {node} is off"),
+            _ if self.is_of_second_processes(code) => {
+                format!("{name}: a second process of {nodes}")
+            }
+            (false, _) if !is_of_job_table(code) => format!("{name} on {nodes}"),
+            _ => name.to_owned(),
+        }
     }
 
     /// Returns the JSON representation.
@@ -134,6 +142,19 @@ impl Health {
 
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.summarize(f)?;
+        for (code, nodes) in &self.conditions {
+            if *code != ConditionKind::NoLeader.code() || *nodes != self.apart {
+                write!(f, "; {}", self.locate(code, &plain(code)))?;
+            }
+        }
+        f.write_str(".")
+    }
+}
+
+impl Health {
+    /// Writes the state without its conditions and its full stop.
+    pub(super) fn summarize(&self, f: &mut dyn fmt::Write) -> fmt::Result {
         if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
             let (silent, interval) = (spoken(silent), spoken(interval));
             write!(
@@ -146,10 +167,10 @@ impl fmt::Display for Health {
         write!(f, "{}{severity}: ", self.status.code().to_uppercase())?;
         if self.status == Status::Stopped {
             return match &*self.failed {
-                [] if self.is_alone => f.write_str("the member shut down cleanly."),
-                _ if self.is_alone => f.write_str("the member has stopped after a failure."),
-                [] => f.write_str("every member shut down cleanly."),
-                failed => write!(f, "every member has stopped, {} after a failure.", list(failed)),
+                [] if self.is_alone => f.write_str("the member shut down cleanly"),
+                _ if self.is_alone => f.write_str("the member has stopped after a failure"),
+                [] => f.write_str("every member shut down cleanly"),
+                failed => write!(f, "every member has stopped, {} after a failure", list(failed)),
             };
         }
 
@@ -179,23 +200,11 @@ impl fmt::Display for Health {
         if !self.drained.is_empty() {
             write!(f, "; drained: {}", list(&self.drained))?;
         }
-        self.down.fmt(f)?;
+        write!(f, "{}", self.down)?;
         if !self.jobs.paused.is_empty() {
-            write!(f, "; paused: {}", list(&Vec::from_iter(&self.jobs.paused)))?;
+            write!(f, "; paused: {}", short_list(self.jobs.paused.iter()))?;
         }
-        for (code, nodes) in &self.conditions {
-            match (*code == ConditionKind::ClocksDiffer.code(), &self.wrong_clock) {
-                (true, Some(node)) => write!(f, "; the clock of {node} is off")?,
-                (true, None) => f.write_str("; the clocks differ")?,
-                _ if *code == ConditionKind::NoLeader.code() && *nodes == self.apart => {}
-                _ if self.is_of_second_processes(code) => {
-                    write!(f, "; a second process of {}", self.affected_by(code))?;
-                }
-                _ if is_of_job_table(code) => write!(f, "; {}", plain(code))?,
-                _ => write!(f, "; {} on {}", plain(code), self.affected_by(code))?,
-            }
-        }
-        f.write_str(".")
+        Ok(())
     }
 }
 

@@ -2,31 +2,22 @@
 
 use std::collections::HashSet;
 
+/// The report of `hustings why`, which has each list in its short form, or that of `explain`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    Short,
+    Full,
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
     pub(crate) text: String,
     pub(crate) remedy: Option<String>,
-    weight: Weight,
-}
-
-/// Whether a report that is too long may lose a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Weight {
-    Essential,
-    /// A condition that pages. It goes after all details.
-    Page,
-    Detail,
-    /// The title of a table of details. It goes with the table's last row.
-    Title,
 }
 
 impl Line {
     pub(super) fn new(text: impl Into<String>) -> Line {
-        Line { text: text.into(), remedy: None, weight: Weight::Essential }
-    }
-
-    pub(super) fn with_weight(self, weight: Weight) -> Line {
-        Line { weight, ..self }
+        Line { text: text.into(), remedy: None }
     }
 
     pub(super) fn with_remedy(self, remedy: impl Into<Option<String>>) -> Line {
@@ -34,30 +25,9 @@ impl Line {
     }
 }
 
-/// Shortens the report by its least important remedy or line. Returns whether there was any.
-pub(super) fn trim(lines: &mut Vec<Line>) -> bool {
-    trim_last(lines, Weight::Detail) || trim_last(lines, Weight::Page)
-}
-
-/// Removes the last remedy of the lines with this weight, or else the last of those lines.
-fn trim_last(lines: &mut Vec<Line>, weight: Weight) -> bool {
-    let has_weight = |line: &Line| line.weight == weight;
-    if let Some(line) = lines.iter_mut().rfind(|line| has_weight(line) && line.remedy.is_some()) {
-        line.remedy = None;
-        return true;
-    }
-
-    let Some(last) = lines.iter().rposition(has_weight) else { return false };
-    lines.remove(last);
-    if last > 0 && lines[last - 1].weight == Weight::Title {
-        lines.remove(last - 1);
-    }
-    true
-}
-
 /// Leaves each remedy only on the first line that has it. A cause and its condition share a
 /// remedy, and may name different members before it.
-pub(super) fn remove_repeated_remedies(lines: &mut [Line]) {
+pub(super) fn remove_repeated_remedies<'l>(lines: impl Iterator<Item = &'l mut Line>) {
     let mut seen = HashSet::new();
     for line in lines {
         line.remedy.take_if(|remedy| {
@@ -69,7 +39,7 @@ pub(super) fn remove_repeated_remedies(lines: &mut [Line]) {
 
 /// Prints each remedy below its line, and indented further.
 pub(super) fn as_text(lines: &[Line]) -> String {
-    let print = |Line { text, remedy, .. }: &Line| match remedy {
+    let print = |Line { text, remedy }: &Line| match remedy {
         Some(remedy) if text.is_empty() => format!("Do: {remedy}"),
         Some(remedy) => {
             let indent = text.len() - text.trim_start_matches(' ').len();

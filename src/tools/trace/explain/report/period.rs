@@ -106,7 +106,7 @@ impl Period {
 
         for listed in &self.incidents {
             let (from, length) = (listed.from.dated(self.until), listed.length(self.until));
-            let (headline, command) = (self.headline(listed), self.command(listed));
+            let (headline, command) = (self.headline(listed), self.command(listed.from));
             lines.push(format!("  {from}  {headline}: {length}\n    {command}"));
         }
 
@@ -130,8 +130,8 @@ impl Period {
         Diagnosis::of(&listed.cause, self.until).headline()
     }
 
-    fn command(&self, listed: &Listed) -> String {
-        format!("hustings why --at {} {}", iso(listed.from), self.arguments)
+    pub(super) fn command(&self, at: Moment) -> String {
+        format!("hustings why --at {} {}", iso(at), self.arguments)
     }
 
     /// Adds the period and its incidents to the JSON report.
@@ -146,7 +146,7 @@ impl Period {
                 "job": gap.and_then(|gap| gap.job.as_deref()),
                 "cause": listed.cause.cause.code(),
                 "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),
-                "command": self.command(listed),
+                "command": self.command(listed.from),
             })
         };
         report["covers"] = json!({ "from": iso(self.from), "to": iso(self.until) });

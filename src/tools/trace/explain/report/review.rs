@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use super::explanation::{Explanation, Wanted};
 use super::facts::Facts;
 use super::finding::{Diagnosis, Finding};
-use super::length::{Length, ROWS, rows};
-use super::lines::{Line, as_sentences, as_text, trim};
+use super::lines::{Form, as_sentences, as_text};
 use super::period::Period;
 use crate::tools::trace::explain::diagnosis::{
     Cause, Check, DroppedWork, Episode, Fault, Health, IncidentContext, NEAR, Remedy, Sign, Status,
@@ -51,6 +50,8 @@ pub struct Review {
     pub(crate) gap: Option<Gap>,
     pub(super) period: Period,
     pub(super) is_newest: bool,
+    /// Whether the incident was over before a present problem began.
+    pub(super) is_earlier: bool,
     /// The requested time, if the evidence does not reach it.
     pub(super) outside: Option<Moment>,
     /// When a newer cluster of the same name replaced this one.
@@ -99,7 +100,11 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
     if outside.is_none() {
         // A member can be absent for weeks, which would be near every change.
         let ended = episode.filter(|it| it.is_over || it.is_outage()).map_or(from, |it| it.until);
-        review.facts = Facts::of(history, &review.state, (from, ended), until);
+        let fault = episode.filter(|_| review.is_newest && !review.is_routine());
+        let problem = fault.and_then(|it| review.state.problem_after(history, it, &review.verdict));
+        review.is_earlier = problem.is_some();
+        let focus = problem.map_or((from, ended), |began| (began, began));
+        review.facts = Facts::of(history, &review.state, (from, until), focus);
     }
 
     if let Some(at) = outside {
@@ -187,6 +192,7 @@ impl<'h> Reviewer<'h> {
             gap: episode.and_then(|episode| episode.gap).cloned(),
             period: Period::of(history),
             is_newest: moment.is_none(),
+            is_earlier: false,
             outside: None,
             replaced_at: history.replaced_at,
             cuts_loop: cuts_loop(history, episode),
@@ -366,10 +372,7 @@ impl Review {
     }
 
     fn steps(&self) -> Vec<String> {
-        self.settled(self.lines(Length::Full), Length::Full)
-            .into_iter()
-            .filter_map(|line| line.remedy)
-            .collect()
+        self.lines(Form::Full).into_iter().filter_map(|line| line.remedy).collect()
     }
 
     /// Describes the incident's length, as a range if partly unobserved; `None` without incident.
@@ -386,26 +389,11 @@ impl Review {
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// Returns a short report: the verdict, the gap, the facts, the causes and the winning vote. It
-    /// leaves out details until it fits a terminal of 80 by 24, as far as it can.
+    /// Returns a short report: the verdict, the present problems, the gap, the causes and the
+    /// winning vote. Each list is summarized, with a count.
     #[must_use]
     pub fn brief(&self) -> String {
-        // The CLI adds a line with the trace.
-        let has_trace = self.explanation.as_ref().is_some_and(|it| it.trace.is_some());
-        let fits = |text: &String| rows(text) + usize::from(has_trace) <= ROWS;
-
-        let longer = [Length::Short, Length::Shorter].into_iter();
-        if let Some(text) = longer.map(|it| self.text(self.lines(it), it)).find(fits) {
-            return text;
-        }
-
-        let mut lines = self.lines(Length::Shortest);
-        loop {
-            let text = self.text(lines.clone(), Length::Shortest);
-            if fits(&text) || !trim(&mut lines) {
-                return text;
-            }
-        }
+        self.text(Form::Short)
     }
 
     /// Whether it found only starts and planned changes.
@@ -413,17 +401,9 @@ impl Review {
         self.verdict.all().all(Fault::is_routine) && self.around.dropped.is_empty()
     }
 
-    /// Prints the `lines`, and adds the vote, the notes and the other incidents.
-    fn text(&self, lines: Vec<Line>, length: Length) -> String {
-        let shown = self.settled(lines, length);
-        let mut lines = vec![as_text(&shown)];
-        if length == Length::Shortest {
-            let remedies = shown.iter().filter(|line| line.remedy.is_some()).count();
-            let more = self.steps().len().saturating_sub(remedies);
-            lines.extend(
-                (more > 0).then(|| format!("More remedies: {more}, in `hustings explain`.")),
-            );
-        }
+    /// Prints the lines, and adds the vote, the notes and the other incidents.
+    fn text(&self, form: Form) -> String {
+        let mut lines = vec![as_text(&self.lines(form))];
         if self.is_nothing_to_do() && self.replaced_at.is_none() {
             lines.push("Do: nothing.".to_owned());
         }
@@ -432,14 +412,16 @@ impl Review {
         let notes = explanation.notes.iter().filter(|it| Some(*it) != self.repeated_note.as_ref());
         let notes = notes.map(|note| format!("Note: {note}."));
         let has_story = !explanation.story.is_empty();
-        if length == Length::Full {
+        if form == Form::Full {
             lines.extend(notes.chain(self.period.lines()));
             lines.extend(has_story.then(|| format!("\n{}", self.timeline(explanation))));
         } else {
-            let has_room = has_story && length == Length::Short;
-            let pointer = || has_room.then(|| "`hustings explain` has the timeline.".to_owned());
-            lines.extend(self.winning_vote.iter().map(|vote| format!("{vote}.")));
-            lines.extend(notes.chain(self.period.summary().or_else(pointer)));
+            // The vote says nothing about a fault of the work.
+            let is_of_work = self.verdict.causes.first().is_some_and(Fault::is_of_work);
+            let vote = self.winning_vote.iter().filter(|_| !self.is_earlier && !is_of_work);
+            lines.extend(
+                vote.map(|vote| format!("{vote}.")).chain(notes).chain(self.period.summary()),
+            );
         }
         lines.join("\n")
     }
@@ -513,6 +495,6 @@ impl Review {
 
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(self.lines(Length::Full), Length::Full))
+        f.write_str(&self.text(Form::Full))
     }
 }

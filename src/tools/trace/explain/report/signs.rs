@@ -1,7 +1,7 @@
 //! Puts the evidence of a fault into words: its signs, and the causes that remain possible.
 
 use super::jobs::describe_losses;
-use super::words::list;
+use super::words::{list, short_list};
 use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_WORDS, SECOND_PROCESS_WORDS};
 use crate::tools::trace::explain::diagnosis::{
     Check, Disk, Doubt, Failures, LostStep, OwnRecords, Sign, Silence,
@@ -178,6 +178,10 @@ impl Sign {
                 let times = if *count > 1 { format!(" {count} times") } else { String::new() };
                 let end = if *gave_up { ", and has given up" } else { "" };
                 format!("step {step} of task {task} was cut off{times}{end}")
+            }
+            Sign::JobsRunning(jobs) => {
+                let was = if jobs.len() == 1 { "was" } else { "were" };
+                format!("{} {was} running when the process ended", describe_work(jobs))
             }
             Sign::RestartDelayed { node } => format!(
                 "the work on {node} has ended without an error several times, and each restart waits for a backoff"
@@ -379,6 +383,6 @@ fn describe_work(jobs: &[Name]) -> String {
     match jobs {
         [] => "the work".to_owned(),
         [job] => format!("job {job}"),
-        jobs => format!("jobs {}", list(jobs)),
+        jobs => format!("jobs {}", short_list(jobs.iter())),
     }
 }

@@ -30,7 +30,7 @@ impl Blocker {
             Blocker::Lease => "no lease",
             Blocker::Worker => "no member able to work",
             Blocker::Work => "no running work",
-            Blocker::Progress => "no reported progress",
+            Blocker::Progress => "failing or silent work",
             Blocker::Unobserved => "unobserved",
         }
     }
@@ -53,7 +53,13 @@ impl Verdict {
         let blocked: Duration = totals.iter().map(|(_, lasted)| *lasted).sum();
         totals.retain(|(_, lasted)| in_full || (blocked >= OUTAGE_MIN && *lasted >= blocked / 20));
         let was_down = is_alone && totals.iter().any(|(by, _)| *by == Blocker::Quorum);
-        if was_down || totals.iter().all(|(by, _)| *by == Blocker::Unobserved) {
+        // The cause says as much.
+        let is_plain =
+            matches!(*totals, [(Blocker::Progress | Blocker::Work | Blocker::Worker, _)]);
+        if was_down
+            || (is_plain && !in_full)
+            || totals.iter().all(|(by, _)| *by == Blocker::Unobserved)
+        {
             return None;
         }
 

@@ -8,3 +8,30 @@ pub(crate) fn list<T: std::fmt::Display>(names: &[T]) -> String {
         _ => names.concat(),
     }
 }
+
+/// Joins the distinct names, and counts the last of many: `a, b, c, d and 5 more`.
+pub(super) fn short_list<T: std::fmt::Display + Ord>(names: impl Iterator<Item = T>) -> String {
+    let names = std::collections::BTreeSet::from_iter(names);
+    let mut names = Vec::from_iter(names.iter().map(T::to_string));
+    if names.len() > 5 {
+        let more = names.split_off(4).len();
+        names.push(format!("{more} more"));
+    }
+    list(&names)
+}
+
+/// Groups the items with equal keys, in the order of each group's first item.
+pub(super) fn grouped<T, K: PartialEq>(
+    items: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> K,
+) -> Vec<Vec<T>> {
+    let mut groups = Vec::<(K, Vec<T>)>::new();
+    for item in items {
+        let key = key(&item);
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, group)) => group.push(item),
+            None => groups.push((key, vec![item])),
+        }
+    }
+    groups.into_iter().map(|(_, group)| group).collect()
+}

@@ -1,14 +1,16 @@
 //! The table of changes by time: starts, stops, orders, members, releases, settings and schedules.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Length, Row, Table, is_near, when};
+use super::{Line, Row, Table, when};
 use crate::observe::conditions::ConditionKind::FollowersDisconnected;
 use crate::tools::trace::explain::diagnosis::ranking::NEAR;
+use crate::tools::trace::explain::diagnosis::selection::JUST_NOW;
 use crate::tools::trace::explain::report::signs::describe_handover;
-use crate::tools::trace::explain::report::words::list;
+use crate::tools::trace::explain::report::words::{grouped, list, short_list};
 use crate::tools::trace::explain::timeline::codes::Reason;
 use crate::tools::trace::explain::timeline::eras::Era;
 use crate::tools::trace::explain::timeline::event::Event;
@@ -22,14 +24,20 @@ use crate::tools::trace::{Fact, Name, printable};
 
 /// The most rows before the incident, and from it on, in the full report.
 const LISTED_MAX: usize = 100;
+/// The most kinds of change that the short form describes. It counts the others.
+const KINDS_MAX: usize = 4;
 /// Members that do the same within this time share a row.
 const TOGETHER: Duration = Duration::from_secs(1);
+const UNRECORDED: &str = "exited without a recorded shutdown";
 
 struct Change {
     at: Moment,
     nodes: Vec<Name>,
     /// What those members did.
     what: String,
+    /// The same without times, and the time within which it happened.
+    kind: String,
+    span: (Moment, Moment),
     /// The same of several members, if it differs.
     plural: Option<&'static str>,
     step: Step,
@@ -37,18 +45,24 @@ struct Change {
     repeats: usize,
 }
 
-#[derive(PartialEq)]
+/// In the order in which the short form prefers them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
+    Restart,
     Stop,
     Start,
+    Other,
     /// A member's first recorded start, with nothing unusual about it.
     FirstStart,
-    Other,
 }
 
-/// Lists the changes up to `until`. The short report has those near the `incident`.
-pub(super) fn table(history: &History, incident: (Moment, Moment), until: Moment) -> Table {
-    let (from, _) = incident;
+/// Lists the changes up to `until`. `from` is the beginning of the incident.
+pub(super) fn table(
+    history: &History,
+    from: Moment,
+    until: Moment,
+    focus: (Moment, Moment),
+) -> Table {
     let mut all = Vec::new();
     for node in history.members.nodes() {
         add_processes(&mut all, history, history.members.processes(node));
@@ -69,26 +83,45 @@ pub(super) fn table(history: &History, incident: (Moment, Moment), until: Moment
     let earlier = all.partition_point(|change| change.at < from);
     let listed = &all[earlier.saturating_sub(LISTED_MAX)..all.len().min(earlier + LISTED_MAX)];
     let row = |change: &Change| {
-        let mut what = match change.nodes.as_slice() {
-            [one] => format!("{one} {}", change.what),
-            several => format!("{} {}", list(several), change.plural.unwrap_or(&change.what)),
-        };
-        if change.repeats > 0 {
-            what += &format!(" ({} times within a minute)", change.repeats + 1);
-        }
-        let json = json!({ "at": iso(change.at), "what": what });
-        // The voters' table has the time of each start.
-        let is_routine = change.step == Step::FirstStart && change.at <= from.after(TOGETHER);
-        let is_relevant = !is_routine && is_near(change.at, incident);
-        let shown_from = if is_relevant { Length::Shorter } else { Length::Full };
-        Row { shown_from, ..Row::new(vec![when(history, change.at), what], json) }
+        let json = json!({ "at": iso(change.at), "what": change.describe() });
+        Row::new(vec![when(history, change.at), change.describe()], json)
     };
-    let unlisted = all.len() - listed.len();
-    Table {
-        incident_at: earlier.min(LISTED_MAX),
-        unlisted,
-        ..Table::new("changes", "Changes", listed.iter().map(row).collect())
+    let title = match all.len() - listed.len() {
+        0 => "Changes".to_owned(),
+        unlisted => format!("Changes, without the {unlisted} furthest from the incident"),
+    };
+    Table::new(title, listed.iter().map(row).collect(), vec![summary(history, &all, focus)])
+}
+
+/// Counts all changes, and describes each kind of those near the time from `from` to `until`.
+fn summary(history: &History, all: &[Change], (from, until): (Moment, Moment)) -> Line {
+    let distance = |it: &&Change| from.since(it.at).max(it.at.since(until));
+    let mut kinds = grouped(all.iter().filter(|it| distance(it) <= JUST_NOW), |it| &it.kind);
+    kinds.order_by_key(|kind| (kind[0].step, kind.iter().map(distance).min()));
+    let others = kinds.iter().filter(|kind| kind[0].step != Step::FirstStart).count();
+    kinds.truncate(others.clamp(1, KINDS_MAX));
+    kinds.order_by_key(|kind| kind[0].at);
+
+    let second = |at| when(history, at).split('.').next().unwrap_or_default().to_owned();
+    let describe = |kind: &Vec<&Change>| {
+        let (first, nodes) = (kind[0], short_list(kind.iter().flat_map(|it| &it.nodes)));
+        let what = first.plural.filter(|_| nodes != *first.nodes[0]).unwrap_or(&first.kind);
+        let mut time = vec![second(first.span.0), second(kind[kind.len() - 1].span.1)];
+        time.dedup();
+        let all = kind.iter().flat_map(|it| &it.nodes);
+        let count: usize = kind.iter().map(|it| it.nodes.len() * (it.repeats + 1)).sum();
+        let is_repeated = count > BTreeSet::from_iter(all).len();
+        let times = is_repeated.then(|| format!("{count} in all, "));
+        format!("{nodes} {what} ({}{})", times.unwrap_or_default(), time.join(" to "))
+    };
+    let mut parts = Vec::from_iter(kinds.iter().map(describe));
+    let more = all.len() - kinds.iter().map(Vec::len).sum::<usize>();
+    match (parts.len(), more) {
+        (0, _) => parts.push("none near the incident".to_owned()),
+        (_, 0) => {}
+        _ => parts.push(format!("and {more} more")),
     }
+    Line::new(format!("Changes ({}): {}.", all.len(), parts.join("; ")))
 }
 
 /// Adds the starts and the ends of one member's processes.
@@ -111,7 +144,11 @@ fn add_processes(changes: &mut Vec<Change>, history: &History, processes: &[Proc
         if process.has_exited() || next.is_some() {
             let end =
                 Change::new(process.ended_at(), &process.node, process.describe_end(history, next));
-            changes.push(Change { step: Step::Stop, ..end });
+            let is_dated = process.is_stopped || process.stop.is_some() || process.is_incomplete;
+            let range =
+                (process.last.max(process.heard_at), process.refused_at.or(next).unwrap_or(end.at));
+            let span = if is_dated || range.0 > range.1 { end.span } else { range };
+            changes.push(Change { step: Step::Stop, span, ..end });
         }
     }
 }
@@ -134,13 +171,25 @@ fn differences(former: &Process, process: &Process) -> String {
 
 impl Change {
     fn new(at: Moment, node: &Name, what: impl Into<String>) -> Change {
+        let (what, nodes): (String, _) = (what.into(), vec![node.clone()]);
+        let kind = without_range(&what).to_owned();
         Change {
             at,
-            nodes: vec![node.clone()],
-            what: what.into(),
+            nodes,
+            what,
+            kind,
+            span: (at, at),
             plural: None,
             step: Step::Other,
             repeats: 0,
+        }
+    }
+
+    fn describe(&self) -> String {
+        let what = self.plural.filter(|_| self.nodes.len() > 1).unwrap_or(&self.what);
+        match self.repeats {
+            0 => format!("{} {what}", list(&self.nodes)),
+            more => format!("{} {what} ({} times within a minute)", list(&self.nodes), more + 1),
         }
     }
 
@@ -197,7 +246,8 @@ impl Change {
             self.step == Step::Stop && next.step == Step::Start && self.nodes == next.nodes;
         if is_restart {
             self.what += &format!(", and at {} {}", when(history, next.at), next.what);
-            self.step = Step::Other;
+            self.kind += &format!(", and {}", next.kind);
+            (self.step, self.span.1) = (Step::Restart, next.at);
         }
         is_restart
     }
@@ -208,7 +258,7 @@ impl Change {
             return false;
         }
         if self.nodes == next.nodes && next.at.since(self.at) <= NEAR {
-            self.repeats += 1;
+            (self.repeats, self.span.1) = (self.repeats + 1, next.span.1);
             return true;
         }
 
@@ -252,10 +302,15 @@ impl Process {
                 let range = until.map(|it| {
                     format!(", between {} and {}", when(history, from), when(history, it))
                 });
-                format!("exited without a recorded shutdown{}", range.unwrap_or_default())
+                format!("{UNRECORDED}{}", range.unwrap_or_default())
             }
         }
     }
+}
+
+/// Returns a text of `describe_end` without its times.
+pub(super) fn without_range(end: &str) -> &str {
+    if end.starts_with(UNRECORDED) { UNRECORDED } else { end }
 }
 
 impl Maintenance {

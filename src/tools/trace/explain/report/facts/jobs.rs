@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::{Length, Row, Table, when};
+use super::{Line, Row, Table, when};
 use crate::observe::conditions::ConditionKind;
 use crate::tools::trace::explain::diagnosis::health::{Health, Status};
 use crate::tools::trace::explain::report::remedies::table_advice;
+use crate::tools::trace::explain::report::words::{grouped, short_list};
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::moment::{Moment, iso};
 use crate::tools::trace::name::plain;
@@ -30,8 +31,8 @@ struct Wait<'h> {
     until: Option<&'h str>,
 }
 
-/// `from` is the beginning of the incident.
-pub(super) fn table(history: &History, state: &Health, from: Moment) -> Table {
+/// Also returns the short form of the lost runs. `from` is the beginning of the incident.
+pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, Option<Line>) {
     let mut jobs = replay(history, state);
     let named = state.reported.iter().flat_map(|condition| condition.jobs());
     for name in named.chain(state.jobs.lost.iter().map(|lost| &lost.job)).chain(&state.jobs.paused)
@@ -39,14 +40,33 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> Table {
         jobs.entry(name).or_default();
     }
 
-    // The short report leaves out the last rows, so the jobs in trouble come first.
+    let newest = jobs.values().filter_map(|job| job.last_success).max();
+    let success = newest.map(|at| format!(": last success by {}", when(history, at)));
+    let title = format!("Jobs ({}){}", jobs.len(), success.unwrap_or_default());
+    let mut summary = state.jobs.summarize_failures(title, from, state.at);
+
+    let paused = &state.jobs.paused;
+    let remedy = paused.first().map(|job| resume(if paused.len() == 1 { job } else { "NAME" }));
+    let held = jobs.iter().filter_map(|(name, job)| Some((*name, job.hold(name, state)?)));
+    for group in grouped(held, |(_, hold)| hold.clone()) {
+        let (names, (first, hold)) = (short_list(group.iter().map(|(name, _)| name)), &group[0]);
+        let remedy = remedy.clone().filter(|_| paused.contains(*first));
+        summary.push(Line::new(format!("  {names}  {hold}")).with_remedy(remedy));
+    }
+
+    // The jobs in trouble come first.
     let mut rows =
         Vec::from_iter(jobs.iter().map(|(name, job)| job.row(name, history, state, from)));
     rows.order_by_key(|row| {
-        let has_remedy = row.details.iter().any(|(_, line)| line.remedy.is_some());
-        (!has_remedy && row.remedy.is_none(), row.shown_from)
+        let has_remedy = row.details.iter().any(|line| line.remedy.is_some());
+        (!has_remedy && row.remedy.is_none(), row.details.is_empty())
     });
-    Table::new("jobs", "Jobs", rows)
+    let lost = state.jobs.summarize_losses(|job| jobs[job].last_success, from);
+    (Table { remedy, ..Table::new("Jobs", rows, summary) }, lost)
+}
+
+fn resume(job: &str) -> String {
+    table_advice(ConditionKind::JobPaused, &[]).replace("NAME", job)
 }
 
 fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h>> {
@@ -83,6 +103,18 @@ fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h
 }
 
 impl Job<'_> {
+    /// Says what holds up this job in particular.
+    fn hold(&self, name: &Name, state: &Health) -> Option<String> {
+        let mut details = state.reported.iter().filter_map(|it| it.details.as_ref());
+        let is_blocked = details.any(|details| details.blocked_jobs.contains(name));
+        match &self.wait {
+            _ if state.jobs.paused.contains(name) => Some("paused".to_owned()),
+            Some(wait) => Some(format!("waits for: {}", plain(wait.code))),
+            None => (is_blocked && state.leader.is_some())
+                .then(|| "waits for: its previous run".to_owned()),
+        }
+    }
+
     fn row(&self, name: &Name, history: &History, state: &Health, from: Moment) -> Row {
         let success = match self.last_success.map(|at| when(history, at)) {
             Some(time) if self.is_success_thinned => format!("last success before {time}"),
@@ -92,22 +124,18 @@ impl Job<'_> {
         };
 
         let is_paused = state.jobs.paused.contains(name);
-        let mut details = state.reported.iter().filter_map(|it| it.details.as_ref());
-        let is_blocked = details.any(|details| details.blocked_jobs.contains(name));
-        let wait = match &self.wait {
-            _ if is_paused => "paused".to_owned(),
-            Some(Wait { at, code, until }) => {
-                let until =
-                    until.map(|it| format!(", until {}", printable(it))).unwrap_or_default();
-                format!("waits for: {}{until} (as of {})", plain(code), when(history, *at))
+        let wait = match (self.hold(name, state), &self.wait) {
+            (Some(hold), Some(Wait { at, until, .. })) if !is_paused => {
+                let until = until.map(|it| format!(", until {}", printable(it)));
+                format!("{hold}{} (as of {})", until.unwrap_or_default(), when(history, *at))
             }
-            None if state.status == Status::Stopped => "waits for: a running member".to_owned(),
-            None if state.leader.is_none() => "waits for: a leader".to_owned(),
-            None if is_blocked => "waits for: its previous run".to_owned(),
-            None if state.conditions.contains_key(ConditionKind::LeadsWithoutWork.code()) => {
+            (Some(hold), _) => hold,
+            _ if state.status == Status::Stopped => "waits for: a running member".to_owned(),
+            _ if state.leader.is_none() => "waits for: a leader".to_owned(),
+            _ if state.conditions.contains_key(ConditionKind::LeadsWithoutWork.code()) => {
                 "waits for: a member that can work".to_owned()
             }
-            None => "no wait is recorded".to_owned(),
+            _ => String::new(),
         };
 
         let json = json!({
@@ -116,16 +144,9 @@ impl Job<'_> {
             "waits_for": self.wait.as_ref().map(|wait| &**wait.code),
             "waits_until": self.wait.as_ref().and_then(|wait| wait.until),
         });
-        let resume =
-            || table_advice(ConditionKind::JobPaused, &[]).replace("NAME", &format!("{name}"));
-
-        let details = state.jobs.lines(name, self.last_success, from, state.at);
-        let is_held_up = is_paused || is_blocked || self.wait.is_some();
-        let own = if is_held_up { Length::Shortest } else { Length::Short };
         Row {
-            remedy: is_paused.then(resume),
-            shown_from: details.iter().map(|(shown_from, _)| *shown_from).fold(own, Length::min),
-            details,
+            remedy: is_paused.then(|| resume(name)),
+            details: state.jobs.lines(name, self.last_success, from, state.at),
             ..Row::new(vec![name.to_string(), success, wait], json)
         }
     }

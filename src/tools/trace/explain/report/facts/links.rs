@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Length, Row, Table, is_near, when};
+use super::{Line, Row, Table, when};
 use crate::observe::conditions::ConditionKind::{StorageFailed, StorageSlow};
+use crate::tools::trace::explain::report::words::{grouped, short_list};
 use crate::tools::trace::explain::timeline::codes::Problem;
 use crate::tools::trace::explain::timeline::event::Event;
 use crate::tools::trace::explain::timeline::history::History;
@@ -94,24 +95,25 @@ fn led_for(history: &History, event: &Event, nodes: [&Name; 2]) -> Duration {
     first.map_or(Duration::ZERO, |era| event.at.since(era.since))
 }
 
-pub(super) fn table(
-    history: &History,
-    breaks: &[Break<'_>],
-    incident: (Moment, Moment),
-    until: Moment,
-) -> Table {
-    let (from, _) = incident;
+pub(super) fn table(history: &History, breaks: &[Break<'_>], from: Moment, until: Moment) -> Table {
     let mut links = Vec::from_iter(breaks.iter().filter_map(|one| one.while_peer_ran(history)));
     links.retain(|link| link.until.is_none_or(|ended| link.from <= until && from <= ended));
     links.order_by_key(|link| (link.until.is_some(), link.from));
 
+    let time = |from, until| match until {
+        Some(until) => format!("{} to {}", when(history, from), when(history, until)),
+        None => format!("since {}", when(history, from)),
+    };
+    let mut summary = vec![Line::new(format!("Broken links ({})", links.len()))];
+    for group in grouped(&links, |link| (link.until.is_some(), link.describe())) {
+        let ends = short_list(group.iter().map(|link| format!("{} to {}", link.by, link.peer)));
+        let time = time(group[0].from, group.iter().filter_map(|link| link.until).max());
+        summary.push(Line::new(format!("  {ends}  {time}  {}", group[0].describe())));
+    }
+
     let row = |link: &Break<'_>| {
         let Break { by, peer, problem, from, until, .. } = link;
-        let time = match until {
-            Some(until) => format!("{} to {}", when(history, *from), when(history, *until)),
-            None => format!("since {}", when(history, *from)),
-        };
-        let cells = vec![format!("{by} to {peer}"), time, link.describe()];
+        let cells = vec![format!("{by} to {peer}"), time(*from, *until), link.describe()];
         let json = json!({
             "node": &***by,
             "peer": &***peer,
@@ -120,15 +122,10 @@ pub(super) fn table(
             "error": problem.code(),
             "message": link.describe(),
         });
-        let shown_from = match until {
-            None => Length::Shortest,
-            Some(_) if *from <= incident.1 => Length::Shorter,
-            Some(_) if is_near(*from, incident) => Length::Short,
-            Some(_) => Length::Full,
-        };
-        Row { shown_from, ..Row::new(cells, json) }
+        Row::new(cells, json)
     };
-    Table::new("links", "Broken links", links.iter().map(row).collect())
+    let is_present = links.iter().any(|link| link.until.is_none());
+    Table { is_present, ..Table::new("Broken links", links.iter().map(row).collect(), summary) }
 }
 
 impl<'h> Break<'h> {

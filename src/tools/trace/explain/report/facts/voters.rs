@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use super::changes::without_range;
 use super::links::Break;
-use super::{Length, Row, Table, when};
+use super::{Line, Row, Table, when};
 use crate::observe::conditions::ConditionKind::{
     DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
 };
 use crate::tools::trace::explain::diagnosis::health::Health;
+use crate::tools::trace::explain::report::words::{grouped, short_list};
 use crate::tools::trace::explain::timeline::codes::Problem;
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::moment::{Moment, iso};
@@ -115,11 +117,25 @@ pub(super) fn table(
         }
     }
 
-    let mut rows = Vec::from_iter(members.iter().map(|member| member.row(history)));
-    if let Some(last) = members.iter().rposition(|member| down.contains(member.node)) {
-        rows[last].remedy = state.advice_on_absent(&down, able >= needed);
+    let remedy = state.advice_on_absent(&down, able >= needed).filter(|_| !down.is_empty());
+    members
+        .iter_mut()
+        .filter(|it| down.contains(it.node))
+        .for_each(|it| it.remedy.clone_from(&remedy));
+
+    let unwell =
+        members.iter().filter(|it| it.presence != Presence::Running || !it.note.is_empty());
+    let mut summary = vec![Line::new(&title)];
+    for group in grouped(unwell, |it| (it.presence, without_range(&it.note))) {
+        let Some(last) = group.iter().max_by_key(|it| it.since) else { continue };
+        let Row { mut cells, remedy, .. } = last.row(history);
+        cells[0] = short_list(group.iter().map(|it| it.node));
+        without_range(&last.note).clone_into(&mut cells[3]);
+        cells.retain(|cell| !cell.is_empty());
+        summary.push(Line::new(format!("  {}", cells.join("  "))).with_remedy(remedy));
     }
-    Table::new("voters", title, rows)
+    let rows = members.iter().map(|member| member.row(history)).collect();
+    Table { remedy, ..Table::new(title, rows, summary) }
 }
 
 impl<'h> Member<'h> {
@@ -216,9 +232,7 @@ impl<'h> Member<'h> {
             "since": since.map(iso),
             "note": (!note.is_empty()).then_some(note),
         });
-        let is_well = *presence == Presence::Running && note.is_empty();
-        let shown_from = if is_well { Length::Short } else { Length::Shortest };
-        Row { remedy: remedy.clone(), shown_from, ..Row::new(cells, json) }
+        Row { remedy: remedy.clone(), ..Row::new(cells, json) }
     }
 }
 

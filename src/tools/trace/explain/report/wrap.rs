@@ -1,29 +1,4 @@
-//! How much a report shows, and how many rows of a terminal it takes.
-
-/// The columns of the terminal that the short report should fit.
-const COLUMNS: usize = 80;
-/// Its rows, without that of the shell's next prompt.
-pub(super) const ROWS: usize = 23;
-
-/// The short report takes the longest of the short forms that fits. If none does, it trims the
-/// shortest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Length {
-    /// Only the state, the incident, and the problems that remain.
-    Shortest,
-    /// No voters and jobs that are well, and few changes.
-    Shorter,
-    /// Only what happened near the incident or still holds.
-    Short,
-    /// The report of `hustings explain`.
-    Full,
-}
-
-/// Returns the rows that `text` takes in the terminal.
-pub(super) fn rows(text: &str) -> usize {
-    let rows_of = |line: &str| line.chars().count().div_ceil(COLUMNS).max(1);
-    wrapped(text, COLUMNS).lines().map(rows_of).sum()
-}
+//! Wraps a report to the width of a terminal.
 
 /// Wraps a report at words, and indents each continuation. A command stays on one line, so that it
 /// can be copied. For the CLI, and not part of the API.
