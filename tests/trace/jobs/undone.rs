@@ -35,7 +35,7 @@ async fn an_overrun_is_an_incident_until_and_after_a_retry_makes_it_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_a_deploy_cuts_off_is_an_incident_only_if_it_is_lost() {
+async fn a_run_that_a_deploy_cuts_off_is_an_incident_even_if_it_is_not_lost() {
     for (attempts, cause) in [(1, "job_lost"), (2, "planned")] {
         let nightly = Job::scheduled("nightly", "30 2 * * *", |_, run: Run| async move {
             if run.attempt == 1 { std::future::pending().await } else { Ok(()) }
@@ -52,7 +52,7 @@ async fn a_run_that_a_deploy_cuts_off_is_an_incident_only_if_it_is_lost() {
 
         for review in group.reviews() {
             assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");
-            assert_eq!(review.brief().contains("No incident"), attempts == 2, "{review}");
+            assert!(review.brief().contains("\nIncident at"), "{review}");
             assert!(review.advice().contains("drain_limit"), "{review}");
         }
     }

@@ -74,6 +74,7 @@ pub(crate) enum Remedy {
     AlreadyRemoved,
     AddVoter,
     ShortenDowntime,
+    LetRunsFinish,
     UseSchedule,
     AddEvidence,
 }

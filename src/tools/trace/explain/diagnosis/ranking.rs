@@ -44,7 +44,7 @@ impl Incident {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => Severity::Ongoing,
             IncidentKind::Change { .. } if self.is_start(history) => Severity::Start,
             IncidentKind::Change { before: Some(at), .. } if is_planned(&history.eras()[*at]) => {
-                if has_cut_off_run(history, *at) {
+                if self.has_cut_off_run(history) {
                     Severity::Fault
                 } else {
                     Severity::Planned
@@ -95,31 +95,32 @@ impl Incident {
             && era.step_down == Some(Reason::HigherTerm)
             && self.end().since(era.since) < history.members.timeout(era.since) / 2
     }
-}
 
-/// Whether the end of the era `at` interrupted a scheduled run that has to begin again. A run that
-/// gave up instead is lost, and that is a fault of its own.
-///
-/// The leader records the attempt with its duration. If it cannot commit that any more, the next
-/// leader that runs the jobs finds the attempt, and records it without one.
-fn has_cut_off_run(history: &History, at: usize) -> bool {
-    let has_recorded = |era: &Era, is_own: bool| {
-        let first = history.events.partition_point(|event| event.at < era.since);
-        let events = history.events[first..].iter().take_while(|it| it.at <= era.led_until());
-        let mut own = events.filter(|event| *event.node() == era.leader);
-        era.runs.has_cut_off_run
-            && own.any(|event| {
-                let Fact::JobAttempt(attempt) = &event.record.fact else { return false };
-                attempt.ending() == JobOutcome::PlannedStop
-                    && attempt.due.is_some()
-                    && attempt.ran.is_some() == is_own
-                    && !attempt.gave_up
-            })
-    };
+    /// Whether this leader change interrupted a scheduled run that has to begin again. A run
+    /// that gave up instead is lost, and that is a fault of its own.
+    ///
+    /// The leader records the attempt with its duration. If it cannot commit that any more, the
+    /// next leader that runs the jobs finds the attempt, and records it without one.
+    pub(super) fn has_cut_off_run(&self, history: &History) -> bool {
+        let IncidentKind::Change { before: Some(at), .. } = self.kind else { return false };
+        let has_recorded = |era: &Era, is_own: bool| {
+            let first = history.events.partition_point(|event| event.at < era.since);
+            let events = history.events[first..].iter().take_while(|it| it.at <= era.led_until());
+            let mut own = events.filter(|event| *event.node() == era.leader);
+            era.runs.has_cut_off_run
+                && own.any(|event| {
+                    let Fact::JobAttempt(attempt) = &event.record.fact else { return false };
+                    attempt.ending() == JobOutcome::PlannedStop
+                        && attempt.due.is_some()
+                        && attempt.ran.is_some() == is_own
+                        && !attempt.gave_up
+                })
+        };
 
-    let era = &history.eras()[at];
-    let has_work = |era: &&Era| !era.runs.all.is_empty();
-    let next =
-        Some(era).filter(has_work).and_then(|_| history.eras()[at + 1..].iter().find(has_work));
-    has_recorded(era, true) || next.is_some_and(|next| has_recorded(next, false))
+        let era = &history.eras()[at];
+        let has_work = |era: &&Era| !era.runs.all.is_empty();
+        let next =
+            Some(era).filter(has_work).and_then(|_| history.eras()[at + 1..].iter().find(has_work));
+        has_recorded(era, true) || next.is_some_and(|next| has_recorded(next, false))
+    }
 }

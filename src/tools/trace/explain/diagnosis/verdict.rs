@@ -39,12 +39,16 @@ impl Verdict {
             None => verdict.stretches.clear(),
         }
 
-        // A planned change needs a remedy too if it caused an outage.
+        // A planned change needs a remedy too if it caused an outage, or cut off a run.
         let is_costly = episode.severity >= Severity::Fault
             && episode.gap.is_some_and(|gap| gap.downtime_min >= OUTAGE_MIN);
         let cause = &mut verdict.causes[0];
-        if is_costly && cause.cause == Cause::Planned && cause.is_routine() {
-            cause.remedy = Remedy::ShortenDowntime;
+        if cause.cause == Cause::Planned && cause.is_routine() {
+            if is_costly {
+                cause.remedy = Remedy::ShortenDowntime;
+            } else if episode.incidents.iter().any(|it| it.has_cut_off_run(history)) {
+                cause.remedy = Remedy::LetRunsFinish;
+            }
         }
         verdict
     }

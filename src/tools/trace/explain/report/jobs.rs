@@ -16,7 +16,7 @@ const LINES_MAX: usize = 8;
 /// The most errors of jobs that the short form quotes. It counts the jobs with others.
 const ERRORS_MAX: usize = 3;
 const AFTER_OVERRUN: &str = " After an `overrun`, make the job faster or its period longer.";
-const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
+pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
     and the platform's grace period above that, and signal only the member's own process.";
 
 impl JobProblems {

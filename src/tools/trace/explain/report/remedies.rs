@@ -3,6 +3,7 @@
 //! Each `Cause` has general advice. The diagnosis sets a `Remedy` other than `General` if the
 //! evidence supports something more specific, which then replaces it.
 
+use super::jobs::LET_RUNS_FINISH;
 use std::time::Duration;
 
 use super::words::list;
@@ -117,6 +118,7 @@ impl Fault {
             }
             Remedy::AddVoter => ADD_VOTER.to_owned(),
             Remedy::ShortenDowntime => SHORTEN_DOWNTIME.to_owned(),
+            Remedy::LetRunsFinish => LET_RUNS_FINISH.to_owned(),
             Remedy::UseSchedule => USE_SCHEDULE.to_owned(),
             Remedy::AddEvidence => ADD_EVIDENCE.to_owned(),
             Remedy::WaitUntilReady => WAIT_UNTIL_READY.to_owned(),
