@@ -62,6 +62,13 @@ fn a_past_incident_nearby_is_named_once() {
     assert!(review.to_string().contains("Also at 02:41:48.555: CRASH of b"), "{review}");
 }
 
+/// n1 has restarted on a backup, and its disk still has no vote.
+#[test]
+fn the_fault_that_began_a_present_problem_is_not_earlier() {
+    let text = whole("restored_follower.journal").1.brief();
+    assert!(text.contains("LOST DISK of n1") && !text.contains("Earlier"), "{text}");
+}
+
 /// A deploy restarts the members around 03:53:07, and its handovers cost a few milliseconds.
 #[test]
 fn missing_records_are_no_time_without_a_leader() {

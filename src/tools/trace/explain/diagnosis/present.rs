@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::cause::Cause;
 use super::episode::Episode;
 use super::health::Health;
 use super::verdict::Verdict;
@@ -29,7 +30,7 @@ impl Health {
     }
 
     /// Returns when the first present condition or pause began that came after the end of
-    /// `episode`. A fault is not over while one of its members is missing.
+    /// `episode`. A fault is not over while one of its members is missing, or lacks its vote.
     pub(crate) fn problem_after(
         &self,
         history: &History,
@@ -37,7 +38,9 @@ impl Health {
         verdict: &Verdict,
     ) -> Option<Moment> {
         let mut members = verdict.all().flat_map(|fault| &fault.members);
-        if !episode.is_over || members.any(|node| self.missing.contains(node)) {
+        let awaits_admission = self.conditions.contains_key(DiskNotAdmitted.code())
+            && verdict.all().any(|fault| fault.cause == Cause::LostDisk);
+        if !episode.is_over || awaits_admission || members.any(|node| self.missing.contains(node)) {
             return None;
         }
 

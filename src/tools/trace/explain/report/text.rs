@@ -122,8 +122,10 @@ impl Review {
             Vec::from_iter(faults.next().map(|cause| line("Cause".to_owned(), cause, true)));
         let mut others = Vec::from_iter(faults.filter(|fault| !fault.is_routine()));
         others.retain(|fault| fault.signs != [Sign::NoElectionRecorded]);
-        // Without a cause of its own, the incident has its title from the others.
-        if !in_full && (lines.iter().any(|it| !it.text.is_empty()) || self.is_requested_change()) {
+        // The short report counts the faults that are other incidents, unless it has no cause left.
+        let has_title = lines.iter().any(|it| !it.text.is_empty())
+            || others.iter().any(|it| it.cause.is_finding() && !self.period.lists_as_over(it));
+        if !in_full && (has_title || self.is_requested_change()) {
             others.retain(|fault| !self.period.lists_as_over(fault));
         }
         others.retain(|fault| in_full || fault.cause != Cause::JobLost);

@@ -59,7 +59,9 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
         Vec::from_iter(jobs.iter().map(|(name, job)| job.row(name, history, state, from)));
     rows.order_by_key(|row| {
         let has_remedy = row.details.iter().any(|line| line.remedy.is_some());
-        (!has_remedy && row.remedy.is_none(), row.details.is_empty())
+        let failure = state.jobs.failures.get(&*row.cells[0]);
+        let is_failing = failure.is_some_and(|it| it.cleared.is_none());
+        (!has_remedy && row.remedy.is_none(), !is_failing, row.details.is_empty())
     });
     let lost = state.jobs.summarize_losses(|job| jobs[job].last_success, from);
     (Table { remedy, ..Table::new("Jobs", rows, summary) }, lost)
