@@ -165,6 +165,6 @@ fn no_recorded_incident_omits_a_fact_and_nine_in_ten_of_three_members_fit_a_scre
     assert!(omitted.is_empty(), "{}", omitted.join("\n\n"));
 
     let tall = Vec::from_iter(heights.iter().filter(|(rows, _)| *rows > ROWS_MAX));
-    println!("{} of {} do not fit: {tall:?}", tall.len(), heights.len());
-    assert!(heights.len() > 100 && tall.len() * 10 <= heights.len());
+    let count = heights.len();
+    assert!(count > 100 && tall.len() * 10 <= count, "of {count}, these do not fit: {tall:?}");
 }
