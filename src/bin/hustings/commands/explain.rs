@@ -77,7 +77,10 @@ pub(super) fn print(
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
-        let text = if brief { review.brief() } else { review.to_string() };
+        let mut text = if brief { review.brief() } else { review.to_string() };
+        if let Some(target) = input.target(&cluster, &group) {
+            text = arguments::with_target(&text, &target);
+        }
         writeln!(out, "{gap}{}", fitted(&text))?;
         if review.explanation.is_none() {
             input.note_missing(scope, out)?;

@@ -28,6 +28,7 @@ use serde_json::Value;
 use crate::cluster::survey::ConnectionArgs;
 use crate::evidence::store::{Client, Range, Store, TraceKind, now};
 use crate::terminal::output::stderr;
+use crate::terminal::text::untrusted_argument;
 pub(crate) use agents::{CONVENTIONS, matches_trace_id};
 use horizon::Horizon;
 use live::{LiveJournals, MissingJournal};
@@ -329,6 +330,17 @@ impl Input {
             Some(store) => format!("{}/trace/{id}", store.url()),
             None => id,
         }
+    }
+
+    /// Returns the arguments with which an admin command reaches a group, if a member was asked.
+    pub(crate) fn target(&self, cluster: &str, group: &str) -> Option<String> {
+        let live = self.live().ok()?.borrow();
+        let (address, has_others) = live.address_in(&format!("{cluster}/{group}"))?;
+        let mut target = untrusted_argument(address)?;
+        if has_others || self.group.is_some() {
+            target += &format!(" --group {}", untrusted_argument(group)?);
+        }
+        Some(target + &self.reach.tls_flag())
     }
 
     fn addresses(&self) -> Vec<String> {

@@ -42,6 +42,19 @@ pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option
     kept.join(" ")
 }
 
+/// Puts `target` in place of `ADDRESS` in the commands that a report's remedies suggest.
+pub(super) fn with_target(report: &str, target: &str) -> String {
+    let complete = |part: &str| match part.starts_with("hustings ") {
+        true => part.replacen(" ADDRESS", &format!(" {target}"), 1),
+        false => part.to_owned(),
+    };
+    let line = |line: &str| match line.trim_start().starts_with("Do: ") {
+        true => Vec::from_iter(line.split('`').map(complete)).join("`"),
+        false => line.to_owned(),
+    };
+    report.split_inclusive('\n').map(line).collect()
+}
+
 /// Replaces the user of a backend's address too, because it may be a token.
 fn with_placeholders(address: &str) -> String {
     let address = address_without_password(address);
@@ -55,6 +68,14 @@ fn with_placeholders(address: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_commands_of_remedies_get_the_address() {
+        let error = "Cause: `hustings x ADDRESS` failed.\n";
+        let report = format!("{error}  Do: `hustings job retry ADDRESS ADDRESS`. An ADDRESS.");
+        let expected = format!("{error}  Do: `hustings job retry a:1 ADDRESS`. An ADDRESS.");
+        assert_eq!(with_target(&report, "a:1"), expected);
+    }
 
     #[test]
     fn the_evidence_is_repeated_as_text_and_without_secrets() {

@@ -28,6 +28,8 @@ pub(super) struct LiveJournals {
     pub(super) missing: Vec<MissingJournal>,
     /// The wall clocks of the members that gave a journal, ascending, with cluster and node.
     pub(super) clocks: Vec<(Moment, String, String)>,
+    /// The members that gave a journal.
+    sources: Vec<Member>,
 }
 
 /// A member that gave no journal, or only an outdated one.
@@ -98,6 +100,13 @@ impl LiveJournals {
     /// The time up to which every fetched journal is complete, whichever clock is right.
     pub(super) fn complete_until(&self) -> Option<Moment> {
         self.clocks.first().map(|(clock, ..)| *clock)
+    }
+
+    /// Returns the address of a member of `CLUSTER/GROUP` that gave its journal, and whether that
+    /// member has other groups.
+    pub(super) fn address_in(&self, group: &str) -> Option<(&str, bool)> {
+        let member = self.sources.iter().find(|member| member.groups.contains(group))?;
+        Some((member.address.as_deref()?, member.groups.len() > 1))
     }
 
     /// Returns the members that answered, and notes the others as missing.
@@ -176,6 +185,7 @@ impl LiveJournals {
                     let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
                     self.clocks.push((Moment::default().after(since_1970), cluster, node));
                     self.journals.push((name, lines));
+                    self.sources.push(member.clone());
                 }
                 match write_error {
                     Some(error) => {
