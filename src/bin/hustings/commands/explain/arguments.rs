@@ -44,12 +44,13 @@ pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option
 
 /// Puts `target` in place of `ADDRESS` in the commands that a report's remedies suggest.
 pub(super) fn with_target(report: &str, target: &str) -> String {
-    let complete = |part: &str| match part.starts_with("hustings ") {
-        true => part.replacen(" ADDRESS", &format!(" {target}"), 1),
-        false => part.to_owned(),
+    let is_command = |words: &str| words.chars().all(|c| matches!(c, 'a'..='z' | '-' | ' '));
+    let complete = |part: &str| match part.split_once(" ADDRESS") {
+        Some((command, rest)) if is_command(command) => format!("{command} {target}{rest}"),
+        _ => part.to_owned(),
     };
     let line = |line: &str| match line.trim_start().starts_with("Do: ") {
-        true => Vec::from_iter(line.split('`').map(complete)).join("`"),
+        true => Vec::from_iter(line.split("hustings ").map(complete)).join("hustings "),
         false => line.to_owned(),
     };
     report.split_inclusive('\n').map(line).collect()
@@ -72,9 +73,11 @@ mod tests {
     #[test]
     fn only_the_commands_of_remedies_get_the_address() {
         let error = "Cause: `hustings x ADDRESS` failed.\n";
-        let report = format!("{error}  Do: `hustings job retry ADDRESS ADDRESS`. An ADDRESS.");
-        let expected = format!("{error}  Do: `hustings job retry a:1 ADDRESS`. An ADDRESS.");
-        assert_eq!(with_target(&report, "a:1"), expected);
+        let report = |at: &str| {
+            let commands = format!("hustings resign {at}, or `hustings job retry {at} ADDRESS`");
+            format!("{error}  Do: {commands}. See `hustings status`. It has an ADDRESS.")
+        };
+        assert_eq!(with_target(&report("ADDRESS"), "a:1"), report("a:1"));
     }
 
     #[test]

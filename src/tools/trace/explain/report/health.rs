@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::remedies::{as_step, table_advice};
-use super::words::{list, short_list};
+use super::words::{grouped, list, short_list};
 use crate::observe::conditions::{
     ConditionKind, FOLLOWER_DISK_ADVICE, SECOND_PROCESS_ADVICE, Severity,
 };
@@ -226,12 +226,13 @@ impl DownApplications {
 /// One clause for each member, each with a leading semicolon.
 impl fmt::Display for DownApplications {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (node, application) in &self.0 {
+        for alike in grouped(&self.0, |(_, it)| (it.fault, &it.last_exit)) {
+            let (nodes, application) = (short_list(alike.iter().map(|it| it.0)), alike[0].1);
             match application.fault {
                 ConditionKind::CommandFailing => {
-                    write!(f, "; the command keeps exiting on {node}")?;
+                    write!(f, "; the command keeps exiting on {nodes}")?;
                 }
-                _ => write!(f, "; no application asks for leadership on {node}")?,
+                _ => write!(f, "; no application asks for leadership on {nodes}")?,
             }
             if let Some(exit) = &application.last_exit {
                 write!(f, " (last ended by {})", printable(exit))?;
