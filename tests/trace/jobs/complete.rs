@@ -93,6 +93,15 @@ async fn a_healthy_group_fits_a_screen_and_an_outage_counts_the_runs_of_all_its_
     assert!(brief.contains(" runs of jobs billing, cleanup, export and invoices ("), "{brief}");
     assert!(brief.contains("\nCause: NO QUORUM"), "{brief}");
     assert_complete(&group);
+
+    // The count is a lower bound without the journal of a member that may have led.
+    let caveat = "Missing journals may have more.";
+    let successor = group.cluster.leader().await;
+    let absent = followers.iter().find(|it| **it != successor).expect("a follower");
+    let mut others = records(&group.journal());
+    others.retain(|record| record.who.node != absent.as_str());
+    let partial = review(&history(others).expect("a group"), Wanted::Newest).expect("a review");
+    assert!(partial.brief().contains(caveat) && !brief.contains(caveat), "{partial}");
 }
 
 #[tokio::test(start_paused = true)]

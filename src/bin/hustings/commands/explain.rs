@@ -77,7 +77,9 @@ pub(super) fn print(
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
-        let mut text = if brief { review.brief() } else { review.to_string() };
+        let text = if brief { review.brief() } else { review.to_string() };
+        let mut text =
+            text.replace("Do: `hustings explain`", &format!("Do: `hustings explain {evidence}`"));
         if let Some(target) = input.target(&cluster, &group) {
             text = arguments::with_target(&text, &target);
         }

@@ -46,7 +46,11 @@ impl Review {
         lines.extend(facts.links.lines(form).into_iter().filter(|_| facts.links.is_present));
         lines.extend(facts.jobs.lines(form));
         lines.extend(self.entries(of_losses, form));
-        lines.extend(facts.lost.clone().filter(|_| form == Form::Short));
+        if let Some(mut lost) = facts.lost.clone().filter(|_| form == Form::Short) {
+            // Each leader records only the losses of its own terms.
+            lost.text.extend(self.silence.is_some().then_some(" Missing journals may have more."));
+            lines.push(lost);
+        }
         remove_repeated_remedies(lines.iter_mut().rev());
         lines
     }
@@ -74,10 +78,10 @@ impl Review {
             messages.extend(kind.map(|it| it.words().to_owned()));
             let names = Vec::from_iter(group.iter().map(name)).join(", ");
             Line::new(format!("{names}: {}.", messages.join("; ")))
-                .with_remedy(self.remedy_of(group[0]))
+                .with_remedy(self.remedy_of(group[0], form))
         };
         let per_line = if form == Form::Full { 1 } else { usize::MAX };
-        let groups = grouped(reports, |it| self.remedy_of(it));
+        let groups = grouped(reports, |it| self.remedy_of(it, form));
         groups.iter().flat_map(|group| group.chunks(per_line)).map(entry).collect()
     }
 
@@ -102,12 +106,17 @@ impl Review {
     }
 
     /// Prefers the more exact remedy of a fact or of the cause to the condition's general one.
-    fn remedy_of(&self, condition: &Reported) -> String {
+    fn remedy_of(&self, condition: &Reported, form: Form) -> String {
         let (root, facts) = (self.state.root_of(condition), &self.facts);
         let cause = self.present_cause();
         let advice = |fault: &Fault| Finding::of(fault, self.state.at).advice;
         let absent = facts.voters.remedy.clone().filter(|_| self.state.leader.is_none());
         let exact = match ConditionKind::from_code(&root.code) {
+            Some(JobGaveUp | JobMissed) if form == Form::Full => {
+                let mut rows = facts.jobs.lines(form).into_iter();
+                rows.rfind(|it| it.text.starts_with("    Lost: ") && it.remedy.is_some())
+                    .and_then(|it| it.remedy)
+            }
             Some(JobGaveUp | JobMissed) => facts.lost.as_ref().and_then(|it| it.remedy.clone()),
             Some(JobPaused) => facts.jobs.remedy.clone(),
             Some(NoLeader | NoQuorum | WaitsForMembers) => absent.or(cause.map(advice)),

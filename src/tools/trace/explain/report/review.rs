@@ -42,7 +42,7 @@ pub struct Review {
     /// The answers in the election that was won.
     winning_vote: Option<String>,
     /// The voters without records, and the note on them.
-    silence: Option<(Vec<Name>, String)>,
+    pub(super) silence: Option<(Vec<Name>, String)>,
     /// A note that the text omits, because other notes say the same.
     repeated_note: Option<String>,
     pub(super) verdict: Verdict,
