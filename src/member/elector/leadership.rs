@@ -4,8 +4,6 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio_util::sync::CancellationToken;
-
 use super::{Fence, StatusError, TransferDone, TransferError, current_work};
 use crate::host::debug::debug_in_one_line;
 use crate::member::driver::{
@@ -16,14 +14,16 @@ use crate::observe::observer::{HandoverReason, ReportKind, WorkFailure};
 use crate::raft::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks the application's work to end. Clones share it.
-#[derive(Debug, Clone)]
-pub struct CancelToken(CancellationToken);
+#[derive(Clone)]
+pub struct CancelToken(Arc<Session>);
+
+debug_in_one_line!(CancelToken, |it| is_cancelled: it.0.stop_token().is_cancelled());
 
 impl CancelToken {
     /// Whether the token is cancelled, which means that the work should end.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.0.is_cancelled()
+        self.0.must_stop()
     }
 
     /// Waits until the token is cancelled, which means that the work should end.
@@ -31,7 +31,7 @@ impl CancelToken {
     /// # Cancel safety
     /// Cancel safe: it only waits.
     pub async fn cancelled(&self) {
-        self.0.cancelled().await;
+        self.0.stop_requested().await;
     }
 }
 
@@ -153,6 +153,9 @@ impl Leadership {
     /// or transfer), and returns the cause. Returns at once if that has already happened. The lease
     /// may still be held then: [`Leadership::lease_lost`] waits for its end.
     ///
+    /// Each poll reads the clock. So in a biased `select!` that names this first, no other branch
+    /// runs once the lease has run out, even right after a pause of the process.
+    ///
     /// # Cancel safety
     /// Cancel safe: it only waits.
     pub async fn lost(&self) -> LossCause {
@@ -162,7 +165,7 @@ impl Leadership {
     /// Use this instead of [`lost`](Self::lost) to abort a step that can no longer commit.
     ///
     /// Waits until [`Leadership::holds_lease`] is `false`, and returns why. A request to stop does
-    /// not end this wait.
+    /// not end this wait. Like `lost`, it reads the clock at each poll.
     ///
     /// At the drain limit [`Elector::while_leader`](super::Elector::while_leader) drops the work
     /// without polling it again, so only other tasks see [`LossCause::DrainLimit`].
@@ -314,7 +317,6 @@ impl Leadership {
             }
         }
 
-        // After a pause of the process, the timer may fire before the token is cancelled.
         self.check()
     }
 
@@ -331,7 +333,7 @@ impl Leadership {
     /// Returns a token that is cancelled when leadership is lost or the work is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancelToken {
-        CancelToken(self.session.stop_token().clone())
+        CancelToken(self.session.clone())
     }
 
     /// The trace context of the election behind this leadership. It is invalid without telemetry,

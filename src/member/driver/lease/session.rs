@@ -18,7 +18,10 @@ mod hang;
 mod progress;
 mod stuck;
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
@@ -263,9 +266,7 @@ impl Session {
 
     /// Waits until the session is over or the lease is lost, and returns why.
     pub(crate) async fn lease_lost(&self) -> LossCause {
-        if self.holds_lease() {
-            self.loss_token.cancelled().await;
-        }
+        cancelled_or(&self.loss_token, || !self.holds_lease()).await;
         self.loss()
     }
 
@@ -291,9 +292,22 @@ impl Session {
 
     /// Waits until the session is over or the leadership is being given up, and returns why.
     pub(crate) async fn stop_requested(&self) -> LossCause {
-        self.stop_token.cancelled().await;
-        // The cause is set before the token is cancelled.
+        cancelled_or(&self.stop_token, || self.must_stop()).await;
         self.stop_cause().unwrap_or(LossCause::Stopped)
+    }
+
+    /// Whether [`Session::holds`] is false. The cause is then set, even if the watchdog is late.
+    pub(crate) fn must_stop(&self) -> bool {
+        if self.stop_token.is_cancelled() {
+            return true;
+        }
+
+        let now = self.lease.now();
+        let must_stop = !self.holds(now);
+        if must_stop {
+            self.lease.tick(now);
+        }
+        must_stop
     }
 
     /// Asks the work to stop, and the driver to give up the leadership.
@@ -484,6 +498,17 @@ impl Session {
             );
         });
     }
+}
+
+/// Waits until `has_happened`, which `token` announces. After a pause of the process, a task can
+/// run before the watchdog cancels the token, so each poll reads the clock itself.
+async fn cancelled_or(token: &CancellationToken, has_happened: impl Fn() -> bool) {
+    let mut cancelled = pin!(token.cancelled());
+    poll_fn(|context| match has_happened() {
+        true => Poll::Ready(()),
+        false => cancelled.as_mut().poll(context),
+    })
+    .await;
 }
 
 impl Watched for Session {
