@@ -89,8 +89,12 @@ where
         })
         .await?;
 
-    let worker = Worker { agent, handler, store, running_steps: Arc::default() };
-    let fence_layer = FenceLayer::after(newest.unwrap_or(0).unsigned_abs(), "agents", "main");
+    let worker = Worker { agent, handler, store: store.clone(), running_steps: Arc::default() };
+    let newest = newest.unwrap_or(0).unsigned_abs();
+    let fence_layer = FenceLayer::stored(newest, "agents", "main", move |fence| {
+        let store = store.clone();
+        async move { store.write_fenced(fence, |_| Ok(())).await }
+    });
     let router = Router::new()
         .route("/step", post(step))
         .layer(fence_layer)

@@ -41,7 +41,10 @@ const NEWEST_FENCE_HEADER: &str = "raft-fence";
 /// async fn ship(Extension(fence): Extension<Fence>) -> String {
 ///     format!("shipped, as leader {fence} says")
 /// }
-/// let orders: Router = Router::new().route("/ship", post(ship)).layer(FenceLayer::new("planner", "main"));
+/// # async fn save_durably(_: u64) -> Result<(), hustings::BoxError> { Ok(()) }
+/// # let saved = 0;
+/// let layer = FenceLayer::stored(saved, "planner", "main", |fence| save_durably(fence.get()));
+/// let orders: Router = Router::new().route("/ship", post(ship)).layer(layer);
 /// ```
 ///
 /// | a request | is answered |
@@ -64,8 +67,7 @@ const NEWEST_FENCE_HEADER: &str = "raft-fence";
 ///   then take effect after those of the newer leader.
 ///
 /// The layer does not cover writes after the handler has returned, or fences that another replica
-/// has seen: for that, keep the fence with the data ([`crate::FencedResource`]). To keep the fence
-/// across restarts, see [`store_with`](FenceLayer::store_with).
+/// has seen: for that, keep the fence with the data ([`crate::FencedResource`]).
 ///
 /// Any client can forge a fence, so authenticate requests before they reach this layer.
 #[derive(Clone)]
@@ -109,52 +111,51 @@ debug_in_one_line!([S] Fenced<S>, |it| layer: it.layer);
 pub struct Superseded(CancellationToken);
 
 impl FenceLayer {
-    /// Creates a layer that admits only requests from the newest leader of `group` in `cluster`.
-    pub fn new(cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
-        FenceLayer::after(0, cluster, group)
+    /// Creates a layer that admits only requests from the newest leader of `group` in `cluster`,
+    /// also after a restart.
+    ///
+    /// `newest` is the number that `store` saved last, or 0 at the first start. The layer calls
+    /// `store` with each new fence, and handles no request with that fence until the call has
+    /// succeeded. Calls never overlap and are never cancelled. If one fails, the error is logged,
+    /// the request gets 503, and the next request calls it again.
+    pub fn stored<F>(
+        newest: u64,
+        cluster: impl Into<String>,
+        group: impl Into<String>,
+        store: impl Fn(Fence) -> F + Send + Sync + 'static,
+    ) -> FenceLayer
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        FenceLayer {
+            admission: Admission::after(newest),
+            store: Some(Arc::new(Store::new(store))),
+            ..FenceLayer::volatile(cluster, group)
+        }
     }
 
-    /// Like `new`, but starts from the fencing token `newest`, such as one stored before a restart.
-    /// Requests with a lower token are refused.
-    pub fn after(newest: u64, cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
+    /// Use this instead of [`stored`](FenceLayer::stored) only if a restart also loses all that the
+    /// handlers have written. The layer forgets the newest fence then, and admits a former leader.
+    pub fn volatile(cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
         FenceLayer {
             cluster: cluster.into().into(),
             group: group.into().into(),
-            admission: Admission::after(newest),
+            admission: Admission::after(0),
             wait_max: FENCE_WAIT_MAX,
             store: None,
         }
     }
 
-    /// Sets how long a request waits for the handlers of an older leader, and for
-    /// [`store_with`](FenceLayer::store_with), before it gets 503. Default [`FENCE_WAIT_MAX`], 2 s.
+    /// Sets how long a request waits for the handlers of an older leader, and for the store, before
+    /// it gets 503. Default [`FENCE_WAIT_MAX`], 2 s.
     #[must_use]
     pub fn wait_max(self, wait_max: Duration) -> FenceLayer {
         FenceLayer { wait_max, ..self }
     }
 
-    /// Calls `store` with each new fence, and handles no request with that fence until it has
-    /// succeeded. Make the number durable there, and pass it to [`after`](FenceLayer::after) at the
-    /// next start. Calls never overlap and are never cancelled. If one fails, the error is logged,
-    /// the request gets 503, and the next request calls it again.
-    ///
-    /// ```
-    /// # async fn save_durably(_: u64) -> Result<(), hustings::BoxError> { Ok(()) }
-    /// # let saved = 0;
-    /// let layer = hustings::agent::FenceLayer::after(saved, "planner", "main")
-    ///     .store_with(|fence| save_durably(fence.get()));
-    /// ```
-    #[must_use]
-    pub fn store_with<F>(self, store: impl Fn(Fence) -> F + Send + Sync + 'static) -> FenceLayer
-    where
-        F: Future<Output = Result<(), BoxError>> + Send + 'static,
-    {
-        FenceLayer { store: Some(Arc::new(Store::new(store))), ..self }
-    }
-
     /// Replaces the newest fence in this layer and its clones, after too high a fence has locked
     /// the real leader out. First stop its sender, then pass the current leader's fence: a lower
-    /// one admits former leaders. `store_with` saves the fence of the next admitted request.
+    /// one admits former leaders. The store gets the fence of the next admitted request.
     pub fn reset(&self, newest: u64) {
         self.admission.reset(newest);
     }

@@ -29,7 +29,7 @@ fn service(newest: u64) -> (Router, mpsc::UnboundedReceiver<u64>, Arc<Notify>) {
     let (begun, begun_rx) = mpsc::unbounded_channel();
     let resume = Arc::new(Notify::new());
     let orders = Orders { begun, resume: Arc::clone(&resume) };
-    let fence_layer = FenceLayer::after(newest, "planner", "main");
+    let fence_layer = FenceLayer::stored(newest, "planner", "main", async |_| Ok(()));
     (Router::new().route("/", post(ship)).with_state(orders).layer(fence_layer), begun_rx, resume)
 }
 

@@ -153,7 +153,7 @@ impl Server {
 }
 
 fn layer() -> FenceLayer {
-    FenceLayer::new("planner", "main")
+    FenceLayer::volatile("planner", "main")
 }
 
 fn request(path: &str, fence: u64) -> String {
@@ -267,7 +267,7 @@ async fn no_request_is_handled_before_its_fence_is_stored() {
     let (stored, is_full) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(true)));
     let disk = Arc::new(Semaphore::new(0));
     let parts = (Arc::clone(&stored), Arc::clone(&is_full), Arc::clone(&disk));
-    let layer = layer().wait_max(SHORT).store_with(move |fence| {
+    let layer = FenceLayer::stored(0, "planner", "main", move |fence| {
         let (stored, is_full, disk) = parts.clone();
         async move {
             if is_full.load(Ordering::Relaxed) {
@@ -278,7 +278,7 @@ async fn no_request_is_handled_before_its_fence_is_stored() {
             Ok(())
         }
     });
-    let server = Server::start(layer).await;
+    let server = Server::start(layer.wait_max(SHORT)).await;
     assert_eq!(server.status(2).await, 503, "storing fails");
     is_full.store(false, Ordering::Relaxed);
     assert_eq!([server.status(2).await, server.status(3).await], [503, 503], "storing stalls");

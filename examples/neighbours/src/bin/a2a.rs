@@ -101,8 +101,9 @@ async fn run_writer(dir: &Path) -> Result<(), BoxError> {
     let exporter = processes::exporter(&agent)?;
     let writer = Writer { agent, tasks: Arc::default() };
     let router = Router::new().route("/", post(handle_rpc)).with_state(writer);
-    // The layer refuses a stale fencing token before the handler runs.
-    let router = router.layer(FenceLayer::new(CLUSTER, GROUP));
+    // The layer refuses a stale fencing token before the handler runs. The tasks are in memory,
+    // so the token may be too.
+    let router = router.layer(FenceLayer::volatile(CLUSTER, GROUP));
     processes::serve(router, &Addresses::read(dir)?.http[WRITER], exporter).await
 }
 
