@@ -162,7 +162,7 @@ impl Job {
 
     /// Keeps retrying a scheduled run for this long after its first failure, but not past its next
     /// due time. Set it above the longest outage that a run should survive: the three default
-    /// attempts take about 30 s. A run still gets those three. With [`Job::attempts`], it ends at
+    /// attempts span at most ten minutes. A run still gets those three. With [`Job::attempts`], it ends at
     /// whichever limit comes first.
     pub fn retry_for(mut self, window: Duration) -> Job {
         self.retry_for = Some(window);
@@ -171,8 +171,8 @@ impl Job {
 }
 
 impl Jobs {
-    /// Validates a list of 1 to 128 jobs. It warns of a schedule that is easily misread, and of a
-    /// rare job that would give up early: in the log, or on stderr if there is no subscriber.
+    /// Validates a list of 1 to 128 jobs. It warns of a schedule that other schedulers read
+    /// differently: in the log, or on stderr if there is no subscriber.
     ///
     /// # Errors
     /// [`JobError`] for the first invalid job, such as one with an impossible schedule.

@@ -56,7 +56,9 @@ impl Service {
 
     async fn work(self, lead: Leadership, starts: Arc<Mutex<Vec<Start>>>) -> Result<(), BoxError> {
         let mut plan = Plan::default();
-        plan.add("hung", Some("1 0 * * *"), Some(SECOND * 5), None)?;
+        // With `retry_for`, its retry is due 10 s after the timeout.
+        let retry_for = Some(SECOND * 3600);
+        plan.add_retrying("hung", Some("1 0 * * *"), Some(SECOND * 5), None, retry_for)?;
         plan.add("long", Some("1 0 * * *"), self.long_timeout.map(|limit| SECOND * limit), None)?;
         plan.add("tick", Some("2s"), None, None)?;
 

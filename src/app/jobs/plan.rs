@@ -105,7 +105,9 @@ impl Plan {
         }
 
         let parse = |text| {
-            Schedule::parse(text).map_err(|cause| {
+            let cron_tz = std::env::var("CRON_TZ").ok();
+            let clear = |schedule: Schedule| schedule.check_clear(cron_tz.as_deref()).map(|()| schedule);
+            Schedule::parse(text).and_then(clear).map_err(|cause| {
                 refuse(&format!("has the invalid schedule {:?}: {cause}", shortened(text)))
             })
         };
@@ -128,18 +130,12 @@ impl Plan {
     /// The warnings about the job that was added last, which its user should see at the start.
     #[must_use]
     pub fn warnings_of_last(&self) -> Vec<String> {
-        let Some(job @ Spec { name, schedule: Some(schedule), .. }) = self.jobs.last() else {
+        let Some(Spec { name, schedule: Some(schedule), .. }) = self.jobs.last() else {
             return Vec::new();
         };
 
-        let lacks_retries = job.attempts.is_none() && job.retry_for.is_none();
-        let early_loss = (lacks_retries && is_always_rare(schedule)).then_some(
-            "a failing run gives up after three attempts in about 30 s, long before the next is \
-             due. Set retry_for to the longest outage that a run should survive, or set attempts",
-        );
-
         let zone = schedule.ignored_zone();
-        let causes = [schedule.ambiguity(), zone.as_deref(), early_loss].into_iter().flatten();
+        let causes = [schedule.ambiguity(), zone.as_deref()].into_iter().flatten();
         let text = &schedule.text;
         causes.map(|cause| format!("job {name:?} has the schedule {text:?}: {cause}")).collect()
     }

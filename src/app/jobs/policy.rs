@@ -57,8 +57,10 @@ impl Budget {
             return None;
         }
 
-        // A rare job can afford to wait out a short outage, and loses most by giving up.
-        let first = (period / 20).clamp(RETRY_MIN, FIRST_BACKOFF_MAX);
+        // A rare job loses most by giving up, so its few attempts are spread over an outage. With
+        // `retry_for`, an early retry uses nothing up.
+        let first_max = if self.retry_for.is_some() { FIRST_BACKOFF_MAX } else { BACKOFF_MAX };
+        let first = (period / 20).clamp(RETRY_MIN, first_max);
         let backoff = match reason {
             Reason::Failed | Reason::TimedOut => doubled(first, self.counted()).min(BACKOFF_MAX),
             _ => Duration::ZERO,

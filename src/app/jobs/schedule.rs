@@ -99,13 +99,30 @@ impl Schedule {
         }
     }
 
+    /// Refuses a schedule that its author may well have meant otherwise. `parse` accepts it, because
+    /// a stored job table can have one. `cron_tz` is the value of the variable `CRON_TZ`.
+    pub(super) fn check_clear(&self, cron_tz: Option<&str>) -> Result<(), String> {
+        let mut units = self.text.split(|letter: char| !letter.is_alphabetic());
+        match (&self.rule, cron_tz) {
+            (Rule::Period { .. }, _) if units.any(|unit| unit == "M") => {
+                Err("`M` can mean minutes or months. Write `m` for minutes, or `@monthly`".into())
+            }
+            (Rule::Cron(..), Some(zone)) if !self.names_zone() && !is_utc(zone) => Err(format!(
+                "it names no zone, and the variable CRON_TZ is {zone:?}. Members may differ in their \
+                 variables, so name the zone in the schedule, as in `30 2 * * * Europe/Berlin` or \
+                 `@daily UTC`"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn names_zone(&self) -> bool {
+        split_zone(&Vec::from_iter(self.text.split(' '))).1.is_some()
+    }
+
     /// Describes how the text is read, with a remedy, if other schedulers read it differently.
     pub(super) fn ambiguity(&self) -> Option<&'static str> {
-        let mut units = self.text.split(|letter: char| !letter.is_alphabetic());
         match &self.rule {
-            Rule::Period { .. } if units.any(|unit| unit == "M") => {
-                Some("`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month")
-            }
             Rule::Cron(cron, _) if cron::has_disputed_days(cron) => Some(
                 "cron implementations disagree on its days. Here it is due if either the day of the \
                  month or the weekday matches. To confirm that, write both without `*`, as in `1-31/2`",
@@ -119,10 +136,9 @@ impl Schedule {
 
     /// Describes a zone in the environment that the user may expect to apply, with a remedy.
     pub(super) fn ignored_zone(&self) -> Option<String> {
-        let words: Vec<&str> = self.text.split(' ').collect();
         let could_be_local = match self.rule {
             Rule::Period { millis } => millis.is_multiple_of(DAY_MS),
-            Rule::Cron(..) => split_zone(&words).1.is_none(),
+            Rule::Cron(..) => !self.names_zone(),
         };
         if !could_be_local {
             return None;

@@ -230,3 +230,35 @@ async fn a_return_after_the_timeout_is_no_success_and_is_marked_as_late() {
     assert_eq!(result, "timed_out");
     assert!(status(&cluster, "slow").await.lost[0].uncertain);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_nightly_run_outlasts_an_outage_of_nine_minutes_without_a_page() {
+    for outage in [SECOND * 50, MINUTE * 9] {
+        let work = Workload::default();
+        let cluster = start(slow_builder(), [work.nightly(SECOND), relay()]).await;
+        work.cut_database_from(cluster.members());
+        sleep(NIGHT + outage).await;
+        work.cut_database_from([]);
+
+        while work.done("nightly").is_empty() {
+            let status = cluster.elector(cluster.leader().await).status().await;
+            assert!(status.conditions.is_empty(), "{outage:?}: {:?}", status.conditions);
+            assert!(work.attempts("nightly").len() <= 3, "{outage:?}");
+            sleep(SECOND * 20).await;
+        }
+        assert_eq!(work.done("nightly"), [NIGHT]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_nightly_run_with_retry_for_is_retried_soon() {
+    let work = Workload::default();
+    let jobs = [work.nightly(SECOND).retry_for(HOUR), relay()];
+    let cluster = start(slow_builder(), jobs).await;
+    work.cut_database_from(cluster.members());
+    sleep(NIGHT + SECOND * 5).await;
+    work.cut_database_from([]);
+
+    sleep(SECOND * 10).await;
+    assert_eq!(work.done("nightly"), [NIGHT]);
+}

@@ -21,7 +21,7 @@ async fn a_retry_repeats_a_lost_run_with_fresh_attempts_and_refuses_a_success() 
     let work = Workload::default();
     let cluster = start(builder(), [work.nightly(SECOND), relay()]).await;
     work.cut_database_from(cluster.members());
-    sleep(NIGHT + MINUTE).await;
+    sleep(NIGHT + MINUTE * 11).await;
 
     assert_eq!(run_to_end(&cluster, JobOrder::retry("nightly")).await, "failed");
     assert!(status(&cluster, "nightly").await.gave_up.is_some());

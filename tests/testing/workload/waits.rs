@@ -96,9 +96,9 @@ async fn a_failing_job_holds_no_other_while_a_long_run_blocks_its_move() {
     let cluster = start(slow_builder(), jobs).await;
     failing.cut_database_from(cluster.members());
 
-    sleep(MINUTE * 10 + SECOND * 30).await;
+    sleep(MINUTE * 20 + SECOND * 30).await;
 
-    assert_eq!(work.done("sync").len(), 10);
+    assert_eq!(work.done("sync").len(), 20);
     assert_eq!(waits_for(&cluster, "report").await, "member");
     assert!(conditions(&cluster).await.is_empty(), "a retry that waits is no hold");
 }

@@ -47,6 +47,21 @@ fn a_changed_schedule_begins_at_its_next_due_time() {
 }
 
 #[test]
+fn a_stored_schedule_that_is_now_refused_opens_and_its_correction_loses_no_run() {
+    let mut leaders = Leaders::new(&plan(&[("a", "15m")]));
+    leaders.advance(MINUTE * 15);
+    let interrupted = leaders.start().remove(0);
+    leaders.committed.jobs.get_mut("a").unwrap().schedule = Some("15M".to_owned());
+    leaders.committed = Table::decode(&leaders.committed.encode(leaders.now.wall)).unwrap();
+
+    leaders.elect(&plan(&[("a", "15m")]));
+
+    let due_times = leaders.run(15, MINUTE);
+    assert_eq!(due_times, [interrupted.due.unwrap(), at("2026-01-01T00:30:00Z")]);
+    assert!(Plan::default().add("a", Some("15M"), None, None).is_err());
+}
+
+#[test]
 fn a_full_table_evicts_only_jobs_that_are_undeclared_for_a_week() {
     let mut leaders = Leaders::new(&many("first-", 128));
     leaders.elect(&many("second-", 128));
