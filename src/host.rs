@@ -10,5 +10,6 @@ pub(crate) mod heap;
 #[doc(hidden)]
 pub mod logging;
 pub(crate) mod panics;
+pub(crate) mod private_files;
 pub mod storage;
 pub(crate) mod sync;

@@ -1,14 +1,14 @@
 //! The file with the addresses of added and moved members. It is replaced whole.
 
-use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
 use super::directory::sync_directory;
 use super::errors::io_error;
+use crate::host::private_files;
 use crate::host::storage::StorageError;
 
-const NAME: &str = "addresses.json";
+pub(super) const NAME: &str = "addresses.json";
 const STAGED: &str = "addresses.json.new";
 
 pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
@@ -25,7 +25,7 @@ pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
 pub(super) fn save(directory: &Path, text: &str) -> Result<(), StorageError> {
     let (staged, path) = (directory.join(STAGED), directory.join(NAME));
     let write = || {
-        let mut file = File::create(&staged)?;
+        let mut file = private_files::create(&staged)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()
     };

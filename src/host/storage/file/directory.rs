@@ -9,7 +9,9 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use super::{addresses, drained};
 use super::errors::io_error;
+use crate::host::private_files;
 use crate::host::storage::StorageError;
 use crate::host::sync::{Mutex, MutexGuard};
 
@@ -225,6 +227,8 @@ impl OsDirectory {
             }
             error => error,
         })?;
+
+        restrict_files(&path);
         Ok(OsDirectory {
             #[cfg(unix)]
             handle: lock_directory_shared(&path)?,
@@ -232,6 +236,19 @@ impl OsDirectory {
             _claim: claim,
             path,
         })
+    }
+}
+
+/// Takes the others' access from the storage's files, including those of groups that no longer run.
+/// The directory may also have files of the application.
+fn restrict_files(directory: &Path) {
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        let name = entry.file_name();
+        let name = name.to_str().unwrap_or_default();
+        let is_state = name.starts_with("group") && name.ends_with(".state");
+        if is_state || [LOCK, addresses::NAME, drained::NAME].contains(&name) {
+            private_files::restrict(&entry.path());
+        }
     }
 }
 
@@ -254,7 +271,7 @@ impl Directory for OsDirectory {
         // Use a new inode instead of truncating: the old file's last sync may have failed.
         self.remove(name)?;
         let path = self.path.join(name);
-        LockedFile::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
+        LockedFile::new(private_files::options().read(true).write(true).create_new(true).open(path)?)
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
@@ -374,7 +391,7 @@ pub(super) fn is_temporary(path: &Path) -> bool {
 fn create_durably(path: &Path) -> Result<(), StorageError> {
     let missing: Vec<&Path> =
         path.ancestors().take_while(|p| !p.as_os_str().is_empty() && !p.exists()).collect();
-    std::fs::create_dir_all(path).map_err(|source| io_error("create", path, source))?;
+    private_files::create_directory(path).map_err(|source| io_error("create", path, source))?;
     for created in missing {
         let parent = match created.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -404,7 +421,7 @@ pub(crate) fn lock_if_used(directory: &Path) -> Option<Result<LockedFile, Storag
 
 #[cfg(unix)]
 fn lock(path: &Path) -> Result<LockedFile, StorageError> {
-    let file = open_lock(OpenOptions::new().read(true), path)?;
+    let file = open_lock(private_files::options().read(true), path)?;
     try_lock(&file).map_err(|source| io_error("lock", path, source))?;
     Ok(LockedFile(file))
 }

@@ -1,14 +1,14 @@
 //! The marker file of a drained member. Only its existence counts, so it cannot be torn.
 
-use std::fs::File;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use super::directory::sync_directory;
 use super::errors::io_error;
+use crate::host::private_files;
 use crate::host::storage::StorageError;
 
-const NAME: &str = "drained";
+pub(super) const NAME: &str = "drained";
 
 pub(super) fn load(directory: &Path) -> Result<bool, StorageError> {
     let path = directory.join(NAME);
@@ -22,7 +22,7 @@ pub(super) fn load(directory: &Path) -> Result<bool, StorageError> {
 pub(super) fn save(directory: &Path, drained: bool) -> Result<(), StorageError> {
     let path = directory.join(NAME);
     match (load(directory)?, drained) {
-        (false, true) => File::create_new(&path)
+        (false, true) => private_files::create(&path)
             .and_then(|file| file.sync_all())
             .map_err(|source| io_error("create", &path, source))?,
         (true, false) => {

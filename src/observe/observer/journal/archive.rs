@@ -113,7 +113,7 @@ pub(super) fn build(files: &Files, rotated: Snapshot, len_max: u64) -> io::Resul
 
 /// Replaces the archive atomically. After an error the former one is intact.
 pub(super) fn store(files: &Files, archive: &[u8]) -> io::Result<()> {
-    let stored = File::create(&files.unfinished).and_then(|mut file| {
+    let stored = crate::host::private_files::create(&files.unfinished).and_then(|mut file| {
         file.write_all(archive)?;
         // Otherwise a power failure could leave an empty file in place of a month's records.
         file.sync_data()?;

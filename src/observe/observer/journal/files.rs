@@ -42,6 +42,11 @@ impl Files {
         [&self.unfinished, &self.archive, &self.rotated, &self.current]
     }
 
+    /// Takes the access of the host's other users from the files that exist.
+    pub(super) fn restrict(&self) {
+        self.all().into_iter().for_each(crate::host::private_files::restrict);
+    }
+
     pub(super) fn total_len(&self) -> io::Result<u64> {
         self.all().into_iter().map(len_of).sum()
     }

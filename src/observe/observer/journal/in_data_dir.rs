@@ -6,7 +6,7 @@
 //!
 //! `Space` (`space.rs`) deletes these files when a write of the Raft state finds the disk full.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -41,6 +41,7 @@ pub(super) struct InDataDir {
 
 impl InDataDir {
     pub(super) fn new(space: Arc<Space>, bytes_max: u64) -> InDataDir {
+        space.files.restrict();
         InDataDir {
             space,
             bytes_max,
@@ -115,7 +116,7 @@ impl InDataDir {
         let len = len_of(current)?;
         Volume::of(&self.space.directory)?.check_room(lines.len() + 1, len == 0)?;
 
-        let mut file = File::options().read(true).append(true).create(true).open(current)?;
+        let mut file = crate::host::private_files::options().read(true).append(true).create(true).open(current)?;
         let line_end: &[u8] = if ends_torn(&mut file)? { b"\n" } else { b"" };
         file.write_all(line_end).and_then(|()| file.write_all(lines)).inspect_err(|_| {
             let _ = file.set_len(len);

@@ -1,6 +1,6 @@
 //! Destinations of journal lines: a rotating file, or any writer. A *torn* line lacks its newline.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
@@ -38,6 +38,7 @@ impl RotatingFile {
     pub(super) fn open(path: &Path, bytes_max: u64) -> io::Result<(RotatingFile, bool)> {
         // The process may change its working directory before the file is opened again.
         let files = Files::new(std::path::absolute(path)?);
+        files.restrict();
         let (file, torn) = open_to_append(&files.current)?;
         let shares = Shares::of(bytes_max);
         Ok((RotatingFile { files, file, shares, archiver: Archiver::default() }, torn))
@@ -55,7 +56,7 @@ impl RotatingFile {
 }
 
 fn open_to_append(path: &Path) -> io::Result<(File, bool)> {
-    let mut file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
+    let mut file = crate::host::private_files::options().read(true).append(true).create(true).open(path)?;
     let torn = ends_torn(&mut file)?;
     Ok((file, torn))
 }
