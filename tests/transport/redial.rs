@@ -259,6 +259,7 @@ fn builder(network: &Network, port: u16, peers: &[u16]) -> ElectorBuilder {
         .node(format!("m{port}"))
         .peers(peers.iter().map(|peer| (format!("m{peer}"), address(*peer).to_string())))
         .storage(BlankDisk::default())
+        .expect_members(peers.len())
 }
 
 fn machine(network: &Network, port: u16) -> ElectorBuilder {

@@ -87,7 +87,7 @@ async fn alone(directory: &Path) -> Result<(Elector, String), String> {
     let tls = Tls::from_directory(directory).map_err(|error| error.to_string())?;
     let address = ports::free();
     let builder = Elector::builder().cluster("planner").node("a").listen(&address).volatile();
-    let started = builder.peers([("a", &address)]).timing(shipped()).tls(tls).start().await;
+    let started = builder.peers([("a", &address)]).expect_members(1).timing(shipped()).tls(tls).start().await;
     Ok((started.map_err(|error| error.to_string())?, address))
 }
 
@@ -465,7 +465,7 @@ async fn the_commands_of_the_guide_make_certificates_that_work() {
     for node in ["n1", "n2", "n3"] {
         let tls = Tls::from_directory(made.path().join(node)).expect("its files");
         let alone = Elector::builder().cluster("planner").node(node).listen("127.0.0.1:0");
-        let alone = alone.peers([(node, "127.0.0.1:1")]).volatile().tls(tls);
+        let alone = alone.peers([(node, "127.0.0.1:1")]).expect_members(1).volatile().tls(tls);
         patiently(alone.start().await.expect("a certificate of use").shutdown()).await;
     }
 }

@@ -54,6 +54,7 @@ mod health;
 mod journal;
 mod last_words;
 mod link;
+mod local_user;
 mod loopback;
 mod metered;
 pub(crate) mod net;

@@ -65,7 +65,7 @@ pub(super) async fn answer(
     group: Option<&str>,
     downloads: &Arc<Downloads>,
 ) -> Response<Body> {
-    if let Err(reason) = rights.check_read() {
+    if let Err(reason) = rights.check_journal() {
         return text_response(StatusCode::FORBIDDEN, reason);
     }
 

@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 
+use super::local_user::Ends;
 use super::error::LookupError;
 use crate::host::clock;
 
@@ -187,6 +188,13 @@ impl Stream {
             #[cfg(feature = "tls-no-provider")]
             Stream::Tls(stream) => stream.get_ref().0.set_nodelay(),
         }
+    }
+
+    /// Both addresses of an accepted plaintext connection; a simulation has none.
+    pub(super) fn ends(&self) -> Option<Ends> {
+        #[allow(irrefutable_let_patterns, reason = "the other variants need features")]
+        let Stream::System(stream) = self else { return None };
+        Some(Ends { client: stream.peer_addr().ok()?, server: stream.local_addr().ok()? })
     }
 
     /// The address of the other end; a simulation has none.

@@ -17,6 +17,7 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
 use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
+use super::local_user::{self, Ends};
 use super::security::{LOOPBACK_OPERATOR, Rights};
 use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
@@ -40,6 +41,7 @@ const NOT_RENDERED: &str =
     "the metrics could not be rendered: see the member's log, and restart it if this lasts";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
+const OTHER_USER: &str = "only this member's user and root may send it admin commands or read its journal: use sudo, or set `local_admin` on the member to admit every local process";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
 
 /// Whether a request goes to the gRPC services, which answer `UNIMPLEMENTED` to unknown methods.
@@ -60,19 +62,32 @@ fn names_grpc_service(request: &Request<Incoming>) -> bool {
         || request.uri().path().split('/').nth(1) == Some(SERVICE_NAME)
 }
 
-/// Returns the rights of one request: the caller's, unless it looks like DNS rebinding.
+/// Returns the rights of one request: the caller's, unless a loopback port has been reached by a web
+/// page or by another user of the host.
 ///
 /// With DNS rebinding, a web page can read a loopback port as its own origin, and its `GET` has no
 /// `Origin`. The `Host` header reveals it. Browsers do not use plaintext HTTP/2.
-pub(super) fn rights(
+pub(super) async fn rights(
     of_caller: Rights,
     security: &Security,
+    ends: Option<Ends>,
     request: &Request<Incoming>,
 ) -> Rights {
-    let is_rebound = matches!(security, Security::Loopback)
+    let is_rebound = security.is_loopback()
         && request.version() != Version::HTTP_2
         && !request.headers().get_all(header::HOST).iter().all(is_local_or_literal);
-    if is_rebound { Rights::Probe(OTHER_HOST) } else { of_caller }
+    if is_rebound {
+        return Rights::Probe(OTHER_HOST);
+    }
+
+    // Finding the user is slow, so probes do without.
+    if matches!(security, Security::Loopback) && matches!(request.uri().path(), ORDER | JOURNAL) {
+        let Some(ends) = ends else { return Rights::Status(OTHER_USER) };
+        if !local_user::is_own_or_root(ends).await {
+            return Rights::Status(OTHER_USER);
+        }
+    }
+    of_caller
 }
 
 fn is_local_or_literal(host: &HeaderValue) -> bool {

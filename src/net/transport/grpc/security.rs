@@ -25,7 +25,8 @@ pub(super) const LOOPBACK_OPERATOR: &str = "(loopback client)";
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub enum Security {
-    /// Plaintext between addresses of this machine; anything beyond loopback is refused.
+    /// Plaintext between addresses of this machine; anything beyond loopback is refused. On Linux,
+    /// only this process's user and root may send admin commands or read the journal.
     #[default]
     Loopback,
     /// Plaintext everywhere: anyone who reaches the port can vote.
@@ -36,6 +37,8 @@ pub enum Security {
     /// As [`Security::Insecure`], and callers at `127.0.0.1` or `::1` may send admin commands. A
     /// proxy or sidecar that connects from there extends this to all of its clients.
     InsecureLocalAdmin,
+    /// As [`Security::Loopback`], and every process of this machine may send admin commands.
+    LoopbackLocalAdmin,
 }
 
 /// The identity of the client of an inbound connection.
@@ -55,7 +58,9 @@ pub(super) enum Caller {
 pub(super) enum Rights {
     /// May get a yes or no from the health probes. Holds the message for refusing more.
     Probe(&'static str),
-    /// May also read the status and the journal. Holds the message for refusing more.
+    /// May also read the status and the metrics. Holds the message for refusing more.
+    Status(&'static str),
+    /// May also read the journal. Holds the message for refusing more.
     Read(&'static str),
     /// May also send admin commands. Holds the operator's name, for the log.
     Admin(Arc<str>),
@@ -65,14 +70,21 @@ impl Rights {
     pub(super) fn check_read(&self) -> Result<(), &'static str> {
         match self {
             Rights::Probe(reason) => Err(reason),
-            Rights::Read(_) | Rights::Admin(_) => Ok(()),
+            Rights::Status(_) | Rights::Read(_) | Rights::Admin(_) => Ok(()),
+        }
+    }
+
+    pub(super) fn check_journal(&self) -> Result<(), &'static str> {
+        match self {
+            Rights::Status(reason) => Err(reason),
+            other => other.check_read(),
         }
     }
 
     /// Returns the operator's name, or the refusal message.
     pub(super) fn check_admin(&self) -> Result<&str, &'static str> {
         match self {
-            Rights::Probe(reason) | Rights::Read(reason) => Err(reason),
+            Rights::Probe(reason) | Rights::Status(reason) | Rights::Read(reason) => Err(reason),
             Rights::Admin(operator) => Ok(operator),
         }
     }
@@ -96,9 +108,13 @@ impl Security {
         Ok(self.parse_address(text)?.port)
     }
 
+    pub(super) fn is_loopback(&self) -> bool {
+        matches!(self, Security::Loopback | Security::LoopbackLocalAdmin)
+    }
+
     pub(super) fn check(&self, address: &str, is_loopback: bool) -> Result<(), TransportError> {
         match self {
-            Security::Loopback if !is_loopback => {
+            _ if self.is_loopback() && !is_loopback => {
                 Err(TransportError::Insecure { address: address.to_owned() })
             }
             _ => Ok(()),
@@ -136,14 +152,14 @@ impl Security {
         Ok(stream)
     }
 
-    /// Returns the caller's rights on the HTTP routes.
+    /// Returns the caller's rights on the HTTP routes. `routes::rights` narrows them for a request.
     pub(super) fn rights(&self, caller: &Caller, from: Option<IpAddr>) -> Rights {
         // Not all of 127.0.0.0/8: Istio's sidecar passes remote callers on from 127.0.0.6.
         let is_local =
             from.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
 
         match (self, caller) {
-            (Security::Loopback, _) => Rights::Admin(LOOPBACK_OPERATOR.into()),
+            (Security::Loopback | Security::LoopbackLocalAdmin, _) => Rights::Admin(LOOPBACK_OPERATOR.into()),
             (Security::Insecure, _) => Rights::Read(NO_ADMIN),
             (Security::InsecureLocalAdmin, _) if is_local => {
                 Rights::Admin(LOOPBACK_OPERATOR.into())

@@ -40,6 +40,7 @@ use super::codec::ElectionCodec;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
 use super::journal::Downloads;
+use super::local_user::Ends;
 use super::metered::MeteredStream;
 use super::net::{Listener, Stream};
 use super::peers::Peers;
@@ -118,6 +119,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
             return;
         }
 
+        let ends = stream.ends();
         let unheard = inbox.admission().expect_request();
         let peers = client.server().peers().clone();
         let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
@@ -133,7 +135,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
         }
 
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
-        let session = Session { inbox, peers, caller, refusals: Mutex::default() };
+        let session = Session { inbox, peers, caller, ends, refusals: Mutex::default() };
         // `OFFER` is HTTP/2's `PREFACE` followed by a private setting that asks for frames.
         match tokio::time::timeout(PREFACE_MAX, framed.begins_with(OFFER)).await {
             Ok(Ok(true)) => frame_server::serve(framed, session, client.clone(), unheard).await,
@@ -295,7 +297,7 @@ impl Router {
     ) -> http::Response<bodies::Response> {
         let answer = if !is_grpc {
             let security = self.client.server().peers().security();
-            let rights = routes::rights(self.rights, security, &request);
+            let rights = routes::rights(self.rights, security, self.session.ends, &request).await;
             routes::answer(&self.inbox, &rights, &self.downloads, request).await
         } else if health::is_health_request(&request) {
             health::answer(self.inbox, request).await
@@ -325,6 +327,7 @@ struct Session {
     inbox: Inbox,
     peers: Arc<Peers>,
     caller: Caller,
+    ends: Option<Ends>,
     refusals: Mutex<RateLimit>,
 }
 
