@@ -63,8 +63,14 @@ impl Promises {
         self.quarantine_until = self.quarantine_until.max(now + promise_max);
     }
 
-    /// Lets the node vote at once after a bootstrap: a new cluster has no earlier lease grants.
+    /// Lets the node vote at once after a bootstrap. The elected leader's lease still begins only
+    /// when a grant to the leader of an earlier cluster would have ended.
     pub fn clear_quarantine(&mut self) {
+        self.quarantine_until = Time::ZERO;
+    }
+
+    /// Lets a sole member lead at once after its bootstrap: it has granted no lease to another.
+    pub fn forget_earlier_life(&mut self) {
         self.others_until = Time::ZERO;
         self.quarantine_until = Time::ZERO;
     }

@@ -85,7 +85,6 @@ pub(super) struct GroupSetup {
     pub(super) advertised: Option<Arc<str>>,
     pub(super) is_witness: bool,
     pub(super) early_election: bool,
-    pub(super) tolerance: Option<Duration>,
     pub(super) failback: Option<Failback>,
     pub(super) sample_every: u64,
     pub(super) drain_limit: Duration,
@@ -147,8 +146,6 @@ pub(super) struct Group {
     work: Option<Work>,
     /// See [`Group::wants_early_election`].
     early_election: bool,
-    /// The setting `tolerate_pauses`.
-    tolerance: Option<Duration>,
     drain_limit: Duration,
     clock: Clock,
     /// A shutdown has begun.
@@ -179,7 +176,7 @@ impl Group {
         };
 
         let mut diagnosis = Diagnosis::new(setup.groups, is_new);
-        diagnosis.reports.record_settings(node.config(), setup.tolerance, setup.drain_limit);
+        diagnosis.reports.record_settings(node.config(), setup.drain_limit);
 
         Group {
             index: route.group,
@@ -218,7 +215,6 @@ impl Group {
             lease: None,
             work: None,
             early_election: setup.early_election,
-            tolerance: setup.tolerance,
             drain_limit: setup.drain_limit,
             clock: setup.clock.clone(),
             is_leaving: false,
@@ -342,11 +338,9 @@ impl Group {
 
     pub(super) fn observed(&mut self) -> Observed<'_> {
         let Group { index, node, peers, lease, members, heartbeats, .. } = self;
-        let tolerance = self.tolerance;
         Observed {
             index: *index,
             node,
-            tolerance,
             peers,
             lease: lease.as_ref(),
             members,

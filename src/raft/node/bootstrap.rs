@@ -292,15 +292,19 @@ impl Bootstrap {
         if record.has_voter(&common.config.node, common.identity.disk) {
             // This admits the disk: it may vote in every term.
             common.hard.votes_above = Some(Term(0));
-            // A fence floor means that an earlier cluster has run, whose work may not have ended.
-            if !common.config.volatile
-                && common.config.fence_floor == 0
-                && self.consent == (Consent::Given { keeps_quarantine: false })
-            {
-                // E3: a new cluster had no leader, so no lease grant can be in force.
-                common.promises.clear_quarantine();
-            }
         }
+
+        // E3: these empty disks may replace those of a cluster whose leader still has a lease. So
+        // the first lease waits, unless a sole member has replaced only itself. A fence floor means
+        // that there was such a cluster, and a volatile member cannot tell: then the votes wait too.
+        let is_plain = common.config.fence_floor == 0
+            && self.consent == (Consent::Given { keeps_quarantine: false });
+        if record.members.len() == 1 && (is_plain || common.config.volatile) {
+            common.promises.forget_earlier_life();
+        } else if is_plain && !common.config.volatile {
+            common.promises.clear_quarantine();
+        }
+        common.formed_at = Some(common.now);
 
         // F1: `fence_floor`, the lower bound on terms, applies at bootstrap and not at startup,
         // because a node that joins a running cluster must not exceed its leader's term.
@@ -319,6 +323,12 @@ impl Bootstrap {
 }
 
 impl Node {
+    /// Whether this process has bootstrapped the cluster less than a lease ago. The fencing tokens of
+    /// a cluster that it has replaced are then no lower than its own.
+    pub(crate) fn is_in_new_cluster(&self, now: Time) -> bool {
+        self.common.formed_at.is_some_and(|at| now < at + self.common.config.timing.promise_max)
+    }
+
     /// Whether the reply withholds the cluster hash because the request was sent before this node
     /// joined. Such a reply does not indicate another cluster, and the core ignores it.
     pub(crate) fn is_outdated_refusal(&self, reply: &Reply) -> bool {

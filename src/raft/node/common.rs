@@ -83,6 +83,8 @@ pub(super) struct Common {
     pub(super) next_request: RequestId,
     /// The first request that carried the cluster's hash, if this node joined since its start.
     pub(super) joined_at: RequestId,
+    /// When this process bootstrapped the cluster, if it did.
+    pub(super) formed_at: Option<Time>,
     pub(super) out: Output,
     next_event: u64,
     alarms: Vec<(Alarm, Option<NodeId>)>,
@@ -217,6 +219,7 @@ impl Common {
             now,
             next_request: RequestId(1),
             joined_at: RequestId(0),
+            formed_at: None,
             out: Output::default(),
             next_event: 1,
             alarms: Vec::new(),

@@ -34,10 +34,12 @@ impl Common {
         let leader_timing = received.unwrap_or(fallback);
         self.drift_ppm = self.drift_ppm.max(leader_timing.drift_ppm);
 
-        if *leader_timing == *self.timing {
+        // The tolerance is not on the wire, and is no reason to draw another timeout.
+        let adopted = Timing { tolerance: self.timing.tolerance, ..leader_timing.clone() };
+        if adopted == *self.timing {
             return false;
         }
-        self.timing = Arc::new(leader_timing.clone());
+        self.timing = Arc::new(adopted);
         true
     }
 

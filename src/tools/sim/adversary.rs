@@ -377,5 +377,6 @@ fn scaled(timing: &Timing, promise: Duration) -> Timing {
         round_trip_max: timing.round_trip_max.mul_f64(factor),
         succession_slot: timing.succession_slot.mul_f64(factor),
         drift_ppm: timing.drift_ppm,
+        tolerance: timing.tolerance.map(|pause| pause.mul_f64(factor)),
     }
 }

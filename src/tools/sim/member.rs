@@ -44,7 +44,7 @@ impl MemberSettings {
 
         // The driver adds the second reason, for as long as such work waits.
         let elects_early =
-            builder.elects_early(&config.timing) || settings.start_when == Some(StartWhen::Elected);
+            builder.elects_early() || settings.start_when == Some(StartWhen::Elected);
         let given = given.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         Ok(MemberSettings { given, settings, config, elects_early })
     }

@@ -42,8 +42,9 @@ impl Group {
         // grants to former leaders have expired, which is when the lease begins.
         let has_time_left = lease.may_begin(now);
         match when {
-            StartWhen::Exclusive => has_time_left && lease.has_begun(now),
-            StartWhen::Elected => has_time_left,
+            // A new cluster's tokens begin again, so they cannot fence off an earlier cluster's work.
+            StartWhen::Elected if !self.node.is_in_new_cluster(now) => has_time_left,
+            StartWhen::Exclusive | StartWhen::Elected => has_time_left && lease.has_begun(now),
         }
     }
 

@@ -27,6 +27,7 @@ struct Grant {
 pub(crate) struct Grants {
     timing: Timing,
     quarantine_until: Time, // No vote before then: a grant from before the start may be in force.
+    forgotten_until: Time, // No lease before then, even if a bootstrap has ended the quarantine.
     /// The node started without a record. Its quarantine ends if it bootstraps the cluster.
     is_first_start: bool,
     current: Option<Grant>,
@@ -66,6 +67,7 @@ impl Grants {
         // D2: an empty disk may replace one that gave the longest grant.
         let minimum = if self.is_first_start { empty_disk_min } else { Duration::ZERO };
         self.quarantine_until = now + state.promise_max.max(minimum);
+        self.forgotten_until = self.quarantine_until;
     }
 
     /// Returns when all grants to nodes other than `candidate` end, on this node's clock.
@@ -73,7 +75,7 @@ impl Grants {
         let all = self.current.iter().chain(&self.earlier);
         let binding = all.filter(|grant| grant.to != *candidate && !self.is_released(grant));
         let latest = binding.map(|grant| grant.until).max().unwrap_or_default();
-        latest.max(self.quarantine_until).max(now)
+        latest.max(self.forgotten_until).max(now)
     }
 
     /// The term of an unanswered request.
@@ -88,6 +90,9 @@ impl Grants {
         if self.is_first_start && is_bootstrapped {
             self.is_first_start = false;
             self.quarantine_until = Time::ZERO;
+            if after.record.as_ref().is_some_and(|record| record.members.len() == 1) {
+                self.forgotten_until = Time::ZERO;
+            }
         }
 
         match step.input {

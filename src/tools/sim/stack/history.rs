@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 use super::executor::{Executor, LaneId};
 use crate::host::sync::{Arc, Mutex};
-use crate::member::elector::{CancelToken, Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
+use crate::member::elector::{Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
 use crate::raft::event::{Event, EventKind};
 use crate::raft::types::{NodeId, Term, Time};
 use crate::tools::sim::check::Violation;
@@ -29,7 +31,7 @@ pub(super) struct Entries {
     /// The members whose work has failed in their current process.
     pub(super) has_failed: Vec<bool>,
     /// For each process, the fence and the cancellation token of each leadership that it got.
-    leaderships: Vec<Vec<(u64, CancelToken)>>,
+    leaderships: Vec<Vec<(u64, CancellationToken)>>,
     /// The highest fence of any exclusive action.
     highest_fence: u64,
     /// The fence of the last work that outlived its process, and when it ends.
@@ -53,7 +55,8 @@ pub(super) struct Work {
     /// Whether the work can act, rather than only waiting for the library.
     pub(super) acts: bool,
     /// Cancelled when the work must end.
-    pub(super) token: CancelToken,
+    /// The watchdog's own token. The public one reads the clock, and would hide a late watchdog.
+    pub(super) token: CancellationToken,
 }
 
 /// A call of the library that has not returned.
@@ -213,7 +216,7 @@ impl History {
             entries.report(now, "F2", text);
         }
         if entries.leaderships[at].iter().all(|(old, _)| *old != fence) {
-            entries.leaderships[at].push((fence, lead.token()));
+            entries.leaderships[at].push((fence, lead.session.stop_token().clone()));
             entries.exclusive += usize::from(exclusive);
         }
         if let Some(old) =
@@ -242,7 +245,7 @@ impl History {
         let number = entries.next;
         entries
             .works
-            .insert(number, Work { at, lane, fence, exclusive, acts: true, token: lead.token() });
+            .insert(number, Work { at, lane, fence, exclusive, acts: true, token: lead.session.stop_token().clone() });
         entries.log.user_action(now, at, fence, "begins");
         Entry { history: self.clone(), what: Kind::Work(number) }
     }
