@@ -24,7 +24,7 @@ Exit status:
 /// The end of `run -h`, which has to fit a screen of 24 lines.
 const RUN_SUMMARY: &str = "\
 Examples:
-  hustings run --single -- python3 worker.py
+  hustings run --single --volatile -- python3 worker.py
   hustings run --id a --listen 127.0.0.1:7301 --data data/a \\
     --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 -- python3 worker.py
 

@@ -34,13 +34,30 @@ fn a_run_ends_only_when_its_children_have() {
 
 #[test]
 fn children_that_stay_are_killed_with_a_warning() {
-    for mode in [&["--schedule", "1s"][..], &["--standby"], &[]] {
+    for mode in [&["--standby"][..], &[]] {
         let cluster = RunCluster::single(mode, "sleep 600 & echo $! >>children");
 
         cluster.wait_for_log("a", LEFTOVERS);
         let child = cluster.read("children").lines().next().unwrap().parse().unwrap();
         wait_for("the child's end", || !exists(child));
     }
+}
+
+#[test]
+fn a_run_whose_children_were_killed_gives_up_without_a_retry() {
+    let cluster = start(&[], "sleep 600 &");
+
+    let attempt = first_attempt(&cluster);
+    assert_eq!((&attempt["outcome"], &attempt["gave_up"]), (&"failed".into(), &true.into()));
+    assert!(attempt.to_string().contains("`wait` for them"), "{attempt}");
+}
+
+#[test]
+fn a_run_that_leaves_only_a_daemon_succeeds() {
+    let cluster = start(&[], "setsid sleep 600 &");
+
+    assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
+    cluster.wait_for_log("a", LEFTOVERS);
 }
 
 #[test]
@@ -100,10 +117,12 @@ fn retry_for_goes_on_after_the_third_attempt() {
 #[test]
 fn a_doubtful_schedule_gets_one_warning_at_the_start() {
     for (flags, zone, warning) in [
-        (&["1M"][..], "TZ=", Some("as minutes")),
-        (&["* * */2 * mon"], "TZ=", Some("implementations disagree")),
+        (&["* * */2 * mon"][..], "TZ=", Some("implementations disagree")),
         (&["* * * * 0-sun"], "TZ=", Some("equal ends")),
-        (&["1h"], "TZ=Asia/Tokyo", Some("Set retry_for")),
+        (&["1h"], "TZ=Asia/Tokyo", None),
+        (&["1m"], "CRON_TZ=Asia/Tokyo", None),
+        (&["30 2 * * * Asia/Tokyo"], "CRON_TZ=Asia/Tokyo", None),
+        (&["30 2 * * *"], "CRON_TZ=UTC", None),
         (&["@daily", "--attempts", "3"], "TZ=Asia/Tokyo", Some(" TZ=")),
         (&["1d", "--retry-for", "1h"], "CRON_TZ=Etc/GMT+10", Some("CRON_TZ=")),
         (&["@daily UTC", "--retry-for", "1h"], "TZ=Asia/Tokyo", None),
@@ -118,5 +137,22 @@ fn a_doubtful_schedule_gets_one_warning_at_the_start() {
         let log = cluster.log("a");
         assert_eq!(log.matches("has the schedule").count(), warning.iter().count(), "{log}");
         assert!(log.contains(warning.unwrap_or_default()), "{log}");
+    }
+}
+
+#[test]
+fn an_ambiguous_schedule_is_refused() {
+    for (schedule, zone, remedy) in [
+        ("1M", "TZ=", "Write `m` for minutes"),
+        ("@every 1h 30M", "TZ=", "Write `m` for minutes"),
+        ("30 2 * * *", "CRON_TZ=Asia/Tokyo", "name the zone in the schedule"),
+        ("@daily", "CRON_TZ=Asia/Tokyo", "name the zone in the schedule"),
+    ] {
+        let mut cluster = RunCluster::of(&[]);
+        let mut member = cluster.member(with_signals(zone), "a");
+        cluster.spawn("a", with_script(member.args(["--schedule", schedule]), "true"));
+
+        assert_eq!(cluster.exit_code("a"), Some(2), "{schedule}");
+        assert!(cluster.log("a").contains(remedy), "{}", cluster.log("a"));
     }
 }

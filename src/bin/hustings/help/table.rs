@@ -56,7 +56,7 @@ HUSTINGS_ATTEMPT. A deploy waits up to --drain-limit for a run. A failed run is 
 With --data, the member keeps a journal of at most 16 MiB there, which `hustings why HOST:PORT`
 reads. --journal-bytes-max off turns it off.",
     examples: &[
-        ("run --single -- python3 worker.py", "a cluster of one, for development"),
+        ("run --single --volatile -- python3 worker.py", "a cluster of one, for development"),
         ("run --single --data data --schedule @daily -- ./backup.sh", "at midnight, in UTC"),
         (
             "run --id a --listen 127.0.0.1:7301 --data data/a \\

@@ -130,7 +130,7 @@ impl Arguments {
             None if settings.witness || self.has_clients() => {}
             None => {
                 return Err("no command to run. Put it after `--`, as in `hustings run --single \
-                            -- ./worker`. Use --socket for a sidecar, or --witness for a member \
+                            --data state -- ./worker`. Use --socket for a sidecar, or --witness for a member \
                             that only votes"
                     .to_owned());
             }
@@ -188,7 +188,7 @@ impl Arguments {
             warn_if_overruled(settings, "id", settings.id.as_deref(), "HUSTINGS_NODE");
         }
 
-        if settings.kill_holder && !self.has_clients() && !settings.witness {
+        if settings.kill_holder == Some(true) && !self.has_clients() && !settings.witness {
             warn!(
                 target: LOG_TARGET,
                 "kill_holder has no effect without --standby or --socket: a command that outlasts \

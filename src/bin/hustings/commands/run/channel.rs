@@ -86,6 +86,8 @@ pub(super) enum GuardReport {
 pub(super) enum Ending {
     /// Exited by itself, with this status.
     Exited(i32),
+    /// A scheduled run exited with 0, and processes of its group had to be killed.
+    Unfinished,
     /// Terminated by this signal, without a stop request.
     Signaled(i32),
     /// Could not be started or monitored, for this reason.

@@ -250,6 +250,11 @@ impl Guard {
             if !child.leftovers_until.has_passed() {
                 return None;
             }
+
+            // A process that has left the group is a daemon, such as an agent of ssh, and no work.
+            if child.policy.is_run && has_group && matches!(ending, Ending::Exited(0)) {
+                return Some(Ending::Unfinished);
+            }
             self.report(&GuardReport::KilledLeftovers);
         }
         Some(ending)

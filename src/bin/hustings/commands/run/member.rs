@@ -67,7 +67,7 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let builder = builder.serve_metrics()?.log_leaders_of_run();
     let victims = Victims::default();
-    let builder = if settings.kill_holder { builder.observer(victims.clone()) } else { builder };
+    let builder = if socket::kills_holder(&settings) { builder.observer(victims.clone()) } else { builder };
     let removal = Removal::default();
     let builder = builder.observer(removal.observer());
     let elector = builder.start().await.map_err(|error| error.to_string())?;
@@ -132,7 +132,7 @@ fn elector_settings(settings: &Settings, arguments: &Arguments) -> Settings {
     adapted.run = RunSettings::default();
     adapted.stop_signal = None;
     adapted.stop_target = None;
-    adapted.kill_holder = false;
+    adapted.kill_holder = None;
 
     // A client that stops renewing its lease must be replaced even without a `work_timeout`.
     if arguments.has_clients() && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {

@@ -92,6 +92,8 @@ struct Policy {
     /// The longest time without that progress, or else without a renewal, including pauses.
     stall_limit: Duration,
     kills_holder: bool,
+    /// The user has set `kill_holder`, and so is told of a client that cannot be killed.
+    is_kill_stated: bool,
     victims: Victims,
     completion: Completion,
     /// Has a receiver for each holder that is killed unless it releases.
@@ -101,6 +103,12 @@ struct Policy {
     /// The warnings about jobs that have been logged.
     warnings: std::sync::Mutex<BTreeSet<String>>,
     leases: std::sync::Mutex<LeaseRecord>,
+}
+
+/// Whether a client whose work hangs is killed. A standby command is this member's to restart, and
+/// a sidecar's client is not.
+pub(super) fn kills_holder(settings: &Settings) -> bool {
+    settings.kill_holder.unwrap_or(settings.run.standby)
 }
 
 impl Listener {
@@ -161,7 +169,8 @@ impl Listener {
             single_lease,
             work_timeout,
             stall_limit: work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT) + tolerance,
-            kills_holder: settings.kill_holder,
+            kills_holder: kills_holder(settings),
+            is_kill_stated: settings.kill_holder == Some(true),
             victims,
             completion: Completion::default(),
             pending_kills: watch::Sender::new(()),

@@ -64,6 +64,7 @@ impl RestartBackoff {
             Ending::Error(text) => WorkFailure::Error(text.into()),
             Ending::Stopped { .. }
             | Ending::Interrupted { .. }
+            | Ending::Unfinished
             | Ending::Killed
             | Ending::Lapsed => WorkFailure::Error("it was stopped".into()),
         };

@@ -260,6 +260,7 @@ impl Supervisor {
             Ending::Signaled(signal) if unprompted => WorkEnd::Failed(WorkFailure::Signal(signal)),
             Ending::Error(text) if unprompted => WorkEnd::Failed(WorkFailure::Error(text.into())),
             Ending::Exited(_)
+            | Ending::Unfinished
             | Ending::Signaled(_)
             | Ending::Stopped { .. }
             | Ending::Interrupted { .. } => {

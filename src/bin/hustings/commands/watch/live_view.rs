@@ -57,7 +57,7 @@ while no member reports a problem. The jobs' lanes follow it, the worst first.
   g  show the next group, if there are several
 
 t and r ask for confirmation. They are admin commands: a member accepts them if
-it listens on loopback, has local_admin set, or lists your TLS certificate.";
+it is yours and on loopback, has local_admin, or lists your TLS certificate.";
 
 /// The time that one column of a lane covers.
 const COLUMN_MS: u64 = 1_000;

@@ -95,7 +95,7 @@ impl Client {
                 Ok(Request::Lead {}) => {
                     // A client that asks again has ended its former work.
                     cancel_watch(&mut self.release_watch);
-                    if policy.kills_holder
+                    if policy.is_kill_stated
                         && let Err(cause) = self.process.kill_handle()
                     {
                         warn!(target: LOG_TARGET, "kill_holder cannot kill this client if it hangs: {cause}");

@@ -21,6 +21,7 @@ use tracing::warn;
 use super::Supervisor;
 use crate::commands::run::attempt::{Purpose, RUN_CLEANUP};
 use crate::commands::run::channel::Ending;
+use crate::commands::run::guard::LEFTOVER_LIMIT;
 
 const LOG_TARGET: &str = "hustings::run::supervisor::scheduled";
 
@@ -93,7 +94,7 @@ impl Supervisor {
         attempt.end(outcome_of(&ending));
 
         match ending {
-            Ending::Exited(_) | Ending::Signaled(_) | Ending::Error(_) => WorkEnd::Stopped,
+            Ending::Exited(_) | Ending::Unfinished | Ending::Signaled(_) | Ending::Error(_) => WorkEnd::Stopped,
             Ending::Interrupted { .. } => {
                 warn!(
                     target: LOG_TARGET,
@@ -152,6 +153,14 @@ fn outcome_of(ending: &Ending) -> jobs::Ending {
     match ending {
         Ending::Exited(0) => jobs::Ending::Returned,
         Ending::Exited(status) => jobs::Ending::Failed(WorkFailure::Exit(*status)),
+        // A retry would repeat the part that is done, and end in the same way.
+        Ending::Unfinished => {
+            let text = format!(
+                "it exited while its background processes ran, and they were killed after \
+                 {LEFTOVER_LIMIT:?}. Make it `wait` for them, or end them"
+            );
+            jobs::Ending::GaveUp(WorkFailure::Error(text.as_str().into()))
+        }
         Ending::Signaled(signal) => jobs::Ending::Failed(WorkFailure::Signal(*signal)),
         Ending::Error(text) => jobs::Ending::Failed(WorkFailure::Error(text.as_str().into())),
         Ending::Stopped { is_late: true } | Ending::Interrupted { is_late: true } => {
