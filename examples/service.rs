@@ -2,7 +2,7 @@
 //! starts one alone:
 //!
 //! ```text
-//! HUSTINGS_SINGLE=true cargo run --features service --example service
+//! HUSTINGS_SINGLE=true HUSTINGS_DATA=data/single cargo run --features service --example service
 //! ```
 #![allow(clippy::print_stdout, reason = "printing stands in for the work")]
 

@@ -300,7 +300,7 @@ groups:
           summary: "No application asks for leadership on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}"
           runbook: docs/alerts.md#raftworkabsent
 
-      # A liveness probe or --kill-holder normally ends the process sooner.
+      # A liveness probe or kill_holder normally ends the process sooner.
       - alert: RaftWorkStuck
         expr: raft:alert{raft_condition_kind="work_stuck"}
         for: 2m

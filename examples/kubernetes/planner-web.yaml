@@ -91,7 +91,7 @@ spec:
       - name: planner
         # Replace with the name under which you pushed the image. The readiness probe needs sh, grep and curl in it.
         image: planner:1
-        command: [hustings, run, --standby, --kill-holder, --, uvicorn, "app:app", --host, 0.0.0.0, --port, "8000"]
+        command: [hustings, run, --standby, --, uvicorn, "app:app", --host, 0.0.0.0, --port, "8000"]
         env:
         - {name: HUSTINGS_CLUSTER, value: planner}
         - {name: HUSTINGS_STATEFULSET_SERVICE, value: planner}

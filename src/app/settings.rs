@@ -44,7 +44,7 @@ pub const TOLERATE_PAUSES: Duration = crate::raft::config::TOLERANCE_RECOMMENDED
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> Result<(), hustings::BoxError> {
-/// let settings: hustings::Settings = serde_json::from_str(r#"{"single": true}"#)?;
+/// let settings: hustings::Settings = serde_json::from_str(r#"{"single": true, "volatile": true}"#)?;
 /// let elector = settings.builder()?.start().await?;
 /// # elector.shutdown().await; Ok(()) }
 /// ```
@@ -65,7 +65,7 @@ pub struct Settings {
     pub data: Option<PathBuf>,
     /// Keeps the term and vote in memory instead of in `data`, so that a restart forgets them.
     pub volatile: bool,
-    /// Runs as the only member. Needs no other setting.
+    /// Runs as the only member. Needs no other setting than `data` or `volatile`.
     pub single: bool,
     /// Refuses to start unless the member list has this many members.
     pub expect_members: Option<usize>,
@@ -81,7 +81,7 @@ pub struct Settings {
     pub operators: Vec<String>,
     /// Allows plaintext beyond loopback.
     pub insecure: bool,
-    /// With `insecure`, accepts admin commands from `127.0.0.1` and `::1`.
+    /// Without TLS, accepts admin commands from every process at `127.0.0.1` or `::1`.
     pub local_admin: bool,
     /// The longest process or network pause that the leader survives; zero is off. Default
     /// [`TOLERATE_PAUSES`], or off if a heartbeat, an election timeout or `timing.promise` is set.
@@ -103,7 +103,8 @@ pub struct Settings {
     /// For `hustings run`: `group` or `command`, the processes that get the stop signal.
     pub stop_target: Option<String>,
     /// For `hustings run` with a socket: kills a client whose work outlasts the drain limit.
-    pub kill_holder: bool,
+    /// Default: on with `standby`.
+    pub kill_holder: Option<bool>,
     /// Votes, and never runs work.
     pub witness: bool,
     /// A member with a higher priority is preferred as successor.

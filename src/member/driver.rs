@@ -132,8 +132,8 @@ pub(crate) struct Setup {
     pub(crate) is_witness: bool,
     /// Campaign at the first evidence of the leader's crash, whatever work waits.
     pub(crate) early_election: bool,
-    /// The setting `tolerate_pauses`, for telemetry.
-    pub(crate) tolerance: Option<Duration>,
+    /// The list names only this member, and nobody has said that one is intended.
+    pub(crate) needs_record: bool,
     pub(crate) failback: Option<Failback>,
     pub(crate) clock: Clock,
     /// Run as a task of the caller's runtime, and not on a thread of its own.

@@ -12,7 +12,7 @@ use crate::support::waiting::{patiently, until, until_told};
 async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_not() {
     let address = ports::free();
     let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
-    let elector = builder.peers([("a", &*address)]).start().await.unwrap();
+    let elector = builder.peers([("a", &*address)]).expect_members(1).start().await.unwrap();
     let has = |kind| elector.conditions().iter().any(|condition| condition.kind == kind);
     let lead = patiently(elector.campaign()).await.unwrap();
     elector.proclaim("an application's").await.unwrap();
@@ -57,7 +57,7 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
 async fn status_shows_a_pause_and_a_success_and_passes_while_a_run_is_retried() {
     let address = ports::free();
     let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
-    let elector = builder.peers([("a", &*address)]).start().await.unwrap();
+    let elector = builder.peers([("a", &*address)]).expect_members(1).start().await.unwrap();
     let mail = Job::scheduled("mail", "1s", |_, run| async move {
         if run.attempt <= 3 { Err("no server".into()) } else { std::future::pending().await }
     });

@@ -141,7 +141,7 @@ fn variable_of(key: &str) -> String {
 #[test]
 fn flags_override_variables_and_variables_override_the_file() {
     let run = Run::new()
-        .file("single = true\nwitness = true\ncluster = 'file'\nid = 'file'\nfence_floor = 41\n")
+        .file("single = true\nvolatile = true\nwitness = true\ncluster = 'file'\nid = 'file'\nfence_floor = 41\n")
         .variable("HUSTINGS_CLUSTER", "variable")
         .variable("HUSTINGS_ID", "variable")
         .flags("--id first --id flag --witness=false");
@@ -153,6 +153,7 @@ fn the_flags_of_the_example_node_work() {
     let address = ports::free();
     let run = Run::new().flags(&format!(
         "--id a --listen {address} --peer a={address} --data d --journal d/j --heartbeat 200 \
+         --expect-members 1 \
          --fastest-heartbeat 200 --tolerate-pauses 100 --start-when elected --insecure"
     ));
     assert_eq!(run.first_line(), "demo a 1");
@@ -160,7 +161,7 @@ fn the_flags_of_the_example_node_work() {
 
 #[test]
 fn a_file_may_have_a_byte_order_mark_crlf_line_ends_and_utf16() {
-    let text = "\u{feff}single = true  \r\nid = 'é'\r\n[timing]\r\nheartbeat = '20ms'";
+    let text = "\u{feff}single = true  \r\nvolatile = true\r\nid = 'é'\r\n[timing]\r\nheartbeat = '20ms'";
     let utf8 = text.as_bytes().to_vec();
     let utf16_le = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -311,8 +312,8 @@ fn a_nested_run_does_not_inherit_how_the_outer_command_runs() {
     let hustings = env!("CARGO_BIN_EXE_hustings");
     let pattern = "^HUSTINGS_(RESTART|SCHEDULE|ATTEMPT|DUE|STANDBY|SOCKET_MODE|KILL)";
     let count_inherited_variables =
-        format!("exec '{hustings}' run --single -- sh -c 'env | grep -cE \"{pattern}\"'");
-    let outer = Run::new().flags("--single").script(&count_inherited_variables);
+        format!("exec '{hustings}' run --single --volatile -- sh -c 'env | grep -cE \"{pattern}\"'");
+    let outer = Run::new().flags("--single --volatile").script(&count_inherited_variables);
 
     let scheduled =
         outer.clone().variable("HUSTINGS_SCHEDULE", "1s").variable("HUSTINGS_ATTEMPTS", "1");
@@ -382,7 +383,7 @@ fn a_setting_that_needs_a_command_is_refused_without_one() {
 fn a_sidecar_warns_if_its_file_overrules_a_variable() {
     let sidecar = Run::new()
         .without_command()
-        .file("single = true\ncluster = 'file'\n")
+        .file("single = true\nvolatile = true\ncluster = 'file'\n")
         .variable("HUSTINGS_SOCKET", "s")
         .variable("HUSTINGS_CLUSTER", "variable");
     let directory = tempfile::tempdir().expect("a directory");

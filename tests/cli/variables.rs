@@ -9,7 +9,8 @@ const WARNING: &str = "HUSTINGS_VERSION is not a setting";
 
 fn single_with(name: &str) -> Result<Settings, SettingsError> {
     let variable = format!("HUSTINGS_{name}");
-    Settings::default().with_variables([("HUSTINGS_SINGLE", "1"), (&variable, "secret")])
+    let single = [("HUSTINGS_SINGLE", "1"), ("HUSTINGS_VOLATILE", "1")];
+    Settings::default().with_variables(single)?.with_variables([(variable, "secret")])
 }
 
 #[test]
@@ -64,7 +65,7 @@ fn without_a_subscriber_the_warning_goes_to_stderr() {
 fn run_warns_and_passes_the_variable_to_its_command() {
     for mode in ["--standby=false", "--standby"] {
         // The command ends the member, whose process id is that of the outer shell.
-        let script = r#"exec "$0" run --single $1 -- sh -c "printenv HUSTINGS_VERSION; kill $$; exec sleep 60""#;
+        let script = r#"exec "$0" run --single --volatile $1 -- sh -c "printenv HUSTINGS_VERSION; kill $$; exec sleep 60""#;
         let mut member = std::process::Command::new("sh");
         member.args(["-c", script, env!("CARGO_BIN_EXE_hustings"), mode]);
         member.env_clear().env("PATH", "/usr/bin:/bin").env("HUSTINGS_VERSION", "secret");

@@ -56,7 +56,7 @@ async fn a_blocked_log_stops_neither_admin_commands_nor_restarts_nor_the_shutdow
     let brake = blockable_log();
     let address = ports::free();
     let builder = Elector::builder().cluster("test").node("a").volatile().expect_members(1);
-    let builder = builder.listen(&address).peers([("a", &address)]);
+    let builder = builder.listen(&address).peers([("a", &address)]).expect_members(1);
     let elector = builder.drain_limit(Duration::from_millis(50)).start().await.expect("it starts");
     brake.set(true);
     let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();

@@ -90,7 +90,7 @@ async fn attempts_of_a_run(error: impl Fn() -> BoxError + Send + Sync + 'static)
 
     tokio::time::sleep(Duration::from_secs(5)).await;
     cluster.elector(cluster.leader().await).order_job(JobOrder::run("bill")).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(120)).await;
+    tokio::time::sleep(Duration::from_secs(610)).await;
     attempts.load(Ordering::Relaxed)
 }
 

@@ -67,6 +67,7 @@ impl Machine {
                 _ => {}
             });
         let builder = if joins { builder.join_existing() } else { builder };
+        let builder = if peers.len() == 1 { builder.expect_members(1) } else { builder };
         Member { elector: builder.start().await.expect("an elector starts"), exclusive }
     }
 }

@@ -314,7 +314,7 @@ async fn the_tolerance_is_two_seconds_unless_the_lease_is_chosen() {
     ] {
         let directory = tempfile::tempdir().expect("a directory");
         let (address, data) = (ports::free(), directory.path().display());
-        let all = format!("CLUSTER=t;ID=a;PEERS=a={address};DATA={data};{given}");
+        let all = format!("CLUSTER=t;ID=a;PEERS=a={address};EXPECT_MEMBERS=1;DATA={data};{given}");
         let elector = started(&from_variables(&all)).await;
         let _lead = patiently(elector.campaign()).await.expect("it leads");
         let status = elector.status().await;
@@ -390,8 +390,7 @@ async fn risky_member_lists_are_warned_of() {
         return;
     }
     log::start();
-    let warnings =
-        ["names only this member", "two voters", "the same address", "fences restart at 1"];
+    let warnings = ["two voters", "the same address"];
     let logged = || warnings.map(|words| log::all().matches(words).count());
     let single = |rest| from_variables(rest).builder().expect("valid");
     for quiet in [
@@ -401,49 +400,31 @@ async fn risky_member_lists_are_warned_of() {
     ] {
         quiet.start().await.expect("it starts").shutdown().await;
     }
-    assert_eq!(logged(), [0; 4], "{}", log::all());
+    assert_eq!(logged(), [0; 2], "{}", log::all());
     let (own, shared) = (ports::free(), ports::free());
     let twice = listing(&["a"]).listen(&own).peers([("a", &own), ("b", &shared), ("c", &shared)]);
-    for risky in [listing(&["a"]), listing(&["a", "b"]), twice] {
+    for risky in [listing(&["a", "b"]), twice] {
         risky.start().await.expect("it starts").shutdown().await;
     }
-    let forgetful = single("SINGLE=1").start().await.expect("it starts");
-    assert_eq!(fence(&forgetful).await, 1);
-    assert_eq!(logged(), [1; 4], "{}", log::all());
+    assert_eq!(logged(), [1; 2], "{}", log::all());
 }
 
 #[tokio::test]
-async fn a_networked_member_without_a_timing_warns_once() {
-    if process::passed_in_child() {
-        return;
-    }
-    log::start();
-    let warnings = || log::all().matches("no timing was chosen").count();
-    let three = || listing(&["a", "b", "c"]);
+async fn a_list_of_one_bootstraps_only_if_that_size_is_stated() {
     let in_memory = || MemoryNetwork::new(1).transport(&NodeId::new("a").expect("a name"));
-    let peers = ["a", "b", "c"].map(|name| format!("{name}={}", ports::free())).join(",");
-    let off = format!("CLUSTER=t;ID=a;PEERS={peers};VOLATILE=1;TOLERATE_PAUSES=off");
-
-    for quiet in [
-        three().tolerate_pauses(Duration::from_secs(2)),
-        three().timing(Timing::default()),
-        three().fastest_heartbeat(Duration::from_millis(10)),
-        three().transport(in_memory()),
-        listing(&["a"]),
-        from_variables(&off).builder().expect("valid"),
-    ] {
-        quiet.start().await.expect("it starts").shutdown().await;
+    for lone in [listing(&["a"]), listing(&["a"]).transport(Custom(in_memory()))] {
+        assert_eq!(lone.start().await.expect_err("it may be one of many").code(), "only_member");
     }
-    assert_eq!(warnings(), 0, "{}", log::all());
 
-    three().start().await.expect("it starts").shutdown().await;
-    assert_eq!(warnings(), 1);
-
-    three().transport(Custom(in_memory())).start().await.expect("it starts").shutdown().await;
-    assert_eq!(warnings(), 2);
-
-    let _groups = three().start_groups(["x", "y", "z"]).await.expect("they start");
-    assert_eq!(warnings(), 3);
+    let directory = tempfile::tempdir().expect("a directory");
+    let pod = Elector::builder().cluster("test").node("planner-0").transport(Custom(in_memory()));
+    for stated in [
+        listing(&["a"]).expect_members(1),
+        listing(&["a"]).transport(in_memory()),
+        pod.peers_of_statefulset("planner", 1, 7300).data_dir(directory.path()),
+    ] {
+        stated.start().await.expect("it starts").shutdown().await;
+    }
 }
 
 /// An application's own transport.

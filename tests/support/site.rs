@@ -48,7 +48,9 @@ impl Site {
     pub(crate) fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
         let others = peers.iter().copied().filter(|peer| *peer != at);
         let list = others.chain([at]).map(|at| (node(at).to_string(), self.addresses[at].clone()));
-        (self.environment)(Elector::builder())
+        let builder = (self.environment)(Elector::builder());
+        let is_alone = peers.iter().all(|peer| *peer == at);
+        (if is_alone { builder.expect_members(1) } else { builder })
             .cluster("site")
             .node(node(at).as_str())
             .listen(&self.addresses[at])

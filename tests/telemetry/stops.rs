@@ -30,7 +30,7 @@ impl Member {
         Elector::builder()
             .cluster("shop")
             .node("a")
-            .peers([("a", self.address.as_str())])
+            .peers([("a", self.address.as_str())]).expect_members(1)
             .listen(&self.address)
             .data_dir(self.directory.path().join("data"))
             .journal(self.directory.path().join("journal"))

@@ -8,7 +8,8 @@
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 
-use hustings::elector::{FenceGate, FenceRefusal};
+use hustings::Timing;
+use hustings::elector::{FenceGate, FenceRefusal, LossCause, StartWhen};
 use hustings::testing::TestCluster;
 use hustings::{Leadership, NodeId};
 use tokio::sync::mpsc;
@@ -120,7 +121,6 @@ async fn the_late_write_of_a_paused_leader_is_invalid_and_refused() {
     assert_ne!(new.node(), old.node());
     drop(store.enter(new.fence()).await.expect("it leads"));
 
-    assert!(!old.token().is_cancelled(), "its watchdog is frozen, too");
     assert_eq!(cluster.elector(old.node()).view().leader.as_ref(), Some(old.node()));
     assert!(!old.is_valid());
     let refused = store.enter(old.fence()).await.expect_err("it is outdated");
@@ -214,11 +214,65 @@ async fn a_job_holds_its_lease_through_a_stop() {
 
 /// The test cluster must not tolerate longer pauses than production, or it would hide failures.
 #[tokio::test(start_paused = true)]
-async fn the_default_timing_speeds_up_and_then_loses_its_work_to_a_short_pause() {
+async fn the_default_timing_keeps_its_work_through_a_pause_of_two_seconds() {
     let (cluster, mut commits) = jobs::start(TestCluster::builder(3), 11 * SECOND).await;
+    let lead = commits.next(&cluster).await.lead;
+    cluster.pause(lead.node(), 2 * SECOND);
+    sleep(5 * SECOND).await;
+    assert!(lead.is_valid());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_fastest_timing_loses_its_work_to_a_short_pause() {
+    let fastest = TestCluster::builder(3).configure(|_, it| it.fastest_heartbeat(10 * MS));
+    let (cluster, mut commits) = jobs::start(fastest, 11 * SECOND).await;
     let lead = commits.next(&cluster).await.lead;
     cluster.pause(lead.node(), 40 * MS);
     cluster.within(SECOND, lead.lost()).await;
+}
+
+/// The test's own task stands for one that wakes from the pause before the watchdog does.
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_the_loss_ends_at_its_first_poll_after_a_pause() {
+    for kind in ["lost", "lease_lost", "token"] {
+        let (cluster, mut commits) = jobs::start(TestCluster::builder(3), 10 * MS).await;
+        let old = commits.next(&cluster).await.lead;
+        let mut loss = std::pin::pin!(async {
+            match kind {
+                "lost" => assert_eq!(old.lost().await, LossCause::LeaseLapsed),
+                "lease_lost" => assert_eq!(old.lease_lost().await, LossCause::LeaseLapsed),
+                _ => old.token().cancelled().await,
+            }
+        });
+        let mut has_ended = || {
+            let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+            loss.as_mut().poll(&mut context).is_ready()
+        };
+
+        cluster.pause(old.node(), 60 * SECOND);
+        sleep(2 * SECOND).await;
+        assert!(!has_ended(), "{kind}: the lease still runs");
+        cluster.leader_other_than(old.node()).await;
+        assert!(has_ended(), "{kind}: a successor works");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_waits_one_lease_before_its_first_work_and_a_sole_member_does_not() {
+    let lease = Timing::tolerating(2 * SECOND).expect("in range").promise;
+    for (size, when) in [1, 3, 5].into_iter().flat_map(|size| {
+        [StartWhen::Exclusive, StartWhen::Elected].map(|when| (size, when))
+    }) {
+        let began = tokio::time::Instant::now();
+        let builder = TestCluster::builder(size).configure(move |_, it| it.start_when(when));
+        let (cluster, mut commits) = jobs::start(builder, 10 * MS).await;
+        let first = commits.next(&cluster).await;
+
+        let waited = first.at - began;
+        assert_eq!(waited >= lease, size > 1, "{size} members, {when:?}: {waited:?}");
+        assert!(waited < lease + 500 * MS, "{size} members, {when:?}: {waited:?}");
+        assert_eq!(first.lead.fence().get(), 1);
+    }
 }
 
 #[test]

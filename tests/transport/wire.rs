@@ -166,6 +166,7 @@ impl Generator {
             round_trip_max: self.duration(),
             succession_slot: self.duration(),
             drift_ppm: self.number() as u32,
+            tolerance: None,
         }
     }
 

@@ -28,13 +28,6 @@ impl Settings {
         };
 
         self.warn_of_lost_tolerance();
-        if self.single && self.data.is_none() && !self.volatile {
-            warn_at_start(&format!(
-                "single mode without a data directory: fences restart at {} with each start, and a store that has \
-                 seen a higher fence refuses the writes. Set data to keep fences rising, or volatile to accept this",
-                self.fence_floor.unwrap_or(0) + 1
-            ));
-        }
         for key in RUN_KEYS.into_iter().filter(|key| self.has(key)) {
             warn_at_start(&format!(
                 "{} has no effect in this program: only `hustings run` uses it",
@@ -116,8 +109,7 @@ impl Settings {
         builder = optional(builder, self.fastest_heartbeat, ElectorBuilder::fastest_heartbeat);
         builder = match self.tolerance() {
             Some(pause) => builder.tolerate_pauses(pause),
-            // Settings have a tolerance unless the user has turned it off.
-            None => builder.accept_default_timing(),
+            None => builder.without_default_tolerance(),
         };
 
         builder = optional(builder, self.start_when, ElectorBuilder::start_when);
@@ -149,6 +141,7 @@ impl Settings {
             #[cfg(feature = "tls-no-provider")]
             crate::net::transport::grpc::Security::Tls(tls) => return Ok(builder.tls(tls)),
             crate::net::transport::grpc::Security::Loopback
+            | crate::net::transport::grpc::Security::LoopbackLocalAdmin
             | crate::net::transport::grpc::Security::Insecure
             | crate::net::transport::grpc::Security::InsecureLocalAdmin => {}
         }

@@ -30,12 +30,12 @@ const EXCLUSIVE: &[(&str, &str, &str)] = &[
     ("volatile", "join", "a volatile cluster cannot change its members"),
     ("volatile", "statefulset.remove_after", "a volatile cluster cannot change its members"),
     ("insecure", "tls", "with TLS no plaintext member is accepted"),
+    ("local_admin", "tls", "with TLS only the `operators` send admin commands"),
 ];
 
 /// Pairs of a key and the key that it requires.
 const DEPENDENCIES: &[(&str, &str)] = &[
     ("operators", "tls"),
-    ("local_admin", "insecure"),
     ("tls_domain", "tls"),
     ("statefulset.service", "statefulset.bootstrap_replicas"),
     ("statefulset.bootstrap_replicas", "statefulset.service"),
@@ -84,7 +84,11 @@ impl Settings {
         self.name("group", self.group.as_deref().or(Some("main")))?;
         let (listen, peers) = self.addresses(&id, transport)?;
         self.check_size(peers.len())?;
-        if self.data.is_none() && !self.volatile && !self.single {
+        if self.data.is_none() && !self.volatile && self.single {
+            let problem = "a directory is required, or a restart would repeat fencing tokens and lose runs";
+            return Err(self.missing("data", problem).or_set("for development", "volatile", "true"));
+        }
+        if self.data.is_none() && !self.volatile {
             let error = self.missing("data", "a directory for this member's vote is required");
             return Err(error.or_set("to accept that a restart forgets votes", "volatile", "true"));
         }
@@ -106,7 +110,7 @@ impl Settings {
         }
 
         // A single member has no port to protect unless `listen` is set.
-        let port_keys = [("tls", "listen"), ("insecure", "listen")];
+        let port_keys = [("tls", "listen"), ("insecure", "listen"), ("local_admin", "listen")];
         let mut needs = DEPENDENCIES.iter().chain(port_keys.iter().filter(|_| self.single));
         match needs.find(|(key, needed)| self.has(key) && !self.has(needed)) {
             Some((key, needed)) => {

@@ -1,7 +1,7 @@
 //! The table of setting keys, which defines their names in files, variables, flags and the guide.
 
 use super::Settings;
-use super::run::{SocketMode, restart, schedule_or_off};
+use super::run::{SocketMode, Switch, restart, schedule_or_off};
 use super::value::{BytesOrOff, Field, OrOff, Value, stop_signal, stop_target};
 
 /// The description of one configuration key of [`Settings`]: name, example, default and meaning.
@@ -52,7 +52,7 @@ static KEYS: &[Key] = keys! {
     peers: "b=127.0.0.1:7302,c=127.0.0.1:7303", "required", "The members as ID=HOST:PORT, with or without this one";
     data: "/var/lib/planner", "required", "The directory for this member's term and vote; created if missing";
     volatile: "true", "false", "Keep term and vote in memory only; a restart forgets them";
-    single: "true", "false", "Run as the only member; needs no other setting";
+    single: "true", "false", "Run as the only member; needs only data or volatile";
     expect_members: "3", "no check", "Refuse to start unless the member list has this many members";
     join: "true", "false", "Never bootstrap a cluster. A known member rejoins by itself, and a new one waits to be added";
     statefulset.service: "planner", "none", "The headless Service of a StatefulSet whose pods are the members";
@@ -64,7 +64,7 @@ static KEYS: &[Key] = keys! {
     tls_domain: "planner.default.svc", "none", "A certificate for ID.DOMAIN names the member ID";
     operators: "admin.example.com", "none", "Accept admin commands from certificates with these DNS names or URIs";
     insecure: "true", "false", "Allow plaintext beyond loopback; anyone who reaches the port can vote";
-    local_admin: "true", "false", "With insecure, accept admin commands from 127.0.0.1 and ::1, including sidecars there";
+    local_admin: "true", "false", "Without TLS, accept admin commands from any process at 127.0.0.1 and ::1, including other users and sidecars";
     tolerate_pauses as OrOff: "2s", "2s", "The longest pause that the leader survives. The value off disables the tolerance";
     heartbeat: "50ms", "from tolerate_pauses", "A fixed heartbeat interval; timeouts scale with it, and the default tolerance is off";
     fastest_heartbeat: "10ms", "fixed interval", "Let the leader shorten the heartbeat interval down to this";
@@ -98,7 +98,7 @@ static KEYS: &[Key] = keys! {
     socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
     stop_signal by stop_signal: "INT", "TERM", "The signal that asks the command to stop";
     stop_target by stop_target: "command", "group", "The value group signals the command's whole process group. The value command signals only its main process";
-    kill_holder: "true", "false", "Kill the process that runs the work for a socket client if that work hangs or outlasts drain_limit. The kill can wait up to 5m if no other application is up";
+    kill_holder as Switch: "true", "true with standby, else false", "Kill the process that runs the work for a socket client if that work hangs or outlasts drain_limit. The kill can wait up to 5m if no other application is up";
 };
 
 /// Other names that are accepted: those of the builder and of `Timing`.

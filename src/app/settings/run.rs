@@ -70,3 +70,16 @@ impl Field for SocketMode {
         self.0.map(|mode| json!(format!("{mode:o}")))
     }
 }
+
+/// A setting whose default depends on others, so that `false` differs from no value.
+pub(super) struct Switch(pub(super) Option<bool>);
+
+impl Field for Switch {
+    fn read(value: &Value) -> Result<Self, String> {
+        Field::read(value).map(Switch)
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.map(Json::Bool)
+    }
+}

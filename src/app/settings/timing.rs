@@ -44,7 +44,7 @@ impl Settings {
     }
 
     /// Validates the timing keys, and returns the timing for the `ElectorBuilder`. With `None`, the
-    /// builder derives it from the tolerance, or uses its default with adaptive heartbeats.
+    /// builder derives it from the tolerance, or uses the fast timing with adaptive heartbeats.
     pub(super) fn given_timing(&self) -> Result<Option<Timing>, SettingsError> {
         let timing = self.derived_timing().map_err(|error| self.timing_error(&error))?;
         let is_given = self.heartbeat.is_some() || self.timing != TimingSettings::default();
@@ -120,6 +120,7 @@ impl TimingSettings {
             round_trip_max: self.round_trip_max.unwrap_or(base.round_trip_max),
             succession_slot: self.succession_slot.unwrap_or(base.succession_slot),
             drift_ppm: self.drift_ppm.unwrap_or(base.drift_ppm),
+            tolerance: base.tolerance,
         }
     }
 }

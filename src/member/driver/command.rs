@@ -31,7 +31,8 @@ pub enum StartWhen {
     #[default]
     Exclusive,
     /// As soon as this node is elected and its no-op is committed. A former leader's lease may
-    /// still be valid, so every write of the work must carry the fencing token.
+    /// still be valid, so every write of the work must carry the fencing token. Only the first
+    /// work of a new cluster waits, because its tokens begin again.
     ///
     /// While such work waits, its member [elects early](crate::ElectorBuilder::early_election), so
     /// the restart of a proxy moves the work.

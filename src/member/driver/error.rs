@@ -98,6 +98,16 @@ pub enum StartError {
         /// The member list.
         listed: Vec<NodeId>,
     },
+    /// The member list names only this member, which has no stored cluster. It has started none.
+    #[error(
+        "the member list names only this member, {node}, which has no stored cluster. Each replica with such a list \
+         would start a cluster of its own, and all would lead. List all members, or set expect_members to 1 if one \
+         member is intended"
+    )]
+    OnlyMember {
+        /// This member.
+        node: NodeId,
+    },
     /// This member's name is not that of a pod of its `StatefulSet`. No state was written.
     #[error(
         "{name:?} is not the name of a pod, NAME-ORDINAL with an ordinal from {first_ordinal} on: set \
@@ -123,6 +133,7 @@ codes! {
         Journal(error) => error.code(),
         Driver => "driver",
         MemberCount => "member_count",
+        OnlyMember => "only_member",
         NotAPod => "not_a_pod",
     }
 }

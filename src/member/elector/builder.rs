@@ -36,13 +36,13 @@ use crate::net::transport::grpc::Tls;
 use crate::net::transport::grpc::net::Net;
 use crate::net::transport::{AddressRule, AnyTransport};
 use crate::observe::observer::{Observer, Propagator, explain, journal};
-use crate::raft::config::Timing;
+use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 pub use storage::FORMER_LIFE_MAX;
 
 /// The default [`ElectorBuilder::drain_limit`]: how long work may take to stop.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
-/// traced, which is one every five seconds at the default timing.
+/// traced, which is one every 25 seconds at the default tolerance.
 pub const HEARTBEATS_PER_TRACE: u32 = 100;
 
 /// A builder for an [`Elector`]. Create it with [`Elector::builder`], and finish with
@@ -63,8 +63,8 @@ pub struct ElectorBuilder {
     timing: Option<Timing>,
     tolerance: Option<Duration>,
     early_election: bool,
-    /// The timing without a tolerance is deliberate, and needs no warning.
-    accepts_default_timing: bool,
+    /// The tolerance that applies unless the user chooses a timing.
+    default_tolerance: Option<Duration>,
     priority: u8,
     fastest_heartbeat: Option<Duration>,
     advertised: Option<String>,
@@ -146,7 +146,7 @@ impl ElectorBuilder {
             timing: None,
             tolerance: None,
             early_election: false,
-            accepts_default_timing: false,
+            default_tolerance: Some(TOLERANCE_RECOMMENDED),
             priority: 100,
             fastest_heartbeat: None,
             advertised: None,

@@ -303,7 +303,7 @@ pub(crate) async fn drive(
     let work = pin!(work);
     let mut work = pin!(stamped(session, work));
     let mut expired = pin!(session.lease.expired());
-    let mut stop_requested = pin!(session.stop_requested());
+    let mut stop_requested = pin!(session.stop_token().cancelled());
     let mut has_seen_stop = false;
 
     poll_fn(|context| {

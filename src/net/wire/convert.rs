@@ -136,6 +136,7 @@ impl From<proto::Timing> for Timing {
             round_trip_max: Duration::from_nanos(timing.round_trip_max),
             succession_slot: Duration::from_nanos(timing.succession_slot),
             drift_ppm: timing.drift_ppm,
+            tolerance: None,
         }
     }
 }

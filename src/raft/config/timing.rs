@@ -46,6 +46,11 @@ pub struct Timing {
     /// The maximum clock drift, in parts per million. Default 10,000 (1 %): a hundred times the
     /// error of a quartz oscillator, at the cost of 2 % of the lease.
     pub drift_ppm: u32,
+    /// The pause that this timing was chosen to survive: see [`Timing::tolerating`]. A member with
+    /// a tolerance waits out a refused connection, instead of campaigning at once. Members do not
+    /// exchange this value. Default `None`.
+    #[serde(skip)]
+    pub tolerance: Option<Duration>,
 }
 
 impl Default for Timing {
@@ -68,6 +73,7 @@ impl Timing {
             round_trip_max: heartbeat.saturating_mul(2) / 5,
             succession_slot: heartbeat.saturating_mul(3) / 10,
             drift_ppm: 10_000,
+            tolerance: None,
         }
     }
 

@@ -7,7 +7,7 @@ use super::timing::{MILLION, Timing, margin_of, scaled};
 use super::{ConfigError, TOLERANCE_MAX, TOLERANCE_MIN};
 use crate::raft::types::{Millis, whole_millis};
 
-/// The tolerance that suits most services.
+/// The default tolerance, which suits most services.
 pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
 /// The longest derived heartbeat interval: a longer one saves little CPU, and lengthens the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
@@ -59,15 +59,9 @@ impl Timing {
             election_timeout_max: promise + ROUND_TIMEOUT_MIN,
             promise,
             promise_max: promise,
+            tolerance: Some(pause),
             ..base
         }
-    }
-
-    /// Whether this timing has the timeouts of [`Timing::tolerating`]: the shortest is longer than
-    /// by default, and their range is not.
-    pub(crate) fn is_from_tolerance(&self) -> bool {
-        let range = self.election_timeout_max.saturating_sub(self.promise);
-        self.promise > ROUND_TIMEOUT_MIN && range == ROUND_TIMEOUT_MIN
     }
 
     /// Returns how long the leader's work goes on after the last heartbeat that was answered.
@@ -172,7 +166,7 @@ mod tests {
         for pause in pauses {
             let timing = Timing::tolerating(pause).expect("in range");
             timing.check_tolerance(pause, None).expect("its own timing");
-            assert!(timing.is_from_tolerance());
+            assert_eq!(timing.tolerance, Some(pause));
             assert!(timing.tolerated_pause() >= pause + ms(120), "{pause:?}: {timing:?}");
             assert_eq!((timing.round_timeout(), timing.succession_slot), (ms(150), ms(15)));
         }
@@ -182,7 +176,7 @@ mod tests {
     fn the_round_timeout_of_scaled_defaults_is_the_election_timeout() {
         for timing in [5, 50, 500, 600_000].map(ms).map(Timing::of) {
             assert_eq!(timing.round_timeout(), timing.election_timeout_min);
-            assert!(!timing.is_from_tolerance());
+            assert_eq!(timing.tolerance, None);
         }
     }
 }

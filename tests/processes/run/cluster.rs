@@ -45,7 +45,7 @@ pub(super) struct RunCluster {
 }
 
 impl RunCluster {
-    /// Reserves an address for each member. With no names, members run with `--single`.
+    /// Reserves an address for each member. With no names, members run with `--single --volatile`.
     pub(super) fn of(names: &[&'static str]) -> RunCluster {
         RunCluster { processes: MemberProcesses::of(names), skipped: Cell::new(0) }
     }
@@ -56,7 +56,7 @@ impl RunCluster {
         cluster
     }
 
-    /// Starts member `a` with `--single`.
+    /// Starts member `a` with `--single`. It is volatile, unless a flag is `--data`.
     pub(super) fn single(flags: &[&str], script: &str) -> RunCluster {
         let mut cluster = RunCluster::of(&[]);
         cluster.start("a", flags, script);
@@ -65,6 +65,9 @@ impl RunCluster {
 
     pub(super) fn start(&mut self, node: &str, flags: &[&str], script: &str) {
         let mut command = self.member(with_signals("--default-signal"), node);
+        if flags.contains(&"--data") {
+            command.arg("--volatile=false");
+        }
         self.spawn(node, with_script(command.args(flags), script));
     }
 
@@ -81,7 +84,7 @@ impl RunCluster {
         command.current_dir(self.path("")).stdin(Stdio::null());
 
         if self.addresses.is_empty() {
-            command.arg("--single");
+            command.args(["--single", "--volatile"]);
         } else {
             command.args(self.address_flags(node)).args(["--data", node]);
         }

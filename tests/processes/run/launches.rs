@@ -55,7 +55,7 @@ fn a_launch_that_outlasts_a_lease_that_was_renewed_starts_the_command() {
 
 #[test]
 fn a_command_without_the_separator_gets_a_tip() {
-    let output = Command::new(HUSTINGS).args(["run", "--single", "echo", "hi"]).output().unwrap();
+    let output = Command::new(HUSTINGS).args(["run", "--single", "--volatile", "echo", "hi"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("hustings run ... -- echo"));
 }
 

@@ -25,7 +25,7 @@ fn every_member_logs_its_start_and_each_leader_once() {
 #[test]
 fn only_a_directive_for_hustings_removes_default_lines() {
     const LINES: [&str; 4] =
-        ["fences restart", "the member started", "the leader changed", "DEBUG"];
+        ["has no effect", "the member started", "the leader changed", "DEBUG"];
     let default = &LINES[..3];
 
     for (filter, expected) in [
@@ -43,7 +43,7 @@ fn only_a_directive_for_hustings_removes_default_lines() {
     ] {
         let mut cluster = RunCluster::of(&[]);
         let mut member = cluster.member(Command::new(HUSTINGS), "a");
-        member.env("RUST_LOG", filter);
+        member.env("RUST_LOG", filter).arg("--kill-holder");
         cluster.spawn("a", with_script(&mut member, r#"note "filter=$RUST_LOG"; exec sleep 600"#));
         assert_eq!(cluster.note("filter", 0).text, format!("filter={filter}"));
         cluster.signal("a", Signal::TERM);

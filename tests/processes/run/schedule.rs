@@ -89,7 +89,7 @@ fn a_table_from_before_disk_recover_is_discarded() {
 
 #[test]
 fn the_command_can_read_its_own_settings_from_the_environment() {
-    let inner = format!("'{HUSTINGS}' run --single -- sh -c 'echo inner member >&2'");
+    let inner = format!("'{HUSTINGS}' run --single --volatile -- sh -c 'echo inner member >&2'");
     RunCluster::single(&FLAGS, &inner).wait_for_log("a", "inner member");
 }
 

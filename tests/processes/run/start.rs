@@ -131,7 +131,7 @@ fn the_command_reads_a_terminal_and_ctrl_c_ends_the_member() {
 
     let mut cluster = RunCluster::of(&[]);
     let line =
-        r#"exec "$BINARY" run --single -- sh -c 'read line; echo "$line" >typed; sleep 600'"#;
+        r#"exec "$BINARY" run --single --volatile -- sh -c 'read line; echo "$line" >typed; sleep 600'"#;
     let (keys, mut keyboard) = std::io::pipe().expect("a pipe");
     // A test runner in the background ignores SIGINT.
     let mut script = Command::new("env");
@@ -173,7 +173,7 @@ fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
         ("HUSTINGS_DRAIN_LIMIT", "7s\t# one job", "Remove the #"),
     ] {
         let mut member = Command::new(HUSTINGS);
-        member.current_dir(cluster.path("")).args(["run", "--single"]);
+        member.current_dir(cluster.path("")).args(["run", "--single", "--volatile"]);
         let output = member.env(variable, value).args(["--", "true"]).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2));

@@ -183,7 +183,7 @@ fn a_fenced_handler_and_its_store() {
         let mut request = http::Request::new(Body::empty());
         lead.inject(request.headers_mut());
 
-        let layer = FenceLayer::new("service", "main").store_with(|_| large(succeed()));
+        let layer = FenceLayer::stored(0, "service", "main", |_| large(succeed()));
         let handler = Handler(|| large(async { Ok(http::Response::new(Body::empty())) }));
         let response = layer.layer(handler).call(request).await.unwrap();
 

@@ -22,7 +22,7 @@ impl Replica {
     async fn start() -> Replica {
         let address = ports::free();
         let member = Elector::builder().cluster("test").node("n0").volatile();
-        let member = member.listen(&address).peers([("n0", address.as_str())]);
+        let member = member.listen(&address).peers([("n0", address.as_str())]).expect_members(1);
         Replica { service: Service::start(member).await.unwrap(), address }
     }
 

@@ -142,12 +142,13 @@ fn ignored_settings_are_warned_of_before_a_subscriber_exists() {
 
     let variables = [
         ("HUSTINGS_SINGLE", "true"),
+        ("HUSTINGS_VOLATILE", "true"),
         ("HUSTINGS_TIMEOUT", "1h"),
         ("OTEL_BSP_SCHEDULE_DELAY", "1s"),
     ];
     let output = process::child().envs(variables).output().unwrap();
     let log = String::from_utf8_lossy(&output.stderr);
-    for warning in ["fences restart", "has no effect", "=1s is ignored"] {
+    for warning in ["has no effect", "=1s is ignored"] {
         assert!(log.contains(warning), "{warning}: {output:?}");
     }
 }

@@ -79,7 +79,6 @@ fn is_of_election(event: &Event) -> bool {
 pub(crate) struct Observed<'a> {
     pub(crate) index: usize,
     pub(crate) node: &'a Node,
-    pub(crate) tolerance: Option<Duration>,
     pub(crate) peers: &'a Peers,
     pub(crate) lease: Option<&'a Arc<LeaseCell>>,
     pub(crate) members: &'a mut MemberMonitor,
@@ -97,7 +96,7 @@ impl Observed<'_> {
             heartbeat: timing.heartbeat,
             timeout_min: timing.election_timeout_min,
             timeout_max: timing.election_timeout_max,
-            tolerance: self.tolerance.filter(|_| is_own),
+            tolerance: self.node.config().timing.tolerance.filter(|_| is_own),
             waited: self.node.last_wait(),
         }
     }

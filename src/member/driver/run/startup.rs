@@ -47,6 +47,12 @@ impl Driver {
         let (writer, states) =
             Writer::start(storage, configs.clone(), mail.clone(), clock.clone()).await?;
 
+        let has_records = states.iter().any(|state| state.record.is_some());
+        if setup.needs_record && !has_records {
+            writer.finish().await;
+            return Err(StartError::OnlyMember { node: configs[0].node.clone() });
+        }
+
         if let Err(error) = transport.start(inbox.clone()).await {
             writer.finish().await;
             return Err(StartError::Transport(error));
@@ -78,14 +84,12 @@ impl Driver {
             advertised: setup.advertised,
             is_witness: setup.is_witness,
             early_election: setup.early_election,
-            tolerance: setup.tolerance,
             failback: setup.failback,
             sample_every: setup.sample_every,
             drain_limit: setup.drain_limit,
             clock: driver.io.clock.clone(),
         };
 
-        let has_records = states.iter().any(|state| state.record.is_some());
         let places = spread::places(&configs);
 
         // A custom transport may deliver requests already. Do not check them against the groups

@@ -66,7 +66,7 @@ async fn start(
         rule: None,
         is_witness: false,
         early_election: true,
-        tolerance: None,
+        needs_record: false,
         failback: None,
         drain_limit: Duration::from_secs(1),
         sample_every: 100,

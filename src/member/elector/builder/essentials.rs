@@ -60,8 +60,8 @@ impl ElectorBuilder {
 
     /// Keeps the leader and its work running through pauses of up to `longest`, whether of the
     /// leader, of other members or of the network. **This is the recommended way to set the
-    /// timing.** Two seconds suit most services. Give all members the same value; you can change it
-    /// in a rolling restart.
+    /// timing.** The default of two seconds suits most services. Give all members the same value;
+    /// you can change it in a rolling restart.
     ///
     /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness,
     /// readiness and the limits for a stalled disk tolerate the same pause. `longest` is added to

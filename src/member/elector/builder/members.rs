@@ -54,12 +54,12 @@ impl ElectorBuilder {
 
     /// Refuses to start unless the member list has this many members, this one included.
     ///
-    /// Set it wherever the list is generated, for example from DNS. Otherwise three replicas that
-    /// each see only themselves bootstrap three clusters, and each leads its own. A member that
+    /// Set it wherever the list is generated, for example from DNS. Otherwise two halves of four
+    /// replicas that each see only their half bootstrap two clusters. A member that
     /// [joins](ElectorBuilder::join_existing) never bootstraps, and is not checked. For a
     /// `StatefulSet` it is the number of bootstrap members.
     ///
-    /// `expect_members(1)` says that a single member is intended, and turns its warning off.
+    /// A member that lists only itself starts a cluster only with `expect_members(1)`.
     pub fn expect_members(mut self, members: usize) -> Self {
         self.expected_members = Some(members);
         self
@@ -115,16 +115,23 @@ impl ElectorBuilder {
             _ => !config.join_existing,
         };
 
-        match self.expected_members {
-            Some(expected) if bootstraps && expected != config.members.len() => {
-                return Err(StartError::MemberCount { expected, listed: config.members.clone() });
-            }
-            None if bootstraps && config.members.len() == 1 => warnings::single_member(config),
-            _ => {}
+        if let Some(expected) = self.expected_members
+            && bootstraps
+            && expected != config.members.len()
+        {
+            return Err(StartError::MemberCount { expected, listed: config.members.clone() });
         }
 
         warnings::shared_address(config, &self.peers);
         Ok(())
+    }
+
+    /// Whether this member would bootstrap alone, although nobody has stated that size. It may then
+    /// be one of several replicas that each have found only themselves.
+    pub(super) fn may_be_one_of_many(&self, config: &Config) -> bool {
+        let is_stated = self.expected_members.is_some() || self.statefulset.is_some();
+        let bootstraps = config.volatile || !config.join_existing;
+        config.members.len() == 1 && bootstraps && !is_stated && !self.is_in_memory
     }
 
     /// Derives the node name, the listen address and the peers from this pod's name.

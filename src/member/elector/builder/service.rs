@@ -2,19 +2,14 @@
 
 use super::{ElectorBuilder, StorageKind};
 use crate::observe::observer::leader_log::{EntryPoint, LeaderLog};
-use crate::raft::config::TOLERANCE_RECOMMENDED;
 
 impl ElectorBuilder {
     pub(crate) fn given_cluster(&self) -> Option<&str> {
         self.cluster.as_deref()
     }
 
-    /// Adds the tolerance, the journal, the port, `/metrics` and the log. The user's choices stay.
+    /// Adds the journal, the port, `/metrics` and the log. The user's choices stay.
     pub(crate) fn with_service_defaults(mut self) -> Result<Self, String> {
-        if !self.has_chosen_timing() {
-            self = self.tolerate_pauses(TOLERANCE_RECOMMENDED);
-        }
-
         let has_chosen_journal = self.journal.is_some()
             || self.served_journal.is_some()
             || self.journal_bytes_max == Some(0);

@@ -131,11 +131,8 @@ impl ElectorBuilder {
         };
 
         let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
-        if self.lacks_timing() {
-            warnings::no_timing(&configs[0]);
-        }
         warnings::risky_settings(&configs[0]);
-        warnings::time_to_stop(self.drain_limit, self.tolerance);
+        warnings::time_to_stop(self.drain_limit, self.tolerance());
 
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();
@@ -191,8 +188,8 @@ impl ElectorBuilder {
         advertised: Option<String>,
     ) -> Setup {
         Setup {
-            early_election: self.elects_early(&configs[0].timing),
-            tolerance: self.tolerance,
+            early_election: self.elects_early(),
+            needs_record: self.may_be_one_of_many(&configs[0]),
             configs,
             storage,
             transport,

@@ -15,17 +15,12 @@ impl ElectorBuilder {
     /// Use this instead of [`tolerate_pauses`](Self::tolerate_pauses) to choose each duration
     /// yourself.
     ///
-    /// Sets the heartbeat interval and the timeouts. Give every member the same. The default is
-    /// [`Timing::default`]. With more than 200 [groups](ElectorBuilder::start_groups), it is
-    /// [`Timing::of`] a heartbeat interval of 50 ms for every 200 groups, rounded up.
+    /// Sets the heartbeat interval and the timeouts. Give every member the same. This turns the
+    /// default tolerance off: `.timing(Timing::default())` fails over within a few hundred
+    /// milliseconds, and a pause of that length restarts the work.
     ///
     /// A timing that you give is kept: heartbeats speed up only if you also set
-    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
-    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) instead.
-    ///
-    /// A member with peers on a network warns at start if you call none of these three methods,
-    /// because a busy host then restarts its work. `.timing(Timing::default())` chooses the fast
-    /// timing on purpose.
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat).
     pub fn timing(mut self, timing: Timing) -> Self {
         self.timing = Some(timing);
         self
@@ -43,9 +38,9 @@ impl ElectorBuilder {
     /// 17 ms may end a leadership. After a delay, heartbeats return to the normal interval, and
     /// stay there for longer each time, up to an hour.
     ///
-    /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
-    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) or with several groups, the interval
-    /// never changes by default.
+    /// This turns the default tolerance off. Without a [`timing`](ElectorBuilder::timing), the
+    /// normal interval is that of [`Timing::default`], 50 ms, for every 200
+    /// [groups](ElectorBuilder::start_groups). By default, the interval never changes.
     pub fn fastest_heartbeat(mut self, interval: Duration) -> Self {
         self.fastest_heartbeat = Some(interval);
         self
@@ -64,35 +59,31 @@ impl ElectorBuilder {
         self
     }
 
-    pub(crate) fn elects_early(&self, timing: &Timing) -> bool {
-        let has_tolerance = self.tolerance.is_some() || timing.is_from_tolerance();
-        self.early_election || self.trust_connection_refused || !has_tolerance
+    pub(crate) fn elects_early(&self) -> bool {
+        self.early_election || self.trust_connection_refused || self.tolerance().is_none()
     }
 
-    /// Marks the default timing as chosen, without fixing its heartbeat interval as `timing` does.
-    pub(crate) fn accept_default_timing(mut self) -> Self {
-        self.accepts_default_timing = true;
+    /// Chooses the fast timing with adaptive heartbeats, for `tolerate_pauses = "off"`.
+    pub(crate) fn without_default_tolerance(mut self) -> Self {
+        self.default_tolerance = None;
         self
     }
 
-    /// Whether this member depends on others across a network, with a timing that nobody chose.
-    pub(super) fn lacks_timing(&self) -> bool {
-        let expects_peers = self.peers.len() > 1 || self.join_existing;
-        expects_peers && !self.is_in_memory && !self.has_chosen_timing()
-    }
-
-    pub(super) fn has_chosen_timing(&self) -> bool {
-        self.timing.is_some()
-            || self.tolerance.is_some()
-            || self.fastest_heartbeat.is_some()
-            || self.accepts_default_timing
+    /// The tolerance in effect: the given one, that of the given timing, or else the default.
+    pub(super) fn tolerance(&self) -> Option<Duration> {
+        self.tolerance.or(match &self.timing {
+            Some(timing) => timing.tolerance,
+            None if self.fastest_heartbeat.is_some() => None,
+            None => self.default_tolerance,
+        })
     }
 
     /// Sets each group's timing, fastest heartbeat and limit for a stalled write.
     pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
-        let timing = match (&self.timing, self.tolerance) {
-            (Some(given), _) => given.clone(),
+        let tolerance = self.tolerance();
+        let timing = match (&self.timing, tolerance) {
+            (Some(given), _) => Timing { tolerance, ..given.clone() },
             (None, Some(pause)) => groups::tolerant_timing(pause, count)?,
             (None, None) => Timing::of(groups::default_heartbeat(count)),
         };
@@ -101,7 +92,7 @@ impl ElectorBuilder {
         }
 
         // Several groups share a thread, and each would add the CPU cost of faster heartbeats.
-        let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
+        let adapts = self.timing.is_none() && tolerance.is_none() && count == 1;
         let default_fastest = if adapts { timing.default_fastest() } else { None };
         let fastest = self.fastest_heartbeat.or(default_fastest);
 
@@ -123,7 +114,7 @@ impl ElectorBuilder {
     }
 
     pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {
-        limit.saturating_add(self.tolerance.unwrap_or_default())
+        limit.saturating_add(self.tolerance().unwrap_or_default())
     }
 
     /// Returns the longest reconnect backoff while a lease is at stake. It is below half an election
@@ -131,7 +122,7 @@ impl ElectorBuilder {
     #[cfg(feature = "grpc")]
     pub(super) fn backoff_max(&self, timing: &Timing) -> Duration {
         let backoff = timing.round_timeout() * 2 / 5;
-        match self.tolerance {
+        match timing.tolerance {
             // After a pause of the network, the rest of the lease must suffice to reconnect.
             Some(_) => {
                 backoff.min(crate::raft::config::RECONNECT_BACKOFF.max(timing.round_trip_max / 2))
@@ -155,11 +146,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_default_timing_speeds_up_by_itself() {
+    fn only_the_fast_timing_speeds_up_by_itself() {
         let new = ElectorBuilder::new;
         let given = || ElectorBuilder::new().timing(Timing::of(SECOND));
 
-        assert_eq!(config_of(new()).fastest_heartbeat, Some(SECOND / 100));
+        assert_eq!(config_of(new()).fastest_heartbeat, None);
+        let fast = config_of(new().without_default_tolerance());
+        assert_eq!(fast.fastest_heartbeat, Some(SECOND / 100));
         assert_eq!(config_of(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
         assert_eq!(config_of(given()).fastest_heartbeat, None);
         let adaptive = config_of(given().fastest_heartbeat(SECOND / 2));
@@ -172,7 +165,30 @@ mod tests {
         let builder = builder.tolerate_pauses(SECOND * 2);
         assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
         assert!(config_of(builder).storage_stall > SECOND * 5 / 2);
-        assert_eq!(config_of(ElectorBuilder::new()).storage_stall, SECOND);
+        assert_eq!(config_of(ElectorBuilder::new().timing(Timing::default())).storage_stall, SECOND);
+    }
+
+    #[test]
+    fn the_default_tolerates_two_seconds_unless_a_timing_is_chosen() {
+        let new = ElectorBuilder::new;
+        assert_eq!(Ok(config_of(new()).timing), Timing::tolerating(SECOND * 2));
+        assert!(!new().elects_early());
+
+        assert_eq!(config_of(new().timing(Timing::default())).timing, Timing::default());
+        assert_eq!(config_of(new().fastest_heartbeat(SECOND / 100)).timing, Timing::default());
+    }
+
+    #[test]
+    fn an_early_election_does_not_depend_on_the_range_of_timeouts() {
+        for range in [149, 150, 151].map(Duration::from_millis) {
+            let given = Timing { election_timeout_max: SECOND * 3 + range, ..Timing::of(SECOND) };
+            let builder = || ElectorBuilder::new().timing(given.clone());
+            assert!(builder().elects_early(), "{range:?}");
+            assert!(!builder().tolerate_pauses(SECOND).elects_early(), "{range:?}");
+        }
+
+        let tolerant = Timing::tolerating(SECOND).expect("in range");
+        assert!(!ElectorBuilder::new().timing(tolerant).elects_early());
     }
 
     #[test]

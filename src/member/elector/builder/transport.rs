@@ -38,9 +38,12 @@ impl ElectorBuilder {
         self
     }
 
-    /// With [`insecure`](Self::insecure), accepts admin commands from `127.0.0.1` and `::1`, as a
-    /// member that listens only on loopback always does. All clients of a proxy or sidecar on this
-    /// host can then send them. With TLS, admin commands need an operator's certificate instead.
+    /// Accepts admin commands from every process at `127.0.0.1` or `::1`. That includes the host's
+    /// other users, and all clients of a proxy or sidecar there.
+    ///
+    /// By default, a member on loopback accepts them only from its own user and root, on Linux. An
+    /// [`insecure`](Self::insecure) one accepts none. With TLS, admin commands need an operator's
+    /// certificate instead.
     #[cfg(feature = "grpc")]
     pub fn local_admin(mut self) -> Self {
         self.local_admin = true;
@@ -161,7 +164,8 @@ impl ElectorBuilder {
         match (self.insecure, self.local_admin) {
             (true, true) => Security::InsecureLocalAdmin,
             (true, false) => Security::Insecure,
-            (false, _) => Security::Loopback,
+            (false, true) => Security::LoopbackLocalAdmin,
+            (false, false) => Security::Loopback,
         }
     }
 

@@ -37,27 +37,6 @@ pub(super) fn time_to_stop(drain_limit: Duration, tolerance: Option<Duration>) {
     }
 }
 
-pub(super) fn no_timing(config: &Config) {
-    // The suggested call keeps the timing that the member has now.
-    let keep = match config.fastest_heartbeat {
-        Some(fastest) => {
-            format!(".fastest_heartbeat(Duration::from_millis({}))", fastest.as_millis())
-        }
-        None => format!(
-            ".timing(Timing::of(Duration::from_millis({})))",
-            config.timing.heartbeat.as_millis()
-        ),
-    };
-
-    tracing::warn!(
-        target: "hustings::election", node = %config.node,
-        "no timing was chosen: with the default, a brief pause on a busy host ends the leadership and restarts the \
-         work. Set .tolerate_pauses(Duration::from_secs({})) on all members. To keep the fastest failover on hosts \
-         with dedicated CPU, set {keep} instead",
-        TOLERANCE_RECOMMENDED.as_secs()
-    );
-}
-
 pub(super) fn ignored_port(config: &Config, settings: &[String]) {
     if !settings.is_empty() {
         tracing::warn!(
@@ -67,14 +46,6 @@ pub(super) fn ignored_port(config: &Config, settings: &[String]) {
             settings.join(" and ")
         );
     }
-}
-
-pub(super) fn single_member(config: &Config) {
-    tracing::warn!(
-        target: "hustings::election", node = %config.node,
-        "the member list names only this member: it bootstraps a cluster of its own, and every replica with such a \
-         list leads at the same time. List all members and set expect_members to their number, or to 1 if this is intended"
-    );
 }
 
 /// Warns if two peers have the same address. This is not an error: one DNS name that resolves to

@@ -50,7 +50,6 @@ impl Reports {
     pub(crate) fn record_settings(
         &mut self,
         config: &Config,
-        tolerance: Option<Duration>,
         drain_limit: Duration,
     ) {
         let peers = BTreeSet::from_iter(config.members.iter().map(ToString::to_string));
@@ -58,7 +57,7 @@ impl Reports {
             format!("release={}", env!("CARGO_PKG_VERSION")),
             format!("heartbeat={:?}", config.timing.heartbeat),
             format!("peers={}", Vec::from_iter(peers).join(",")),
-            format!("tolerate_pauses={:?}", tolerance.unwrap_or_default()),
+            format!("tolerate_pauses={:?}", config.timing.tolerance.unwrap_or_default()),
             format!("priority={}", config.priority),
             format!("drain_limit={drain_limit:?}"),
         ];

@@ -355,7 +355,7 @@ impl Symptoms {
         let may_be_stall = !far.is_empty() && self.stalled_at.is_some();
 
         // A tolerance lets a leader last at a distance at which its election is not certain.
-        if far.is_empty() && timing.is_from_tolerance() && self.awaits_election(node, holders) {
+        if far.is_empty() && timing.tolerance.is_some() && self.awaits_election(node, holders) {
             far = peers.too_far_to_elect(node);
         }
 
@@ -392,7 +392,7 @@ fn is_close_to_stalling(node: &Node, write: Duration) -> bool {
 
 /// Returns the setting with which members work at this distance.
 fn distance_remedy(timing: &Timing, round_trip: Duration) -> String {
-    if !timing.is_from_tolerance() {
+    if timing.tolerance.is_none() {
         let heartbeat = Timing::heartbeat_for(round_trip).as_millis();
         return format!(
             "if those members stall, set `tolerate_pauses` as `hustings why` advises; if the network \
