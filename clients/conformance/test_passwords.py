@@ -1,4 +1,4 @@
-"""A member records no password or API key of a URL, even if its client masks nothing."""
+"""A member records no secret of an error, even if its client masks nothing."""
 
 import json
 import subprocess
@@ -79,10 +79,14 @@ def job_list(member):
 
 
 @pytest.mark.parametrize("fail", [fail_job, fail_work])
-def test_no_record_of_a_failure_has_the_api_key(lab, collector, fail):
-    error = "429 for url 'https://m.example/v1?key=hunter2&access_token=hunter3&region=north'"
+def test_no_record_of_a_failure_has_a_token(lab, collector, fail):
+    error = (
+        "401 for https://hooks.example/services/hunter1?id=hunter2 with Bearer hunter3, and "
+        "password=hunter4 for s3://store/a?sig=hunter5&key=hunter6&region=north"
+    )
     for place, read in records_of(lab, collector, fail, error).items():
         wait_until(lambda read=read: b"&region=north" in read(), f"the error is in {place}")
+        assert b"https://hooks.example/***" in read(), place
         assert b"hunter" not in read(), place
 
 

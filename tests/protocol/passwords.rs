@@ -67,8 +67,8 @@ fn keys_are_masked_and_advice_about_them_is_kept() {
 #[test]
 fn long_words_take_linear_time() {
     for piece in cases().repeated {
-        let text = format!("{} a://b:secret@c", piece.repeat(50_000));
-        assert!(without_passwords(&text).ends_with(" a://b:***@c"), "{piece}");
+        let text = format!("{}\na://b:secret@c", piece.repeat(50_000));
+        assert!(without_passwords(&text).ends_with("\na://b:***@c"), "{piece}");
     }
 }
 
@@ -93,6 +93,7 @@ fn an_address_needs_no_scheme_and_no_port() {
         ("ann:pw@jaeger", "ann:***@jaeger"),
         ("--jaeger=ann:p w@jaeger/x", "--jaeger=ann:***@jaeger/x"),
         ("http://ann:p w@[::1]:1", "http://ann:***@[::1]:1"),
+        ("http://jaeger/api?key=k&limit=1", "http://jaeger/api?key=***&limit=1"),
     ] {
         assert_eq!(address_without_password(address), expected);
     }

@@ -1,4 +1,4 @@
-// Masks the passwords and API keys of URLs. `src/raft/types/passwords.rs` explains the rules.
+// Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules.
 
 /**
  * The meaning of the text that follows a colon.
@@ -14,28 +14,79 @@ const MASK = "***";
 const STRING_GAP = `","|":"|','`;
 /** Punctuation at the end of a word, which belongs to the text around a URL. */
 const CLOSERS = "'\"`)]}>,.:;\\…";
+/** Without a closing quote, the value ends with its line. */
+const QUOTED_PASSWORD = /(password=)\\?(['"])(?:\\[^\n]|(?!\2)[^\n])*\2?/gi;
+/** The end of a word that announces a secret, or the path that Python's `requests` quotes. */
+const LABEL = /(?<![a-z])(?:bearer +|url: +\/)/gi;
+const PARAMETER = /([?&;])[\w.-]*(?:password|passwd|pwd|key|token|secret|sig|signature)=|password=/gi;
+const HTTP_URL = new RegExp(`https?://(?=((?:(?![/?#]|://|${STRING_GAP}).)*))`, "gis");
 
-/** Replaces each secret in `user:password@host`, `?api_key=` and the like, in linear time. */
+/** Replaces each secret with `***`, in linear time. */
 export function withoutPasswords(text: string): string {
-  return text.replace(/[^ \t\n\f\r]+/g, (word) => maskUserinfo(maskParameters(word)));
+  const labelled = maskAfterLabels(text.replace(QUOTED_PASSWORD, `$1${MASK}`));
+  return labelled.replace(/[^ \t\n\f\r]+/g, (word) => maskHttpUrls(maskUserinfo(maskParameters(word))));
 }
 
-function maskParameters(word: string): string {
-  const names = /([?&;])[\w.-]*(?:password|passwd|pwd|key|token|secret)=/gi;
+/** A masked word can itself be a label, as in `Bearer Bearer TOKEN`. */
+function maskAfterLabels(text: string): string {
   let masked = "";
   let copied = 0;
 
-  for (let name = names.exec(word); name !== null; name = names.exec(word)) {
-    const start = names.lastIndex;
-    const rest = word.slice(start);
-    const separator = rest.search(`${name[1] === ";" ? ";" : "&"}|${STRING_GAP}`);
-    const length = separator < 0 ? trimEnd(rest, CLOSERS).length : separator;
+  for (const label of text.matchAll(LABEL)) {
+    const start = label.index + label[0].length;
+    const length = valueLength(text.slice(start));
+    masked += text.slice(copied, start) + (length > 0 ? MASK : "");
+    copied = start + length;
+  }
+  return masked + text.slice(copied);
+}
 
+function maskParameters(word: string): string {
+  let masked = "";
+  let copied = 0;
+
+  for (let name = search(PARAMETER, word, 0); name !== null; name = search(PARAMETER, word, copied)) {
+    const start = name.index + name[0].length;
+    const length = valueLength(word.slice(start), name[1] === "?" ? "&" : name[1]);
     masked += word.slice(copied, start) + (length > 0 ? MASK : "");
     copied = start + length;
-    names.lastIndex = copied;
   }
   return masked + word.slice(copied);
+}
+
+/** A webhook's secret is its path, a signed URL's is its query, and a token may stand for the user. */
+function maskHttpUrls(word: string): string {
+  let masked = "";
+  let copied = 0;
+
+  for (let url = search(HTTP_URL, word, 0); url !== null; url = search(HTTP_URL, word, copied)) {
+    const [scheme, authority = ""] = url;
+    const start = url.index + scheme.length;
+    const at = authority.lastIndexOf("@");
+    masked += word.slice(copied, start) + (at < 0 ? "" : MASK);
+    copied = start + Math.max(at, 0);
+
+    // Without a path, the search goes on here: this may be a list of origins.
+    const originEnd = start + authority.length;
+    const length = /[/?#]/.test(word.charAt(originEnd)) ? valueLength(word.slice(originEnd + 1)) : 0;
+    if (length > 0) {
+      masked += `${word.slice(copied, originEnd)}/${MASK}`;
+      copied = originEnd + 1 + length;
+    }
+  }
+  return masked + word.slice(copied);
+}
+
+/** A value ends at its separator, at a string gap, or before the word's last punctuation. */
+function valueLength(text: string, separator?: string): number {
+  const separators = separator === undefined ? STRING_GAP : `${STRING_GAP}|${separator}`;
+  const end = new RegExp(`(${separators})|[ \\t\\n\\f\\r]`).exec(text);
+  return end?.[1] === undefined ? trimEnd(text.slice(0, end?.index), CLOSERS).length : end.index;
+}
+
+function search(pattern: RegExp, text: string, start: number): RegExpExecArray | null {
+  pattern.lastIndex = start;
+  return pattern.exec(text);
 }
 
 function maskUserinfo(word: string): string {

@@ -28,7 +28,7 @@ test("passwords are masked, and similar text is kept", () => {
 
 test("long words take linear time", () => {
   for (const piece of CASES.repeated) {
-    assert.ok(withoutPasswords(`${piece.repeat(20_000)} a://b:secret@c`).endsWith(" a://b:***@c"));
+    assert.ok(withoutPasswords(`${piece.repeat(20_000)}\na://b:secret@c`).endsWith("\na://b:***@c"));
   }
 });
 

@@ -24,7 +24,7 @@ def test_passwords_are_masked_and_similar_text_is_kept() -> None:
 
 def test_long_words_take_linear_time() -> None:
     for piece in CASES["repeated"]:
-        assert without_passwords(piece * 20_000 + " a://b:secret@c").endswith(" a://b:***@c")
+        assert without_passwords(piece * 20_000 + "\na://b:secret@c").endswith("\na://b:***@c")
 
 
 # With the padding, the cut for the member falls within the password.

@@ -1,4 +1,4 @@
-//! Masks the passwords and API keys of URLs, in time linear in the length of the text.
+//! Masks the secrets in an error, in time linear in the length of the text.
 //!
 //! A URL in an error is often invalid, because its password is not percent-encoded, and nothing
 //! marks its end. So these rules are heuristics, which would rather hide a host than show a part of
@@ -15,26 +15,44 @@ const STRING_GAPS: [&str; 3] = ["\",\"", "\":\"", "','"];
 /// The quotes and punctuation that may follow a URL.
 const CLOSERS: &str = "'\"`)]}>,.:;\\…";
 /// A parameter is masked if its name ends in one of these, in any case.
-const SECRET_NAMES: [&str; 6] = ["password", "passwd", "pwd", "key", "token", "secret"];
+const SECRET_NAMES: [&str; 8] =
+    ["password", "passwd", "pwd", "key", "token", "secret", "sig", "signature"];
+/// The value after this is masked outside a URL too.
+const PASSWORD: &str = "password=";
 /// Parts of the schemes whose paths have no `@`.
 const DATABASES: [&str; 5] = ["sql", "postgres", "redis", "amqp", "mongo"];
 
-/// Replaces with `***` each password in `user:password@host`, each key or certificate in PEM, and
-/// the value of each URL parameter whose name ends in `password`, `passwd`, `pwd`, `key`, `token` or
-/// `secret`. Call it before the text is shortened. Without a scheme, the host needs a port.
+/// Replaces these with `***`. Call it before the text is shortened.
+///
+/// - All of an HTTP URL but its origin, and the path after `url:`, as Python's `requests` quotes it.
+/// - The password in `user:password@host`. Without a scheme, the host needs a port.
+/// - The value of a URL parameter whose name ends in `password`, `passwd`, `pwd`, `key`, `token`,
+///   `secret`, `sig` or `signature`.
+/// - The value after `password=`, and the word after `Bearer`.
+/// - A key or a certificate in PEM.
 #[must_use]
 pub fn without_passwords(text: &str) -> String {
+    let text = mask_quoted_passwords(&without_keys(text));
     let mut masked = String::with_capacity(text.len());
-    for spaced in without_keys(text).split_inclusive(|c: char| c.is_ascii_whitespace()) {
-        let word = spaced.trim_ascii_end();
-        masked += &mask_userinfo(&mask_parameters(word), None);
-        masked += &spaced[word.len()..];
+    let mut previous = "";
+
+    for spaced in text.split_inclusive(|c: char| c.is_ascii_whitespace()) {
+        let (word, space) = spaced.split_at(spaced.trim_ascii_end().len());
+        let labelled = mask_after_label(previous, word);
+        masked += &mask_http_urls(&mask_userinfo(&mask_parameters(&labelled), None));
+        masked += space;
+
+        if space != " " {
+            previous = "";
+        } else if !word.is_empty() {
+            previous = word;
+        }
     }
     masked
 }
 
-/// Like [`without_passwords`], for a text that is one address. It needs neither scheme nor port,
-/// and its password may contain spaces.
+/// Masks the password and the secret parameters of one address, and keeps its path. It needs neither
+/// scheme nor port, and its password may contain spaces.
 #[must_use]
 pub fn address_without_password(address: &str) -> String {
     mask_userinfo(&mask_parameters(&without_keys(address)), Some(""))
@@ -51,29 +69,126 @@ enum AfterColon {
     Unknown,
 }
 
+/// Masks `password='a b'` with its quotes. Without a closing quote, the value ends with its line.
+fn mask_quoted_passwords(text: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = text;
+
+    while let Some(at) = rest.find('=') {
+        let (before, value) = rest.split_at(at + 1);
+        let len = if ends_with_any_case(before, PASSWORD) { quoted_len(value) } else { 0 };
+        masked.extend([before, if len > 0 { MASK } else { "" }]);
+        rest = &value[len..];
+    }
+    masked + rest
+}
+
+/// Returns the length of the quoted string that `text` starts with, or 0. Its quote may be escaped.
+fn quoted_len(text: &str) -> usize {
+    let start = usize::from(text.starts_with('\\'));
+    let Some(quote @ (b'\'' | b'"')) = text.as_bytes().get(start) else { return 0 };
+
+    let mut is_escaped = false;
+    for (at, byte) in text.as_bytes().iter().enumerate().skip(start + 1) {
+        if *byte == b'\n' {
+            return at;
+        }
+        if byte == quote && !is_escaped {
+            return at + 1;
+        }
+        is_escaped = *byte == b'\\' && !is_escaped;
+    }
+    text.len()
+}
+
+/// Masks the start of `word` if the word before it announces a secret.
+fn mask_after_label(previous: &str, word: &str) -> String {
+    let is_label = |label: &str| {
+        ends_with_any_case(previous, label)
+            && !previous[..previous.len() - label.len()]
+                .ends_with(|c: char| c.is_ascii_alphabetic())
+    };
+
+    if is_label("bearer") {
+        mask_value(word)
+    } else if let Some(path) = word.strip_prefix('/').filter(|_| is_label("url:")) {
+        format!("/{}", mask_value(path))
+    } else {
+        word.to_owned()
+    }
+}
+
+fn mask_value(text: &str) -> String {
+    match value_len(text, None) {
+        0 => text.to_owned(),
+        len => format!("{MASK}{}", &text[len..]),
+    }
+}
+
 fn mask_parameters(word: &str) -> String {
     let mut masked = String::new();
     let mut rest = word;
 
-    while let Some(at) = rest.find(['?', '&', ';']) {
-        let name = parameter_name(&rest[at + 1..]).unwrap_or_default().to_ascii_lowercase();
-        let is_password = SECRET_NAMES.iter().any(|it| name.ends_with(it));
-        let separator = if rest[at..].starts_with(';') { ';' } else { '&' };
-        let (before, value) = rest.split_at(at + if is_password { name.len() + 2 } else { 1 });
-        masked += before;
-        rest = value;
+    while let Some(at) = rest.find('=') {
+        let (before, value) = rest.split_at(at + 1);
+        let name = &before[..at];
+        let separator = match name.trim_end_matches(is_name_char).chars().next_back() {
+            Some(';') => Some(';'),
+            Some('?' | '&') => Some('&'),
+            _ => None,
+        };
 
-        if is_password {
-            let is_end = |&(at, c): &(usize, char)| c == separator || is_string_gap(&value[at..]);
-            let len = match value.char_indices().find(is_end) {
-                Some((at, _)) => at,
-                None => value.trim_end_matches(|c| CLOSERS.contains(c)).len(),
-            };
-            masked += if len > 0 { MASK } else { "" };
-            rest = &value[len..];
+        let is_secret = match separator {
+            Some(_) => SECRET_NAMES.iter().any(|it| ends_with_any_case(name, it)),
+            None => ends_with_any_case(before, PASSWORD),
+        };
+        let len = if is_secret { value_len(value, separator) } else { 0 };
+        masked.extend([before, if len > 0 { MASK } else { "" }]);
+        rest = &value[len..];
+    }
+    masked + rest
+}
+
+/// A webhook's secret is its path, a signed URL's is its query, and a token may stand for the user.
+fn mask_http_urls(word: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = word;
+
+    while let Some(at) = rest.find("://") {
+        let (before, after) = rest.split_at(at + "://".len());
+        masked += before;
+        rest = after;
+        if !["http://", "https://"].iter().any(|scheme| ends_with_any_case(before, scheme)) {
+            continue;
+        }
+
+        let is_end = |&(at, c): &(usize, char)| {
+            "/?#".contains(c) || after[at..].starts_with("://") || is_string_gap(&after[at..])
+        };
+        let end = after.char_indices().find(is_end).map_or(after.len(), |(at, _)| at);
+        if let Some(at) = after[..end].rfind('@') {
+            masked += MASK;
+            rest = &after[at..];
+        }
+
+        // Without a path, the search goes on here: this may be a list of origins.
+        if let Some(path) = after[end..].strip_prefix(['/', '?', '#'])
+            && let len @ 1.. = value_len(path, None)
+        {
+            masked.extend([&rest[..rest.len() - path.len() - 1], "/", MASK]);
+            rest = &path[len..];
         }
     }
     masked + rest
+}
+
+/// A value ends at its separator, at a gap between strings, or before the word's last punctuation.
+fn value_len(text: &str, separator: Option<char>) -> usize {
+    let is_end = |&(at, c): &(usize, char)| Some(c) == separator || is_string_gap(&text[at..]);
+    match text.char_indices().find(is_end) {
+        Some((at, _)) => at,
+        None => text.trim_end_matches(|c| CLOSERS.contains(c)).len(),
+    }
 }
 
 /// `scheme` is set while the rest of the word starts with a URL's user or host.
@@ -181,4 +296,9 @@ fn is_name_char(c: char) -> bool {
 
 fn is_string_gap(text: &str) -> bool {
     STRING_GAPS.iter().any(|gap| text.starts_with(gap))
+}
+
+fn ends_with_any_case(text: &str, end: &str) -> bool {
+    let start = text.len().checked_sub(end.len());
+    start.is_some_and(|start| text.as_bytes()[start..].eq_ignore_ascii_case(end.as_bytes()))
 }

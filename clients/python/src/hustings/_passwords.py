@@ -1,4 +1,4 @@
-"""Masks the passwords and API keys of URLs. `src/raft/types/passwords.rs` explains the rules."""
+"""Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules."""
 
 from __future__ import annotations
 
@@ -18,11 +18,19 @@ _STRING_GAP = '","|":"|\',\''
 # Punctuation at the end of a word, which belongs to the text around a URL.
 _CLOSERS = "'\"`)]}>,.:;\\…"
 # A parameter is masked if its name ends in one of these, in any case.
-_SECRET_NAMES = "password|passwd|pwd|key|token|secret"
-_PARAMETER = re.compile(
-    rf"((?:(;)|[?&])[\w.-]*(?:{_SECRET_NAMES})=)((?:(?!{_STRING_GAP}|(?(2);|&)).)*)",
-    re.ASCII | re.IGNORECASE,
-)
+_SECRET_NAMES = "password|passwd|pwd|key|token|secret|sig|signature"
+_ANY_CASE = re.ASCII | re.IGNORECASE
+# Without a closing quote, the value ends with its line.
+_QUOTED_PASSWORD = re.compile(r"""(password=)\\?(['"])(?:\\.|(?!\2).)*\2?""", _ANY_CASE)
+# The end of a word that announces a secret, or the path that `requests` quotes.
+_LABEL = re.compile(r"(?<![a-z])(?:bearer +|url: +/)", _ANY_CASE)
+_PARAMETER = re.compile(rf"([?&;])[\w.-]*(?:{_SECRET_NAMES})=|password=", _ANY_CASE)
+_HTTP_URL = re.compile(rf"(https?://)(?=((?:(?![/?#]|://|{_STRING_GAP}).)*))", _ANY_CASE)
+# For each character that can begin a parameter, and for other values, the places where one ends.
+_VALUE_ENDS = {
+    start: re.compile(rf"(?P<separator>{_STRING_GAP}{separator})|[ \t\n\f\r]|\Z")
+    for start, separator in [(None, ""), ("?", "|&"), ("&", "|&"), (";", "|;")]
+}
 # The places where a password may end: a string gap, another URL, a query, or an `@` and its host.
 _LANDMARK = re.compile(
     rf"(?P<gap>{_STRING_GAP})|://|\?[\w.-]+=|@(?!sha256:|sha512:)(?=(?P<host>[\w.:\[\]%-]*))",
@@ -31,14 +39,64 @@ _LANDMARK = re.compile(
 
 
 def without_passwords(text: str) -> str:
-    """Replaces each secret in `user:password@host`, `?api_key=` and the like, in linear time."""
-    return _WORD.sub(lambda word: _mask_userinfo(_PARAMETER.sub(_mask_parameter, word[0])), text)
+    """Replaces each secret with `***`, in linear time."""
+    text = _mask_after_labels(_QUOTED_PASSWORD.sub(rf"\1{_MASK}", text))
+    return _WORD.sub(lambda word: _mask_http_urls(_mask_userinfo(_mask_parameters(word[0]))), text)
 
 
-def _mask_parameter(found: re.Match[str]) -> str:
-    name, _, value = found.groups()
-    password = value.rstrip(_CLOSERS) if found.end() == found.endpos else value
-    return name + (_MASK if password else "") + value[len(password) :]
+def _mask_after_labels(text: str) -> str:
+    """A masked word can itself be a label, as in `Bearer Bearer TOKEN`."""
+    parts = []
+    copied = 0
+
+    for label in _LABEL.finditer(text):
+        end = _value_end(text, label.end())
+        parts += [text[copied : label.end()], _MASK if end > label.end() else ""]
+        copied = end
+
+    return "".join(parts) + text[copied:]
+
+
+def _mask_parameters(word: str) -> str:
+    parts = []
+    copied = 0
+
+    while name := _PARAMETER.search(word, copied):
+        end = _value_end(word, name.end(), name[1])
+        parts += [word[copied : name.end()], _MASK if end > name.end() else ""]
+        copied = end
+
+    return "".join(parts) + word[copied:]
+
+
+def _mask_http_urls(word: str) -> str:
+    """A webhook's secret is its path, a signed URL's is its query, and a token may be the user."""
+    parts = []
+    copied = 0
+
+    while url := _HTTP_URL.search(word, copied):
+        parts.append(word[copied : url.end()])
+        copied, origin_end = url.span(2)
+        if (at := word.rfind("@", copied, origin_end)) >= 0:
+            parts.append(_MASK)
+            copied = at
+
+        # Without a path, the search goes on here: this may be a list of origins.
+        has_path = word.startswith(("/", "?", "#"), origin_end)
+        if has_path and (end := _value_end(word, origin_end + 1)) > origin_end + 1:
+            parts += [word[copied:origin_end], "/", _MASK]
+            copied = end
+
+    return "".join(parts) + word[copied:]
+
+
+def _value_end(text: str, start: int, parameter_start: str | None = None) -> int:
+    """A value ends at its separator, at a string gap, or before the word's last punctuation."""
+    found = _VALUE_ENDS[parameter_start].search(text, start)
+    assert found is not None
+    if found["separator"]:
+        return found.start()
+    return start + len(text[start : found.start()].rstrip(_CLOSERS))
 
 
 def _mask_userinfo(word: str) -> str:

@@ -42,7 +42,23 @@ impl<W: Write> Write for Masked<W> {
 pub(crate) fn mask(text: &str) -> String {
     // The bounds of an argument are known, so more is recognized in it than in other text.
     let text = REPLACEMENTS.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
-    without_passwords(&text)
+
+    // The command's own messages name endpoints, whose paths an operator needs. An error of the
+    // work has lost its paths when it was recorded.
+    let mut masked = String::new();
+    let mut rest = text.as_str();
+    while let Some(start) = find_http_url(rest) {
+        let (before, url) = rest.split_at(start);
+        let (url, after) = url.split_at(url.find(char::is_whitespace).unwrap_or(url.len()));
+        masked.extend([without_passwords(before), address_without_password(url)]);
+        rest = after;
+    }
+    masked + &without_passwords(rest)
+}
+
+fn find_http_url(text: &str) -> Option<usize> {
+    let is_url = |at: &usize| ["http://", "https://"].iter().any(|it| text[*at..].starts_with(it));
+    text.match_indices("http").map(|(at, _)| at).find(is_url)
 }
 
 /// Makes every subcommand mask the addresses that it connects to, and the files that it reads. No
