@@ -13,14 +13,11 @@
  */
 
 import * as block from "./fence/block.js";
-import { CallPath, PathWarning } from "./fence/call-path.js";
 import { Claim, WAITS } from "./fence/claim.js";
 import { explainingTimeouts } from "./fence/limits.js";
 import { withSession } from "./fence/nesting.js";
 import type { Client, Pool, Session } from "./fence/session.js";
 import type { Leadership } from "./leadership.js";
-
-const unknownOption = new PathWarning();
 
 export interface FenceOptions {
   /**
@@ -50,14 +47,14 @@ export async function enter(
   lead?: Leadership,
   options: FenceOptions = {},
 ): Promise<void> {
-  const claim = claimOf(resource, lead, options);
+  const claim = new Claim(resource, lead, options);
   if (claim.isShared) throw new TypeError("enter is always exclusive: pass `shared` only to transaction");
 
   // A pool replaces a connection that it had lost.
   for (let tries = 1; ; tries += 1) {
     let used: Session | undefined;
     try {
-      await withSession(db, claim.request({ isEnter: true }), (session) => {
+      await withSession(db, claim.request(), (session) => {
         used = session;
         return explainingTimeouts(session, claim, () => block.enter(session, claim));
       });
@@ -70,7 +67,7 @@ export async function enter(
 
 /**
  * Calls `body` in a transaction, unless a newer leader has written to the resource. Only queries
- * through its argument are fenced.
+ * through its argument are fenced. Inside `body`, `pool.query` can only read, and `pool.connect` rejects.
  *
  * It commits when `body` resolves, and rolls back when it rejects. If the client is already in a
  * transaction, it joins that, and the fence holds until you commit.
@@ -79,14 +76,14 @@ export async function enter(
  * If that resource's call gets no connection from the pool, both fail at the block's idle limit.
  * Concurrent calls on one client take turns.
  *
- * A call on the pool inside a block of the same resource is deprecated, because timing decides whether
- * it shares that block's rollback. It logs a warning, once for each call path.
+ * A call on a pool always has its own transaction. With the resource of a block around it, it starts
+ * after that block. If the block awaits it, both fail.
  *
  * An error in a joined call rolls back only that call. It also fails the outer block if that has
  * sent a query meanwhile.
  *
- * After `FENCE_REFUSED`, nothing of the transaction commits, and the work must end. A job's attempt
- * that was cancelled or has ended is refused too, also after `body`.
+ * After `FENCE_REFUSED`, nothing of the transaction commits, and the work must end. A leadership or an
+ * attempt that has ended is refused whatever the tables say, also after `body`.
  */
 export async function transaction<D extends Pool | Client, T>(
   db: D,
@@ -102,16 +99,9 @@ export async function transaction<D extends Pool | Client, T>(
     );
   }
 
-  const claim = claimOf(resource, lead, options);
+  const claim = new Claim(resource, lead, options);
   const withClient = body as (client: Client) => T | PromiseLike<T>;
-  return withSession(db, claim.request({ isEnter: false }), (session) =>
+  return withSession(db, claim.request(), (session) =>
     explainingTimeouts(session, claim, () => block.transaction(session, claim, withClient)),
   );
-}
-
-function claimOf(resource: string, lead: Leadership | undefined, options: FenceOptions): Claim {
-  for (const name of Object.keys(options).filter((name) => name !== "waitMax" && name !== "shared")) {
-    unknownOption.log(`the fence has no option "${name}". It takes waitMax and shared`, new CallPath().text, name);
-  }
-  return new Claim(resource, lead, options);
 }

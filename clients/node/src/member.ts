@@ -6,9 +6,9 @@ import { testClocks } from "./lease.js";
 
 export const REMEDY =
   "Start this program with `hustings run --standby ... -- COMMAND` (for development: `hustings " +
-  "run --single --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside it and " +
-  "set HUSTINGS_SOCKET to that path. To run tests or a development server without a member, set " +
-  "HUSTINGS_LEAD=never or HUSTINGS_LEAD=always";
+  "run --single --volatile --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside " +
+  "it and set HUSTINGS_SOCKET to that path. To run tests or a development server without a " +
+  "member, set HUSTINGS_LEAD=never or HUSTINGS_LEAD=always";
 export const PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode";
 export const UPGRADE_REMEDY = "upgrade its `hustings` program to the release of this package";
 

@@ -12,8 +12,8 @@ export async function warningIfOverdue<T>(lease: Lease, work: () => T | PromiseL
   function warn(): void {
     console.warn(
       `hustings: code of ${lease.description} still runs after its cancellation, and this process ` +
-        "cannot start it again until it ends. Pass lead.signal to slow calls, and run the member " +
-        "with --kill-holder",
+        "cannot start it again until it ends. Pass lead.signal to slow calls. A sidecar also " +
+        "needs --kill-holder",
     );
     timer = setTimeout(warn, REMINDER_INTERVAL_MS).unref();
   }

@@ -11,6 +11,7 @@ import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
 import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
 import { asWork, isInWork } from "./own-abort.js";
 import { processWide } from "./process-wide.js";
+import { refuseIgnoredZone } from "./time-zone.js";
 import { flushSpans, traced } from "./tracing.js";
 import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warningOnce, warnOfReturn } from "./warnings.js";
 import { LocalLink, MODE_WARNINGS } from "./without-member.js";
@@ -19,6 +20,7 @@ import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 const CONNECT_TIMEOUT_MS = 10_000;
 const RETRY_MIN_MS = 50;
 const RETRY_MAX_MS = 1000;
+const ONE_CALL = "Pass all work to one call, as a list: [new Job(name, work), new Job(name, work, { schedule })]";
 
 export interface WhileLeaderOptions {
   /** The member's socket. The default is `HUSTINGS_SOCKET`. */
@@ -38,6 +40,9 @@ interface Call {
   /** The absolute path of its socket. */
   key: string;
   mode: Mode | undefined;
+  /** Equal for the same work, also in another copy of the application's module. */
+  identity: string;
+  signal: AbortSignal | undefined;
   /** Set while it runs jobs. It resolves when all their attempts have ended. */
   holding?: Promise<void>;
 }
@@ -60,7 +65,8 @@ const calls = processWide("calls", new Set<Call>());
  *
  * Rejects with `NO_SOCKET` if no socket is configured, or nothing has listened on it for 10 s. Once
  * connected, it reconnects without a limit. Rejects with `REFUSED` if trying again cannot help,
- * as when the member finds a job invalid, or is too old to run jobs.
+ * as when the member finds a job invalid, or another call in this process seeks leadership for other
+ * work.
  */
 export async function whileLeader<T>(
   work: ((lead: Leadership) => T | PromiseLike<T>) | readonly Job[],
@@ -68,19 +74,14 @@ export async function whileLeader<T>(
 ): Promise<T | undefined> {
   const checked = typeof work === "function" ? work : jobsOf(work);
   checkOptions("whileLeader", options, ["signal", "socket"]);
+  if (Array.isArray(checked)) checked.forEach(refuseIgnoredZone);
   const { socket, signal } = options;
   const mode = chosenMode(socket);
   const path = mode === undefined ? socketPath(socket) : "";
   if (mode !== undefined) console.warn(`hustings: HUSTINGS_LEAD=${mode}: ${MODE_WARNINGS[mode]}`);
 
-  const call = { key: paths.resolve(path), mode };
-  if (rivalsOf(call).length > 0) {
-    console.warn(
-      "hustings: this process already seeks leadership, and only one call leads at a time, so " +
-        "this work may never run. Pass all work to one call, as a list: " +
-        "[new Job(name, work), new Job(name, work, { schedule })]",
-    );
-  }
+  const call = { key: paths.resolve(path), mode, identity: identityOf(checked), signal };
+  if (mode !== "never" && !signal?.aborted) refuseOtherWork(call, { hasJobs: Array.isArray(checked) });
 
   calls.add(call);
   try {
@@ -88,6 +89,25 @@ export async function whileLeader<T>(
   } finally {
     calls.delete(call);
     await flushSpans();
+  }
+}
+
+function identityOf(work: Work<unknown> | Job[]): string {
+  return Array.isArray(work) ? JSON.stringify(work.map(({ name }) => name).sort()) : `${work.name} ${String(work)}`;
+}
+
+/** Only one of a member's clients leads at a time, so the work of a second call would never run. */
+function refuseOtherWork(call: Call, { hasJobs }: { hasJobs: boolean }): void {
+  const others = rivalsOf(call).filter(({ signal }) => !signal?.aborted);
+  if (others.some(({ identity }) => identity !== call.identity)) {
+    const problem = "this process already seeks leadership for other work, and only one call leads at a time";
+    throw new HustingsError("REFUSED", `${problem}. ${ONE_CALL}, or end the first call before this one`);
+  }
+
+  // An application that is set up twice looks like two closures for different work.
+  if (others.length > 0 && !hasJobs) {
+    const problem = "this process already seeks leadership for the same function, and only one of the calls runs it at a time";
+    console.warn(`hustings: ${problem}. ${ONE_CALL}`);
   }
 }
 

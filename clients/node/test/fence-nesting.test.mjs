@@ -1,239 +1,84 @@
-// Fenced calls inside a fenced block of the same resource, on a real PostgreSQL.
+// A fenced block's use of its pool and of its client, on a real PostgreSQL.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
-import { setImmediate } from "node:timers";
+import { setImmediate, setTimeout as delay } from "node:timers/promises";
 
 import { enter, transaction } from "hustings/fence";
 import pg from "pg";
 
 import { leadershipOf } from "../dist/leadership.js";
-import { Attempt, Lease } from "../dist/lease.js";
+import { Attempt } from "../dist/lease.js";
+import { leader, leaseOf } from "./leases.mjs";
 import { startPostgres } from "./postgres.mjs";
 
 const SERVER = startPostgres();
-/** With it, no call joins a block because that is idle. */
+/** With it, no limit ends a block. */
 const PATIENT = { waitMax: 600_000 };
+const ONLY_READS = /only to read, with pool\.query\. Use the block's client/;
 
-const isDeprecation = (text) => text.includes("is deprecated");
 const add = (number) => (db) => db.query("INSERT INTO orders VALUES ($1)", [number]);
 
 function decline() {
   throw new RangeError("declined");
 }
 
+function gate() {
+  let open;
+  const opened = new Promise((resolve) => (open = resolve));
+  return { open, opened };
+}
+
+/** The test fails if anything is logged. */
 async function database(t, options = {}) {
   const pool = new pg.Pool({ ...SERVER, ...options });
-  t.after(() => pool.end());
-  const lead = leadershipOf(new Lease({ fence: 1, cluster: "planner", group: "main" }));
+  const lead = leader(1);
   await pool.query("DROP TABLE IF EXISTS orders; CREATE TABLE orders (number INT)");
   await enter(pool, "orders", lead, PATIENT);
 
-  const [warnings, errors] = ["warn", "error"].map((level) => t.mock.method(globalThis.console, level, () => {}).mock);
-  const texts = ({ calls }) => calls.map((call) => call.arguments[0]);
+  const logs = ["warn", "error"].map((level) => t.mock.method(globalThis.console, level, () => {}).mock);
+  t.after(async () => {
+    await pool.end();
+    assert.deepEqual(logs.flatMap(({ calls }) => calls.map((call) => call.arguments)), []);
+  });
   return {
     pool,
     lead,
     fenced: (db, body, limits = PATIENT) => transaction(db, "orders", lead, body, limits),
     committed: async () => (await pool.query({ text: "SELECT * FROM orders ORDER BY 1", rowMode: "array" })).rows.flat(),
-    deprecations: () => texts(warnings).filter(isDeprecation),
-    /** The other warnings, and the errors. */
-    logged: () => [texts(warnings).filter((text) => !isDeprecation(text)), texts(errors)],
   };
 }
 
-test("a call on the pool is warned of before it writes, once for its path, even if nothing fails", async (t) => {
-  const { pool, fenced, committed, deprecations, logged } = await database(t);
-  const audit = (number) => fenced(pool, add(number));
-  const counts = [];
-
-  async function orderAll() {
-    // Otherwise the first round would have a synchronous caller, and so a path of its own.
-    await undefined;
-    for (const number of [1, 2, 3]) {
-      let call;
-      await fenced(pool, () => {
-        call = audit(number);
-        counts.push(deprecations().length);
-      });
-      await call;
-    }
-  }
-  await orderAll();
-
-  assert.deepEqual(counts, [1, 1, 1]);
-  assert.match(deprecations()[0], /transaction\(client.*name another resource.*\n.*\n +at audit .*fence-nesting/);
-  assert.deepEqual([await committed(), logged()], [[1, 2, 3], [[], []]]);
-});
-
-test("a harmless call does not use up the warning of one that loses its rollback", async (t) => {
-  const { pool, fenced, committed, deprecations } = await database(t);
-  const calls = [];
-  const audit = () => void calls.push(fenced(pool, add(1)));
-  const addLine = () => (calls[calls.length] = fenced(pool, add(2)));
-
-  for (const nest of [audit, addLine, addLine]) {
-    await assert.rejects(fenced(pool, () => Promise.all([nest(), Promise.reject(new RangeError())])), RangeError);
-    await Promise.all(calls);
-  }
-
-  assert.deepEqual(await committed(), [1, 2, 2]);
-  assert.deepEqual(deprecations().map((text) => /at (audit|addLine) /.exec(text)[1]), ["audit", "addLine"]);
-});
-
-test("a call that has lost its callers' frames is told apart by its block", async (t) => {
-  const { pool, fenced, deprecations } = await database(t);
-  let call;
-  const later = () => new Promise((resolve) => setImmediate(() => resolve(void (call = fenced(pool, add(1))))));
-  const order = () => fenced(pool, later);
-  const refund = () => fenced(pool, later);
-
-  for (const open of [order, refund, order]) await open().then(() => call);
-
-  assert.deepEqual(deprecations().map((text) => /at (order|refund) /.exec(text)[1]), ["order", "refund"]);
-});
-
-/** Calls `call` below twelve frames. */
-function wrapped(call, depth = 12) {
-  return depth === 0 ? call() : wrapped(call, depth - 1);
-}
-
-test("paths that differ only above ten frames get a warning each, and join as one site", async (t) => {
-  const { pool, fenced, committed, deprecations } = await database(t);
-  let call;
-  await fenced(pool, () => void (call = fenced(pool, add(1))));
-  await call;
-
-  const nest = (number, limits) => wrapped(() => (call = fenced(pool, add(number), limits)));
-  for (const number of [2, 3]) await fenced(pool, () => nest(number, {}), {});
-  await assert.rejects(fenced(pool, () => decline(nest(4, PATIENT))), RangeError);
-  await Promise.allSettled([call]);
-
-  assert.deepEqual(await committed(), [1, 2, 3]);
-  assert.equal(deprecations().length, 3);
-});
-
-test("a call that names another resource commits alone, and in silence", async (t) => {
-  const { pool, lead, fenced, committed, deprecations, logged } = await database(t);
+test("a call that names another resource commits alone", async (t) => {
+  const { pool, lead, fenced, committed } = await database(t);
   await enter(pool, "audit", lead, PATIENT);
 
   await assert.rejects(fenced(pool, () => transaction(pool, "audit", lead, add(1), PATIENT).then(decline)), RangeError);
 
-  assert.deepEqual([await committed(), deprecations(), logged()], [[1], [], [[], []]]);
+  assert.deepEqual(await committed(), [1]);
 });
 
-test("after one join, a nested call on that pool joins at once, and shares a rollback", async (t) => {
-  const { pool, fenced, committed, logged } = await database(t);
-  await fenced(pool, () => fenced(pool, add(1), {}), {});
-
-  // With these limits, a wait would outlast the test.
-  await fenced(pool, () => fenced(pool, add(2)));
-  const halves = (client) => Promise.all([client.query("SELECT 1 / 0"), fenced(pool, add(3))]);
-  await assert.rejects(fenced(pool, halves), /division by zero/);
-
-  assert.deepEqual(await committed(), [1, 2]);
-  assert.equal(logged()[0].length, 1);
-});
-
-for (const [name, first] of Object.entries({ succeeds: add(1), fails: decline })) {
-  test(`after a call that outlasts a successful block and ${name}, one join makes no call join at once`, async (t) => {
-    const { pool, fenced, committed, logged } = await database(t);
-    let call;
-    await fenced(pool, () => void (call = fenced(pool, first)));
-    await Promise.allSettled([call]);
-
-    // To the client, this block looks like one in which the process has paused.
-    await fenced(pool, () => fenced(pool, add(2), {}), {});
-    await assert.rejects(fenced(pool, () => decline((call = fenced(pool, add(3))))), RangeError);
-    await call;
-
-    assert.deepEqual((await committed()).slice(-2), [2, 3]);
-    assert.doesNotMatch(logged()[0][0], /later nested calls/);
-    assert.deepEqual(logged()[1], []);
-  });
-}
-
-test("beside a call that is not awaited, calls from a place that has joined twice join at once", async (t) => {
-  const { pool, fenced, committed, logged } = await database(t);
-  let call;
-  const audit = (number, end) => fenced(pool, () => end((call = fenced(pool, add(number)))));
-  await audit(1, () => {}).then(() => call);
-
-  // With the patient limits, a wait would outlast the test.
-  const order = (number, limits) => fenced(pool, () => fenced(pool, add(number), limits), limits);
-  for (const [number, limits] of [[2, {}], [3, {}], [4, PATIENT]]) await order(number, limits);
-  assert.deepEqual(logged()[0].map((warning) => warning.includes("later nested calls")), [false, true]);
-
-  await assert.rejects(audit(5, decline), RangeError);
-  await call;
-  assert.deepEqual(await committed(), [1, 2, 3, 4, 5]);
-});
-
-for (const [name, waits] of Object.entries({ "has outlasted a block": [false, true, true], "has joined once": [true] })) {
-  test(`a place that ${name} does not join at once, although its blocks are slow`, async (t) => {
-    const { pool, fenced, committed } = await database(t);
-    let call;
-    await fenced(pool, () => void (call = fenced(pool, add(1))));
-    await call;
-
-    for (const isSlow of [...waits, undefined]) {
-      const block = () => {
-        call = fenced(pool, add(isSlow === undefined ? 9 : 2), {});
-        if (isSlow === undefined) decline();
-        return isSlow ? call : undefined;
-      };
-      await Promise.allSettled([fenced(pool, block, {})]);
-      await Promise.allSettled([call]);
-    }
-
-    assert.equal((await committed()).at(-1), 9);
-  });
-}
-
-const awaitedFailures = {
-  "its block": ({ pool, fenced }, nest) => fenced(pool, () => decline(nest())),
-  "a block further out": ({ pool, fenced }, nest) => fenced(pool, (client) => fenced(client, nest).then(decline)),
-};
-
-for (const [name, fail] of Object.entries(awaitedFailures)) {
-  test(`a call that outlasts the failure of ${name} does not keep later calls from joining at once`, async (t) => {
-    const db = await database(t);
-    const { pool, fenced, committed } = db;
-    let call;
-    await assert.rejects(fail(db, () => void (call = fenced(pool, add(1)))), RangeError);
-    await call;
-
-    await fenced(pool, () => fenced(pool, add(2), {}), {});
-    await assert.rejects(fenced(pool, () => decline((call = fenced(pool, add(3))))), RangeError);
-    await Promise.allSettled([call]);
-
-    assert.deepEqual(await committed(), [1, 2]);
-  });
-}
-
-test("a join on one pool leaves the calls on another as they were", async (t) => {
+test("a call with the block's client shares its commit and its rollback", async (t) => {
   const { pool, fenced, committed } = await database(t);
-  const other = new pg.Pool(SERVER);
-  t.after(() => other.end());
-  await fenced(pool, () => fenced(pool, add(1), {}), {});
 
-  let call;
-  await assert.rejects(fenced(other, () => decline((call = fenced(other, add(2))))), RangeError);
-  await call;
+  await assert.rejects(fenced(pool, (client) => fenced(client, add(1)).then(decline)), RangeError);
+  await fenced(pool, (client) => fenced(client, add(2)));
 
-  assert.deepEqual(await committed(), [1, 2]);
+  assert.deepEqual(await committed(), [2]);
 });
 
 for (const shared of [false, true]) {
   for (const max of [1, 10]) {
-    test(`a call that its block does not await commits alone (shared: ${shared}, pool of ${max})`, async (t) => {
-      const { pool, fenced, committed, logged } = await database(t, { max });
+    test(`a call on the pool that its block does not await commits alone (shared: ${shared}, pool of ${max})`, async (t) => {
+      const { pool, fenced, committed } = await database(t, { max });
       const limits = { ...PATIENT, shared };
       const calls = [];
 
       const outer = fenced(pool, async (client) => {
         calls.push(fenced(pool, add(1), limits));
-        await new Promise((resolve) => setImmediate(() => resolve(calls.push(fenced(pool, add(2), limits)))));
+        await setImmediate();
+        calls.push(fenced(pool, add(2), limits));
         await add(9)(client);
         decline();
       }, limits);
@@ -241,111 +86,157 @@ for (const shared of [false, true]) {
       await assert.rejects(outer, RangeError);
       await Promise.all(calls);
       assert.deepEqual(await committed(), [1, 2]);
-      assert.deepEqual(logged(), [[], []]);
     });
   }
 
-  test(`awaited calls on the pool join their block, with one warning (shared: ${shared})`, async (t) => {
-    const { pool, fenced, committed, logged } = await database(t, { max: 1 });
+  test(`a call on the pool that its block awaits fails with it (shared: ${shared})`, async (t) => {
+    const { pool, fenced, committed } = await database(t);
+    const wrapped = () => new Proxy({}, { get: (_, name) => (typeof pool[name] === "function" ? pool[name].bind(pool) : pool[name]) });
 
-    // Twenty waits of half the idle limit would take 30 s.
-    const began = globalThis.performance.now();
-    await fenced(pool, async () => {
-      for (let number = 0; number < 20; number += 1) await fenced(pool, add(number), { shared });
-    }, { shared });
+    for (const db of [() => pool, wrapped]) {
+      const body = (client) => Promise.all([add(1)(client), fenced(db(), add(2), { ...PATIENT, shared })]);
+      await assert.rejects(fenced(db(), body, { waitMax: 2000, shared }), /waited in vain.* transaction\(client/);
+    }
 
-    assert.ok(globalThis.performance.now() - began < 20_000);
-    assert.equal((await committed()).length, 20);
-    const [[warning, ...others], errors] = logged();
-    assert.match(warning, /transaction\(client/);
-    assert.deepEqual([others, errors], [[], []]);
+    assert.deepEqual(await committed(), []);
+  });
+
+  test(`a block that goes on querying after its end commits nothing (shared: ${shared})`, async (t) => {
+    const { pool, fenced, committed } = await database(t);
+    const limits = { ...PATIENT, shared };
+    const twice = (write) => (client) => void write(client, 1).then(() => write(client, 2)).catch(() => undefined);
+    const query = (client, number) => add(number)(client);
+    const nest = (client, number) => fenced(client, add(number), limits);
+
+    for (const body of [twice(query), twice(nest), (client) => fenced(client, twice(query), limits).catch(() => undefined)]) {
+      await assert.rejects(fenced(pool, body, limits), /has ended\. Await each query/);
+    }
+    await fenced(pool, (client) => void add(3)(client), limits);
+
+    assert.deepEqual(await committed(), [3]);
   });
 }
 
-test("the waits of awaited calls fail no block in the queue behind them", async (t) => {
+test("a call on the pool keeps its row, however long its failing block is idle", async (t) => {
   const { pool, fenced, committed } = await database(t);
-  const numbers = [...Array(10).keys()];
+  let call;
 
-  // If each block held the resource for 1.5 s, a wait for it would time out after 12 s.
-  const nest = (number) => fenced(pool, () => fenced(pool, add(number), {}), {});
-  await Promise.all(numbers.map(nest));
-
-  assert.deepEqual(await committed(), numbers);
-});
-
-test("an awaited call joins a block that is never idle", async (t) => {
-  const { pool, fenced, committed } = await database(t);
-
-  await fenced(pool, async (client) => {
-    let hasResolved = false;
-    const nested = fenced(pool, add(1), {}).finally(() => (hasResolved = true));
-    while (!hasResolved) await client.query("SELECT pg_sleep(0.1)");
-    await nested;
-  }, {});
-
-  assert.deepEqual(await committed(), [1]);
-});
-
-test("a block that runs a long query is not idle", async (t) => {
-  const { pool, fenced, committed } = await database(t);
-  let nested;
-
-  const outer = fenced(pool, async (client) => {
-    const sleep = new Promise((resolve) => client.query("SELECT pg_sleep(2)", resolve));
-    nested = fenced(pool, add(1));
-    await sleep;
-    decline();
-  }, {});
+  // The block is idle for over half of its limit.
+  const outer = fenced(pool, () => ((call = fenced(pool, add(1))), delay(1700).then(decline)), {});
 
   await assert.rejects(outer, RangeError);
-  await nested;
+  await call;
   assert.deepEqual(await committed(), [1]);
 });
 
-const rollbacks = {
-  "its block": ({ pool, fenced }) => fenced(pool, () => fenced(pool, add(1), {}).then(decline), {}),
-  "a block further out": ({ pool, fenced }) =>
-    fenced(pool, (client) => fenced(client, () => fenced(pool, add(1), {}), {}).then(decline), {}),
-  "a block on the same plain client": async ({ pool, fenced }) => {
-    const client = await pool.connect();
-    await fenced(client, () => fenced(client, add(1)).then(decline)).finally(() => client.release());
-  },
-};
+test("a call on the pool does not wait for ever for a block that is never idle", async (t) => {
+  const { pool, fenced, committed } = await database(t);
 
-for (const [name, rollBack] of Object.entries(rollbacks)) {
-  test(`an error is logged when ${name} rolls back a call that has resolved`, async (t) => {
-    const db = await database(t);
+  const outer = fenced(pool, () => fenced(pool, add(1), { waitMax: 50 }));
 
-    await assert.rejects(rollBack(db), RangeError);
+  await assert.rejects(outer, /waited in vain/);
+  assert.deepEqual(await committed(), []);
+});
 
-    assert.deepEqual(await db.committed(), []);
-    const [, errors] = db.logged();
-    assert.equal(errors.length, 1);
-    assert.match(errors[0], /1 nested call/);
+test("a late query of a nested block fails the outer one, unless its block was undone", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+
+  const afterEnd = (end) => async (client) => {
+    let lent;
+    await fenced(client, (inner) => add(9)((lent = inner)).then(end)).catch(() => undefined);
+    await assert.rejects(add(9)(lent), /has ended/);
+  };
+  await assert.rejects(fenced(pool, afterEnd(() => undefined)), /has ended/);
+  await fenced(pool, (client) => afterEnd(decline)(client).then(() => add(1)(client)));
+
+  assert.deepEqual(await committed(), [1]);
+});
+
+test("a release of the block's client does not hand its transaction to a request", async (t) => {
+  const { pool, fenced, committed } = await database(t);
+  const released = gate();
+  const request = released.opened.then(() => add(1)(pool));
+
+  const outer = fenced(pool, async (client) => {
+    await add(9)(client);
+    client.release();
+    released.open();
+    await request;
+    decline();
   });
-}
 
-test("a call with the block's client joins it at once, and in silence", async (t) => {
-  const { pool, fenced, committed, deprecations, logged } = await database(t);
+  await assert.rejects(outer, RangeError);
+  assert.deepEqual(await committed(), [1]);
+  assert.equal(pool.idleCount, pool.totalCount);
+});
 
-  await assert.rejects(fenced(pool, (client) => fenced(client, add(1)).then(decline)), RangeError);
-  await fenced(pool, (client) => fenced(client, add(2)));
+test("a block cannot write through its pool", async (t) => {
+  const { pool, fenced, committed } = await database(t);
 
-  assert.deepEqual(await committed(), [2]);
-  assert.deepEqual([deprecations(), logged()], [[], [[], []]]);
+  await assert.rejects(fenced(pool, (client) => add(8)(client).then(() => add(9)(pool))), { code: "25006", message: ONLY_READS });
+  await assert.rejects(fenced(pool, () => pool.connect()), ONLY_READS);
+
+  assert.deepEqual(await committed(), []);
+});
+
+test("a block reads and notifies through its pool, and writes through a second one", async (t) => {
+  const { pool, fenced, committed } = await database(t, { max: 2 });
+  const second = new pg.Client(SERVER);
+  await second.connect();
+  t.after(() => second.end());
+  await second.query("LISTEN orders");
+
+  await fenced(pool, async (client) => {
+    await add(1)(second);
+    await Promise.all([once(second, "notification"), pool.query("NOTIFY orders")]);
+    const { rows } = await pool.query("SELECT number + 1 AS next FROM orders");
+    await add(rows[0].next)(client);
+  });
+
+  // Both connections of the pool can write again.
+  await Promise.all([add(3)(pool), add(4)(pool)]);
+  assert.deepEqual(await committed(), [1, 2, 3, 4]);
+});
+
+test("a read through the pool that loses its connection fails, and leaks none", async (t) => {
+  const { pool, fenced } = await database(t, { max: 2 });
+
+  await fenced(pool, async () => {
+    await assert.rejects(pool.query("SELECT pg_terminate_backend(pg_backend_pid())"), { code: "57P01" });
+    await pool.query("SELECT 1");
+  });
+});
+
+test("requests beside a block write through the pool", async (t) => {
+  const { pool, lead, fenced, committed } = await database(t, { max: 2 });
+
+  /** Writes from outside a block once that has run `body`. The second write starts in a callback of the first. */
+  function writeBeside(body) {
+    const block = gate();
+    const write = () => new Promise((resolve) => pool.query("SELECT 1", () => resolve(add(1)(pool))));
+    const writes = block.opened.then(() => Promise.all([write(), write()]));
+    return fenced(pool, () => Promise.all([body(), block.open(), writes]));
+  }
+
+  // They get a connection that the block's read has opened, one of a nested block, and an idle one.
+  await writeBeside(() => pool.query("SELECT 1"));
+  await writeBeside(() => transaction(pool, "audit", lead, () => undefined, PATIENT));
+  await writeBeside(() => undefined);
+
+  const end = gate();
+  const [afterwards] = await fenced(pool, () => [end.opened.then(() => add(1)(pool))]);
+  end.open();
+  await afterwards;
+  assert.equal((await committed()).length, 7);
 });
 
 test("a call stops waiting for a full pool when its work is cancelled, and leaks no connection", async (t) => {
   const { pool } = await database(t, { max: 1 });
-  const lease = new Lease({ fence: 1, cluster: "planner", group: "main" });
+  const lease = leaseOf(1);
   const attempt = new Attempt(lease, { job: "a", attempt: 1 });
   const taken = await pool.connect();
 
-  const calls = [
-    enter(pool, "orders", leadershipOf(lease)),
-    enter(pool, "orders", leadershipOf(attempt)),
-    transaction(pool, "orders", leadershipOf(attempt), add(1)),
-  ];
+  const calls = [lease, attempt].map(leadershipOf).flatMap((lead) => [enter(pool, "orders", lead), transaction(pool, "orders", lead, add(1))]);
   attempt.lose("it has timed out");
   lease.lose("it has lapsed");
   await Promise.all(calls.map((call) => assert.rejects(call, { code: "FENCE_REFUSED" })));

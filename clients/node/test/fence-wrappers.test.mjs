@@ -1,4 +1,4 @@
-// The fence tells a pool from a connection in any wrapper, or warns that it cannot.
+// The fence tells a pool from a connection in any wrapper, or refuses the call.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,15 +6,13 @@ import { test } from "node:test";
 import { enter, transaction } from "hustings/fence";
 import pg from "pg";
 
-import { leadershipOf } from "../dist/leadership.js";
-import { Lease } from "../dist/lease.js";
+import { leader } from "./leases.mjs";
 import { startPostgres } from "./postgres.mjs";
 
 const SERVER = startPostgres();
 const PATIENT = { waitMax: 60_000 };
-const UNKNOWN = /neither a pool nor a connection.* lose writes .* former leader .* Pass the Pool/;
+const UNKNOWN = { name: "TypeError", message: /neither a pool nor a connection.* Pass the Pool/ };
 
-const leader = (fence) => leadershipOf(new Lease({ fence, cluster: "planner", group: "main" }));
 const add = (db, number) => db.query("INSERT INTO orders VALUES ($1)", [number]);
 const fenced = (db, fence, body, options) => transaction(db, "orders", leader(fence), body, { ...PATIENT, ...options });
 
@@ -60,11 +58,6 @@ async function database(t, Pool = pg.Pool) {
   return { pool, client, borrowed, observer, warnings, committed };
 }
 
-/** The process remembers its call paths, so each test gives its caller a name of its own. */
-function along(name, call) {
-  return Object.defineProperty(async () => await call(), "name", { value: name })();
-}
-
 /** A request writes 1 while a block is open, which writes 9 and fails. */
 async function failBesideRequest(db, pool, options) {
   let onOpen, onAnswer;
@@ -98,7 +91,7 @@ const pools = {
 
 for (const [shape, wrap] of Object.entries(pools)) {
   test(`${shape} is a pool: requests keep their writes, and a former leader is refused`, async (t) => {
-    const { pool, observer, warnings, committed } = await database(t, shape === "a subclass" ? class extends pg.Pool {} : pg.Pool);
+    const { pool, observer, committed } = await database(t, shape === "a subclass" ? class extends pg.Pool {} : pg.Pool);
     // The pool itself comes first, so the fence has already wrapped its `connect`.
     await enter(pool, "orders", leader(1), PATIENT);
     const db = wrap(pool);
@@ -120,8 +113,21 @@ for (const [shape, wrap] of Object.entries(pools)) {
     await fenced(db, 2, (client) => add(client, 2));
 
     assert.deepEqual(await committed(), [1, 1, 2]);
-    assert.deepEqual(warnings().filter((warning) => UNKNOWN.test(warning)), []);
   });
+
+  // The first leads to no object whose `connect` could be replaced.
+  if (shape !== "a Proxy with only get") {
+    test(`a block cannot write through ${shape}`, async (t) => {
+      const { pool, committed } = await database(t);
+      const db = wrap(pool);
+      await enter(db, "orders", leader(1), PATIENT);
+
+      await assert.rejects(fenced(db, 1, () => add(db, 9)), { code: "25006" });
+      await add(db, 1);
+
+      assert.deepEqual(await committed(), [1]);
+    });
+  }
 }
 
 const connections = {
@@ -156,42 +162,23 @@ for (const [shape, wrap] of Object.entries(connections)) {
   test(`${shape} is a connection, and gets no warning`, async (t) => {
     const parts = await database(t);
 
-    await along(shape, () => checkConnection(wrap(parts), parts));
+    await checkConnection(wrap(parts), parts);
 
     assert.deepEqual(parts.warnings(), []);
   });
 }
 
 for (const [shape, wrap] of Object.entries(unknown)) {
-  test(`${shape} works around one client, with one warning`, async (t) => {
-    const parts = await database(t);
-    await enter(parts.client, "orders", leader(1), PATIENT);
-    const db = wrap(parts.client);
+  test(`${shape} is refused before anything is sent`, async (t) => {
+    const { pool, client, warnings } = await database(t);
 
-    await along(`${shape} of a client`, () => enter(db, "orders", leader(1), PATIENT));
-    await checkConnection(db, parts);
+    for (const db of [wrap(pool), wrap(client)]) {
+      await assert.rejects(enter(db, "orders", leader(1), PATIENT), UNKNOWN);
+      await assert.rejects(fenced(db, 1, (lent) => add(lent, 1)), UNKNOWN);
+    }
 
-    assert.deepEqual(parts.warnings().map((warning) => UNKNOWN.test(warning)), [true]);
+    assert.deepEqual([pool.totalCount, warnings()], [0, []]);
   });
-
-  for (const [entry, call] of Object.entries({
-    enter: (db) => enter(db, "orders", leader(1), PATIENT),
-    transaction: (db) => fenced(db, 1, (client) => add(client, 1)),
-  })) {
-    test(`${shape} around a pool is warned of before ${entry} sends anything`, async (t) => {
-      const { pool, client, warnings } = await database(t);
-      await enter(client, "orders", leader(1), PATIENT);
-      let beforeFirstQuery;
-      pool.once("acquire", () => (beforeFirstQuery = warnings()));
-
-      // A new wrapper for each call does not repeat the warning.
-      for (let calls = 0; calls < 3; calls += 1) await along(`${entry} on ${shape}`, () => call(wrap(pool)));
-
-      assert.match(beforeFirstQuery.join(), UNKNOWN);
-      assert.equal(warnings().length, 1);
-      assert.ok(warnings()[0].includes(`${entry} on ${shape}`));
-    });
-  }
 }
 
 test("a Proxy may stand for the pool, and then for a client in its transaction", async (t) => {
@@ -223,16 +210,14 @@ test("a facade whose connect is a getter may replace its pool", async (t) => {
   assert.deepEqual(await committed(), [1]);
 });
 
-test("proxies of one pool share one wrapper of connect, which warns for each", async (t) => {
-  const { pool, warnings } = await database(t);
+test("proxies of one pool share one wrapper of connect, which guards each", async (t) => {
+  const { pool } = await database(t);
   await enter(pool, "orders", leader(1), PATIENT);
   const { connect } = pool;
 
-  for (const name of ["bill", "ship"]) {
-    const db = new Proxy(pool, { get: late(pool) });
-    await along(name, () => fenced(db, 1, () => db.query("SELECT 1")));
+  for (const db of [new Proxy(pool, { get: late(pool) }), new Proxy(pool, {})]) {
+    await assert.rejects(fenced(db, 1, () => db.connect()), /only to read/);
   }
 
   assert.equal(pool.connect, connect);
-  assert.deepEqual(warnings().map((warning) => warning.includes("took another connection")), [true, true]);
 });

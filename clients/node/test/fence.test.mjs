@@ -23,7 +23,8 @@ import { describe, logFailure } from "../dist/errors.js";
 import { groupKey } from "../dist/fence/identity.js";
 import templates from "../dist/fence/postgres.js";
 import { leadershipOf } from "../dist/leadership.js";
-import { Attempt, Lease } from "../dist/lease.js";
+import { Attempt } from "../dist/lease.js";
+import { leader, leaseOf } from "./leases.mjs";
 import { startPostgres } from "./postgres.mjs";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
@@ -34,8 +35,6 @@ const REFUSED = { name: "HustingsError", code: "FENCE_REFUSED" };
 /** `Fence::group_key` of the cluster "planner" and the group "main". */
 const GROUP_KEY = "4287676800676651889";
 
-const leaseOf = (fence, group = "main") => new Lease({ fence, cluster: "planner", group });
-const leader = (fence, group) => leadershipOf(leaseOf(fence, group));
 const add = (db, number) => db.query("INSERT INTO orders VALUES ($1)", [number]);
 const fenced = (db, lead, body) => transaction(db, "orders", lead, body, PATIENT);
 const write = (db, lead) => fenced(db, lead, (client) => add(client, lead.fence));
@@ -225,6 +224,36 @@ test("an attempt that ends in the block commits nothing", async (t) => {
   assert.deepEqual(await committed(), []);
 });
 
+for (const shared of [false, true]) {
+  test(`a leadership that has ended commits nothing, whatever the tables say (shared: ${shared})`, async (t) => {
+    const { client, committed } = await database(t);
+    const lease = leaseOf(1);
+    const fenced = (body) => transaction(client, "orders", leadershipOf(lease), body, { ...PATIENT, shared });
+
+    await assert.rejects(fenced((db) => add(db, 1).then(() => lease.lose("it has lapsed"))), REFUSED);
+    await assert.rejects(fenced(() => assert.fail("the block has begun")), REFUSED);
+
+    assert.deepEqual(await committed(), []);
+  });
+}
+
+test("a block waits for the member's answer to a lapsed lease", async (t) => {
+  const { pool, committed } = await database(t);
+  const answers = [(lease) => (lease.extend(Infinity), lease.notify()), (lease) => lease.lose("it was not renewed")];
+
+  const outcomes = [];
+  for (const answer of answers) {
+    const lease = leaseOf(1);
+    const { changed } = lease;
+    lease.changed = () => (void setImmediate().then(() => answer(lease)), changed.call(lease));
+
+    const lapse = (db) => add(db, 1).then(() => (lease.validUntil = -Infinity));
+    outcomes.push(await fenced(pool, leadershipOf(lease), lapse).then(() => "written", (error) => error.code));
+  }
+
+  assert.deepEqual([outcomes, await committed()], [["written", "FENCE_REFUSED"], [1]]);
+});
+
 test("the documented work runs under the fake member", async (t) => {
   const { pool, committed } = await database(t);
   await pool.query("DROP TABLE raft_fence_group");
@@ -269,6 +298,10 @@ test("mistakes get an error that names the remedy", async (t) => {
   await assert.rejects(enter("a URL", "orders", leader(1)), /pass a Pool/);
   await assert.rejects(enter(pool, "orders", leader(1), { waitMax: "2s" }), /pass milliseconds/);
   await assert.rejects(transaction(pool, "orders", addAndFail), /fourth argument/);
+
+  const unknown = { name: "TypeError", message: /no option "isolationLevel". It takes waitMax and shared/ };
+  await assert.rejects(enter(pool, "orders", leader(1), { isolationLevel: "serializable" }), unknown);
+  await assert.rejects(transaction(pool, "orders", leader(1), addAndFail, { isolationLevel: "serializable" }), unknown);
 });
 
 test("a nested block of another resource commits alone", async (t) => {
@@ -335,39 +368,6 @@ test("of the manual's nested calls, only the audit outlasts a failed order", asy
 
   assert.deepEqual([await committed(), (await pool.query("TABLE audit")).rowCount], [[1], 2]);
   assert.equal(warnings.callCount(), 0);
-});
-
-test("only a block's own use of the pool is warned of", async (t) => {
-  const { committed } = await database(t);
-  const pool = poolOf(t, 2);
-  const { mock: warnings } = t.mock.method(globalThis.console, "warn", () => undefined);
-
-  /** Queries the pool from outside a block, while that block runs `body`. */
-  function queryBeside(body) {
-    const block = gate();
-    const queries = block.opened.then(() => Promise.all([1, 2, 3].map(() => pool.query("SELECT 1"))));
-    return fenced(pool, leader(1), () => {
-      block.open();
-      return Promise.all([body(), queries]);
-    });
-  }
-
-  // The queries get a connection that a nested block opened, an idle one, and one that the block releases.
-  await queryBeside(() => writeOther(pool));
-  await queryBeside(() => undefined);
-  const held = await pool.connect();
-  await queryBeside(() => setImmediate().then(() => held.release()));
-
-  const end = gate();
-  const [afterwards] = await fenced(pool, leader(1), () => [end.opened.then(() => pool.query("SELECT 1"))]);
-  end.open();
-  await afterwards;
-  assert.equal(warnings.callCount(), 0);
-
-  await assert.rejects(fenced(pool, leader(1), () => addAndFail(pool)), RangeError);
-  assert.equal(warnings.callCount(), 1);
-  assert.match(warnings.calls[0].arguments[0], /pool\.query.* not fenced.* block's client/);
-  assert.deepEqual(await committed(), [1, 9]);
 });
 
 test("a failed nested block fails the outer one if it has undone that one's write", async (t) => {
@@ -443,7 +443,7 @@ print(json.dumps([statements, [str(identity.group_key("planner", it)) for it in 
   assert.deepEqual(groups.map((group) => groupKey("planner", group)), keys);
   assert.deepEqual({ ...templates }, python);
 
-  for (const name of ["prepare", "open", "off_path", "blocker"]) {
+  for (const name of ["prepare", "open", "blocker"]) {
     const original = readFileSync(`${ROOT}src/member/elector/fence/postgres/${name}.sql`, "utf8");
     assert.equal(templates[name.toUpperCase()], original.replace(/^ *--.*\n/gm, "").trim());
   }

@@ -210,3 +210,17 @@ test("only a concurrent second call warns", async (t) => {
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /as a list: \[new Job/);
 });
+
+test("cron without a zone is refused beside CRON_TZ", async (t) => {
+  t.after(() => delete process.env.CRON_TZ);
+  const start = (schedule) => whileLeader([new Job("a", () => undefined, { schedule })], { socket: "unused", signal: globalThis.AbortSignal.abort() });
+
+  process.env.CRON_TZ = "Asia/Tokyo";
+  for (const schedule of ["0 9 * * *", "@daily"]) {
+    await assert.rejects(start(schedule), { code: "REFUSED", message: /CRON_TZ="Asia\/Tokyo" is set\. Name/ });
+  }
+
+  for (const schedule of ["0 9 * * * Asia/Tokyo", "@daily UTC", "15m", "@every 1h", undefined]) await start(schedule);
+  process.env.CRON_TZ = "UTC";
+  await start("0 9 * * *");
+});

@@ -5,8 +5,7 @@
 // block ends, the block has ended or failed the transaction, and the fence no longer holds.
 
 import { type Claim, FirstUse, WAITS } from "./claim.js";
-import { codeOf, TIMED_OUT } from "./limits.js";
-import { countDelayedBlocks } from "./nesting.js";
+import { codeOf } from "./limits.js";
 import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
 
@@ -39,7 +38,7 @@ export async function transaction<T>(session: Session, claim: Claim, body: Body<
     // outdate each new snapshot, so later tries accept an older one.
     await retrying(session, claim, (isEarly) => claim.begin(session, isEarly, hasMark ? [sql.MARK] : []));
 
-    const result = await session.lend(body, claim.idleMax);
+    const result = await session.lend(body);
     await verify(session, claim, hasMark);
     return result;
   });
@@ -63,14 +62,11 @@ async function retrying(session: Session, claim: Claim, open: (isEarly: boolean)
 
   for (;;) {
     const isEarly = performance.now() < earlyUntil;
-    const delayedBefore = countDelayedBlocks();
     try {
       await open(isEarly);
       return;
     } catch (error) {
-      // The wait of a nested call can use up that for the resource, and is no fault of this block.
-      const wasDelayed = codeOf(error) === TIMED_OUT && countDelayedBlocks() > delayedBefore;
-      if (!wasDelayed && !(error instanceof FirstUse)) {
+      if (!(error instanceof FirstUse)) {
         if (!isEarly) triesLeft -= 1;
         if (triesLeft === 0 || !CONFLICTS.includes(codeOf(error))) throw error;
       }
@@ -91,7 +87,7 @@ async function join<T>(session: Session, claim: Claim, body: Body<T>): Promise<T
   await session.run(sql.MARK);
   let result: T;
   try {
-    result = await session.lend(body, claim.idleMax);
+    result = await session.lend(body);
   } catch (error) {
     if (codeOf(error) !== "FENCE_REFUSED" && (await undo(session, claim))) throw error;
     return fail(error);
@@ -126,7 +122,7 @@ async function failTransaction(session: Session, cause: unknown): Promise<void> 
 
 /** Rejects unless the fence has held throughout the block, and the transaction can commit. */
 async function verify(session: Session, claim: Claim, hasMark = true): Promise<void> {
-  if (session.failure !== undefined) throw session.failure;
+  session.throwFailure();
 
   try {
     if (hasMark) await session.run(sql.RELEASE);
@@ -134,5 +130,6 @@ async function verify(session: Session, claim: Claim, hasMark = true): Promise<v
   } catch (error) {
     throw MARK_IS_GONE.includes(codeOf(error)) ? brokenError({ cause: error }) : error;
   }
-  claim.refuseEndedAttempt();
+  await claim.confirmLease();
+  session.throwFailure();
 }

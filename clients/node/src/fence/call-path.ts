@@ -29,14 +29,6 @@ export class CallPath {
   }
 
   /**
-   * The text for a call inside the block that was opened at `block`. Its own stack often ends at
-   * the block's callback, so only the block's path has the callers.
-   */
-  textInside(block: CallPath): string {
-    return `${this.text}\n  inside the block that was opened\n${block.text}`;
-  }
-
-  /**
    * Call it when the call has ended. A stack keeps the timer that has made the call, and that timer keeps
    * the block that has set it. So blocks that schedule each other would never be freed.
    */
@@ -50,19 +42,16 @@ export class CallPath {
   }
 }
 
-/** One kind of warning. A `subject` tells apart the faults of one path, such as two unknown options. */
+/** One kind of warning. A `subject` tells apart the faults of one path, such as those of two jobs. */
 export class PathWarning {
   readonly #logged = new Set<string>();
 
-  isLogged(path: string, subject = ""): boolean {
-    return this.#logged.has(`${subject}\0${path}`);
-  }
-
   log(text: string, path: string, subject = ""): void {
-    if (this.isLogged(path, subject)) return;
+    const key = `${subject}\0${path}`;
+    if (this.#logged.has(key)) return;
 
     if (this.#logged.size >= PATHS_MAX) this.#logged.clear();
-    this.#logged.add(`${subject}\0${path}`);
+    this.#logged.add(key);
     console.warn(`hustings: ${text}\n${path}`);
   }
 }

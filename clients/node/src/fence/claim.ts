@@ -9,7 +9,7 @@ import { HustingsError } from "../errors.js";
 import type { Leadership } from "../leadership.js";
 import type { Attempt, Blocker, Lease } from "../lease.js";
 import type { Request } from "./borrowing.js";
-import { CallPath, PathWarning } from "./call-path.js";
+import { PathWarning } from "./call-path.js";
 import { entriesOf } from "./entries.js";
 import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
 import * as postgres from "./postgres.js";
@@ -37,7 +37,6 @@ const REFUSALS: Record<string, string | undefined> = {
 };
 
 const rowLocks = new PathWarning();
-const offSearchPath = new PathWarning();
 
 /** The options of the statement `OPEN`, and the statements that follow it in the same query. */
 interface Opening {
@@ -54,8 +53,6 @@ interface Opening {
 export class FirstUse extends Error {}
 
 export class Claim {
-  /** It is taken at once, because the stack after an `await` lacks the callers that do not await. */
-  readonly path = new CallPath();
   readonly isShared: boolean;
   readonly hasDefaultLimits: boolean;
   readonly statementMax: number;
@@ -75,7 +72,9 @@ export class Claim {
     lead: Leadership | undefined,
     options: { waitMax?: number; shared?: boolean },
   ) {
-    const { waitMax = WAIT_MAX_DEFAULT, shared = false } = options;
+    const { waitMax = WAIT_MAX_DEFAULT, shared = false, ...others } = options;
+    const [unknown] = Object.keys(others);
+    if (unknown !== undefined) throw new TypeError(`the fence has no option "${unknown}". It takes waitMax and shared`);
     if (typeof resource !== "string") {
       throw new TypeError(`resource is ${inspect(resource)}: pass a name for the data to protect`);
     }
@@ -132,7 +131,7 @@ export class Claim {
   /** Takes the fence in a transaction that is already open. */
   async join(session: Session): Promise<void> {
     const facts = await this.#prepare(session);
-    if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks();
+    if (facts.has_row_locks && facts.is_first_fence) this.#warnOfRowLocks(session);
 
     await this.#openWithFacts(session, facts, {});
   }
@@ -156,18 +155,23 @@ export class Claim {
     return parts.map(([table = "", description = ""]) => ({ table, description }));
   }
 
-  /** Asks for a connection. A former leader's `transaction` still gets one, and the database decides. */
-  request({ isEnter }: { isEnter: boolean }): Request {
-    const lease = isEnter ? this.#identity.lease : this.#attempt;
-    const subject = this.#attempt?.description ?? "the leadership";
-    const abortError = () => this.#refusal(`${subject} was cancelled or has ended`);
-    return { resource: this.resource, path: this.path, signal: lease?.signal, abortError };
+  /** Asks for a connection. */
+  request(): Request {
+    const { lease } = this.#identity;
+    const abortError = () => this.#endedRefusal();
+    return { resource: this.resource, waitLimit: WAITS * this.statementMax, signal: lease?.signal, abortError };
   }
 
-  /** The attempts of a leadership share its token, so the database cannot tell them apart. */
-  refuseEndedAttempt(): void {
-    if (this.#attempt?.signal.aborted) {
-      throw this.#refusal(`${this.#attempt.description} was cancelled or has ended`);
+  /**
+   * Call it with the resource locked. A successor or a retry that starts later waits for the lock. The
+   * tables alone cannot tell: they may have lost a newer token, and attempts share theirs.
+   */
+  async confirmLease(): Promise<void> {
+    const { lease } = this.#identity;
+    // After a blocked event loop, the member either renews the lease or ends it.
+    while (lease !== undefined && !lease.holds()) {
+      if (lease.signal.aborted) throw this.#endedRefusal();
+      await lease.changed();
     }
   }
 
@@ -180,7 +184,7 @@ export class Claim {
   async #openWithFacts(session: Session, facts: Facts, options: Opening): Promise<void> {
     const entries = this.#entries(facts);
     const mayCreate = !facts.has_tables && entries.length === 0;
-    if (!facts.has_tables && !mayCreate) await this.#fallBack(session, facts);
+    if (!facts.has_tables && !mayCreate) this.#fallBack(facts);
 
     const tables = entries.filter(({ schema }) => schema === facts.schema).map(({ table }) => table);
     const isReplaced = tables.length > 0 && !tables.includes(facts.table);
@@ -189,19 +193,11 @@ export class Claim {
   }
 
   /** Chooses the tables that the attempt has entered, or refuses the call. */
-  async #fallBack(session: Session, facts: Facts): Promise<void> {
+  #fallBack(facts: Facts): void {
     const entries = entriesOf(this.#identity.lease);
     this.#enteredTable = entries.databases.enteredTable(facts, this.#earlierEntries, this.resource);
     if (this.#enteredTable === 0) throw this.#refusal(NO_TABLES);
     entries.hasMissedPath ||= this.#missesTables;
-
-    // A fence outside the default search path may be a tenant's, and another replica's may differ.
-    const table = `${this.#enteredTable} ${facts.database}`;
-    if (entries.onDefaultPath.has(table) || offSearchPath.isLogged(this.path.text, table)) return;
-
-    const schema = await session.fetch(this.#fill(postgres.OFF_PATH, { entered_table: String(this.#enteredTable) }));
-    if (schema === undefined) entries.onDefaultPath.add(table);
-    else this.#warnOfSearchPath(table, schema);
   }
 
   /** Returns the attempt's earlier calls of `enter` in this database. */
@@ -251,7 +247,7 @@ export class Claim {
       }
     });
 
-    this.refuseEndedAttempt();
+    await this.confirmLease();
     return facts === undefined ? undefined : (JSON.parse(facts) as Facts);
   }
 
@@ -296,25 +292,18 @@ export class Claim {
     return cause === undefined ? error : this.#refusal(cause);
   }
 
-  #warnOfRowLocks(): void {
+  #warnOfRowLocks(session: Session): void {
     rowLocks.log(
       `the fence of ${inspect(this.resource)} joins a transaction that already holds row ` +
         "locks. Those can deadlock with another job, and no successor can release them if this " +
         "process freezes. Change rows and use FOR UPDATE only inside the block",
-      this.path.text,
+      session.path?.text ?? "",
       this.#attempt?.start.job,
     );
   }
 
-  #warnOfSearchPath(table: string, schema: string): void {
-    offSearchPath.log(
-      `a transaction on ${inspect(this.resource)} has no fence on its search path, and falls back to ` +
-        `${schema}.raft_fence, which is outside the session's default search path. If another replica has ` +
-        "entered another schema, a former leader can write. Keep the fence in one schema, and put that on " +
-        "every path, as in SET LOCAL search_path = tenant, public",
-      this.path.text,
-      table,
-    );
+  #endedRefusal(): HustingsError {
+    return this.#refusal(`${this.#identity.lease?.description ?? "the work"} was cancelled or has ended`);
   }
 
   #refusal(cause: string): HustingsError {

@@ -10,8 +10,6 @@ export class Entries {
   readonly databases = new EnteredDatabases();
   /** A first try has failed on the server, which logs that, because its search path has no fence. */
   hasMissedPath = false;
-  /** The id and database of each `raft_fence` that a fallback found on the default search path. */
-  readonly onDefaultPath = new Set<string>();
   readonly #entered = new Set<string>();
   readonly #entering = new Map<string, Promise<unknown>>();
 

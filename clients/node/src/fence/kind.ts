@@ -1,40 +1,42 @@
 // Tells a pool from a connection, each by what it has. Both have `query`, `connect`, `on` and `off`.
 
-import { type CallPath, PathWarning } from "./call-path.js";
 import { lenders } from "./session.js";
 
-type Kind = "pool" | "connection" | "unknown";
+/**
+ * Throws for an object that shows neither. If it forwarded to a pool, a `BEGIN` would stay open for
+ * other requests. Call it for each fenced call, because a `Proxy` may change its target.
+ */
+export function isPool(given: unknown): boolean {
+  const db = Object(given) as object;
+  if (typeof read(db, "query") !== "function" || typeof read(db, "on") !== "function") {
+    throw new TypeError(
+      "db is no connection: pass a Pool, a PoolClient or a Client of pg. In the block, " +
+        "use drizzle(client), or Knex's .connection(client)",
+    );
+  }
+  if ("totalCount" in db) return true;
+  if (lenders.has(db)) return false;
 
-const unknownKind = new PathWarning();
-/** Formatting a call path for each write of a healthy wrapper would cost too much. */
-const warnedOf = new WeakSet();
-
-/** Call it for each fenced call, because a `Proxy` may stand for a pool now and for a client later. */
-export function kindOf(db: object): Kind {
-  if ("totalCount" in db) return "pool";
-  if (lenders.has(db)) return "connection";
-
-  // A `Proxy` that answers every name with a function shows nothing. Return before reading
-  // `totalCount`, because an automatic mock keeps each name that is read.
+  // A `Proxy` that answers every name with a function shows nothing. Do not read its `totalCount`,
+  // because an automatic mock keeps each name that is read.
   const processID = read(db, "processID");
-  if (typeof processID === "function") return "unknown";
+  if (typeof processID !== "function") {
+    // `in` does not see through a `Proxy` that has only a `get` trap.
+    if (typeof read(db, "totalCount") === "number") return true;
+    if (typeof processID === "number" || showsConnection(db)) return false;
+  }
 
-  // `in` does not see through a `Proxy` that has only a `get` trap.
-  if (typeof read(db, "totalCount") === "number") return "pool";
-  return typeof processID === "number" || showsConnection(db) ? "connection" : "unknown";
+  throw new TypeError(
+    "db shows neither a pool nor a connection of pg. Pass the Pool or the client itself. Or make " +
+      "the wrapper forward a pool's totalCount and connect, or a client's connectionParameters",
+  );
 }
 
-export function warnOfUnknownKind(db: object, path: CallPath): void {
-  if (warnedOf.has(db)) return;
-  warnedOf.add(db);
-
-  unknownKind.log(
-    "db shows neither a pool nor a connection of pg, so the fence uses it as one connection, and sends " +
-      "BEGIN through its query method. If it forwards to a pool, other requests can lose writes that " +
-      "were acknowledged, and a former leader can write. Pass the Pool or the client itself. Or forward " +
-      "a pool's totalCount and connect, or a client's connectionParameters",
-    path.text,
-  );
+/** Returns the pool that a wrapper forwards to, if the wrapper shows it. An emitter's `off` returns itself. */
+export function poolBehind<P extends object>(db: P): P {
+  const off = read(db, "off");
+  const emitter: unknown = typeof off === "function" ? Reflect.apply(off, db, ["error", poolBehind]) : undefined;
+  return emitter instanceof Object && "totalCount" in emitter ? (emitter as P) : db;
 }
 
 function showsConnection(db: object): boolean {

@@ -88,7 +88,7 @@ function blame(claim: Claim, advice: string): string {
 }
 
 /** The cause comes first, where it survives the cut for the member. */
-function explain(error: Error, cause: string): void {
+export function explain(error: Error, cause: string): void {
   const message = `${cause}: ${error.message}`;
   error.stack &&= error.stack.replace(error.message, () => message);
   error.message = message;

@@ -3,8 +3,7 @@
 // A *block* is the user's function in a `transaction` call. Each call has its own `Session`. A call
 // *joins* a block when it runs in that block's transaction, and so shares its commit or rollback.
 
-import { AsyncLocalStorage, inspect } from "../builtins.js";
-import { Activity } from "./activity.js";
+import { AsyncLocalStorage } from "../builtins.js";
 import type { CallPath } from "./call-path.js";
 import * as sql from "./sql.js";
 
@@ -16,6 +15,10 @@ export interface Client {
   ): Promise<{ command: string; rowCount: number | null; rows: Record<string, unknown>[] }>;
   on(event: "error", listener: (error: Error) => void): unknown;
   off(event: "error", listener: (error: Error) => void): unknown;
+}
+
+export interface PoolClient extends Client {
+  release(destroy: boolean): void;
 }
 
 /** The part of pg's `Pool` that the fence uses. */
@@ -36,8 +39,6 @@ export const turns = new WeakMap<object, Promise<unknown>>();
 const ENDS_TRANSACTION = /^\s*(commit|end|abort|rollback(?!(\s+\w+)?\s+to\b))\b/i;
 
 export class Session {
-  readonly resource: string;
-  readonly path: CallPath;
   /** A failure that the block must report at its end, even if its function has caught it. */
   failure: Error | undefined;
   /** The error with which the connection was lost. */
@@ -49,24 +50,21 @@ export class Session {
   isInterleaved = false;
   /** The call that is nested in this block now. */
   nested: Session | undefined;
-  /** The nested calls that have resolved, and share this block's rollback without having asked to. */
-  implicitJoins = 0;
-  /** Resolves once this call has ended. */
-  hasSucceeded = Promise.resolve(false);
-  /** Only the outermost block of a connection has one. */
-  activity: Activity | undefined;
+  /** The block's function has thrown, so its writes are undone. */
+  #hasThrown = false;
+  /** The nested calls on the pool that wait for the end of this block. */
+  #waiters: Set<() => void> | undefined;
 
   constructor(
     readonly client: Client,
-    call: { resource: string; path: CallPath },
+    readonly resource: string,
     /** The pool that the client was borrowed from. */
     readonly pool: Pool | undefined,
     /** The session of the block that this call joins. */
-    readonly outer: Session | undefined,
-  ) {
-    this.resource = call.resource;
-    this.path = call.path;
-  }
+    readonly outer?: Session,
+    /** The callers, if the call can join a transaction. */
+    readonly path?: CallPath,
+  ) {}
 
   get outermost(): Session {
     return this.outer?.outermost ?? this;
@@ -92,7 +90,38 @@ export class Session {
     return this.pool === undefined && (await this.run(sql.IS_IN_TRANSACTION));
   }
 
+  throwFailure(): void {
+    if (this.failure !== undefined) throw this.failure;
+  }
+
+  /** Call it when the connection is lost. */
+  lose(error: Error): void {
+    this.lostBy ??= error;
+    this.#wakeWaiters();
+  }
+
+  /** Resolves to true at the block's end, and to false if time or the connection runs out first. */
+  async endsWithin(ms: number): Promise<boolean> {
+    if (this.isInBlock && this.lostBy === undefined) {
+      let timer: NodeJS.Timeout | undefined;
+      await new Promise<void>((wake) => {
+        (this.#waiters ??= new Set()).add(wake);
+        timer = setTimeout(wake, ms);
+      });
+      clearTimeout(timer);
+    }
+    return !this.isInBlock;
+  }
+
+  /** Returns the error for a use of the lent client after the block. It shows that the block was incomplete. */
+  refuseLateUse(): Error {
+    const error = new Error("the fenced block of this client has ended. Await each query inside the block");
+    this.#failUnlessUndone(error);
+    return error;
+  }
+
   async commit(): Promise<void> {
+    this.throwFailure();
     const { command } = await this.client.query("COMMIT");
     if (command !== "COMMIT") throw brokenError();
   }
@@ -106,26 +135,39 @@ export class Session {
   }
 
   /** Calls the user's function with a client that refuses queries outside the transaction. */
-  async lend<T>(body: (client: Client) => T | PromiseLike<T>, idleMax: number): Promise<T> {
+  async lend<T>(body: (client: Client) => T | PromiseLike<T>): Promise<T> {
     const query = this.#guardedQuery.bind(this);
     const guarded = new Proxy(this.client, {
-      get: (client, name): unknown => (name === "query" ? query : Reflect.get(client, name)),
+      get(client, name): unknown {
+        const value: unknown = name === "query" ? query : Reflect.get(client, name);
+        return name === "release" && value !== undefined ? keepClient : value;
+      },
     });
     lenders.set(guarded, this);
-
-    // The server applies the idle limit of the newest fence in the transaction.
-    const activity = (this.outermost.activity ??= new Activity(this.client));
-    activity.idleMax = idleMax;
 
     this.isInBlock = true;
     try {
       return await enclosing.run([this, ...openBlocks()], body, guarded);
+    } catch (error) {
+      this.#hasThrown = true;
+      throw error;
     } finally {
       this.isInBlock = false;
-      this.activity?.end();
+      this.#wakeWaiters();
       // A nested call may outlive a rejected `Promise.all`. It must end inside the transaction.
       await turns.get(this);
     }
+  }
+
+  #wakeWaiters(): void {
+    for (const wake of this.#waiters ?? []) wake();
+  }
+
+  /** Fails each block that would commit this one's writes. */
+  #failUnlessUndone(error: Error): void {
+    if (this.#hasThrown) return;
+    this.failure ??= error;
+    if (this.outer !== undefined) this.outer.#failUnlessUndone(error);
   }
 
   #guardedQuery(...query: Parameters<Client["query"]>): unknown {
@@ -140,7 +182,7 @@ export class Session {
       nested.isInterleaved ||= !openBlocks().includes(nested);
     }
 
-    const error = this.isInBlock ? (this.lostBy ?? this.failure) : endedError();
+    const error = this.isInBlock ? (this.lostBy ?? this.failure) : this.refuseLateUse();
     if (error === undefined) return client.query(...query);
 
     const callback: unknown = query.at(-1);
@@ -148,6 +190,11 @@ export class Session {
     process.nextTick(callback, error);
     return undefined;
   }
+}
+
+/** Replaces a lent client's `release`, which would hand the open transaction to other code. */
+function keepClient(): undefined {
+  return undefined;
 }
 
 /** Keeps the fence's own use of a pool from counting as that of an enclosing block. */
@@ -158,37 +205,23 @@ export function outsideBlocks<T>(call: () => T): T {
 /** pg emits a lost connection as an event, which ends the process if nobody listens. */
 export async function listening<T>(session: Session, use: (session: Session) => Promise<T>): Promise<T> {
   const onError = (error: Error) => {
-    session.lostBy ??= error;
+    session.lose(error);
   };
 
   if (session.outer) session.outer.nested = session;
   session.client.on("error", onError);
   try {
-    const call = use(session);
-    session.hasSucceeded = call.then(() => true, () => false);
-    const result = await call;
-    if (session.outer) session.outer.implicitJoins += session.implicitJoins;
-    return result;
+    return await use(session);
   } catch (error) {
-    if (session.implicitJoins > 0) logLostJoins(session);
-
     // A fatal error rejects its query before the socket closes. One more query waits for that.
     await session.run("").catch(onError);
     throw error;
   } finally {
-    session.path.release();
+    session.path?.release();
     if (session.outer) session.outer.nested = undefined;
     // A lost connection can emit again.
     if (session.lostBy === undefined) session.client.off("error", onError);
   }
-}
-
-function logLostJoins({ resource, implicitJoins }: Session): void {
-  console.error(
-    `hustings: the fenced block of ${inspect(resource)} has failed, and with it the writes of ` +
-      `${implicitJoins} nested call(s) that had resolved. Start a call that must commit alone after ` +
-      "the block. Pass the block's client to one that belongs to it",
-  );
 }
 
 export function openBlocks(): Session[] {
@@ -201,8 +234,4 @@ export function brokenError(options?: ErrorOptions): Error {
       "back there, and catch a database error only around a savepoint",
     options,
   );
-}
-
-export function endedError(): Error {
-  return new Error("the fenced block of this client has ended. Await each query inside the block");
 }
