@@ -13,6 +13,7 @@ import contextlib
 import functools
 import importlib
 import inspect
+import math
 import os
 import sqlite3
 import sys
@@ -40,7 +41,9 @@ if os.environ.get("FENCE_DRIVERS") == "all":
 @functools.cache
 def leader(token, group="main", bootstrap=None):
     grant = {"fence": token, "cluster": "planner", "group": group, "bootstrap": bootstrap}
-    return hustings.Leadership(Lease(grant))
+    lease = Lease(grant)
+    lease.extend(math.inf)
+    return hustings.Leadership(lease)
 
 
 def in_loop(test):

@@ -11,7 +11,6 @@ import subprocess
 import sys
 import threading
 from datetime import datetime, timezone
-from unittest import mock
 
 import pytest
 from databases import Store, each_driver, each_postgres_driver, in_loop, leader, with_drivers
@@ -19,8 +18,6 @@ from support import PATIENCE, ROOT, copy_blocks
 
 import hustings
 from hustings import fence
-from hustings._fence import claim
-from hustings._fence.call_path import PathWarning
 from hustings.testing import FakeMember
 
 # `Fence::group_key` of the cluster "planner" and the group "main".
@@ -90,7 +87,7 @@ async def test_a_block_commits_under_another_search_path(store, db):
 
 # The sessions of these tests get a new connection for each transaction.
 @with_drivers(lambda driver: not any(it in driver for it in ("sqlite", "session", "scoped")))
-async def test_a_fallback_to_a_tenant_s_fence_is_warned_of_once_for_each_call_path(store, db):
+async def test_a_path_without_a_fence_falls_back_to_the_one_that_was_entered(store, db):
     store.run("CREATE SCHEMA app; CREATE TABLE app.orders (number BIGINT)")
     store.run("DROP TABLE raft_fence, raft_fence_group; CREATE SCHEMA other")
     lead = leader(2)
@@ -104,19 +101,12 @@ async def test_a_fallback_to_a_tenant_s_fence_is_warned_of_once_for_each_call_pa
     await db.enter(lead)
 
     await select("app")
-
-    async def add(number, shared):
+    for number, shared in enumerate([False, True, True]):
         async with db.fenced(lead, shared=shared):
             await db.add(number)
 
-    first_time = mock.patch.object(claim, "_off_search_path", PathWarning())
-    with first_time, mock.patch.object(claim.log, "warning") as warning:
-        for number, shared in enumerate([False, True, True]):
-            await add(number, shared)
-        await add(3, shared=False)
-
-    assert store.committed("SELECT number FROM app.orders ORDER BY 1") == [0, 1, 2, 3]
-    assert [call.args[1:3] for call in warning.call_args_list] == [("orders", "other")] * 2
+    assert store.committed("SELECT number FROM app.orders ORDER BY 1") == [0, 1, 2]
+    assert store.committed("SELECT newest FROM other.raft_fence") == [2]
 
 
 def load_tables(store, fixture):
@@ -258,6 +248,7 @@ print(f"entered {os.environ['HUSTINGS_FENCE']}.")"""
     with contextlib.closing(sqlite3.connect(folder / "orders.db")) as db:
         assert db.execute("SELECT newest FROM raft_fence").fetchall() == [(token,)]
         keys = dict(db.execute("SELECT resource, group_key FROM raft_fence_group"))
+    assert keys.pop("hustings.bootstrap/orders") >> 32 == token
     assert keys == {"orders": GROUP_KEY}
 
 

@@ -156,20 +156,25 @@ def test_ordinary_django_calls_work_in_the_block(django_store, documented):
     assert django_store.committed() == [1, 2, 4]
 
 
-def test_an_on_commit_callback_is_warned_of_only_if_it_writes_unfenced(django_store, caplog):
+def test_an_on_commit_callback_writes_only_while_the_lease_holds(django_store):
     from django.db import connection, transaction
 
-    def write():
-        django_order().objects.create(number=1)
+    orders = django_order().objects
+    counts = []
 
-    def write_fenced():
-        with fence.transaction(connection, "orders", leader(1)):
-            write()
+    def follow_up(number):
+        counts.append(orders.count())
+        with transaction.atomic():
+            orders.create(number=number)
 
-    for callback, warnings in [(django_order().objects.count, 0), (write_fenced, 0), (write, 1)]:
-        with fence.transaction(connection, "orders", leader(1)):
-            transaction.on_commit(callback)
-        assert caplog.text.count("writes in on_commit") == warnings
+    with fence.transaction(connection, "orders", leader(1)):
+        transaction.on_commit(lambda: follow_up(1))
+
+    with pytest.raises(fence.FenceRefused), fence.transaction(connection, "orders", leader(1)):
+        transaction.on_commit(leader(1)._lease.lose)
+        transaction.on_commit(lambda: follow_up(2))
+
+    assert (counts, django_store.committed()) == ([0, 1], [1])
 
 
 def test_django_does_not_roll_back_in_silence(django_store):

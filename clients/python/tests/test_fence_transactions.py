@@ -83,6 +83,22 @@ async def test_an_attempt_that_ends_in_the_block_commits_nothing(store, db):
     assert store.committed() == []
 
 
+@each_driver
+async def test_a_leadership_that_has_ended_commits_nothing_whatever_the_tables_say(store, db):
+    with pytest.raises(fence.FenceRefused, match="leadership with fence 1 .* has ended"):
+        async with db.fenced(leader(1)):
+            await db.add(1)
+            leader(1)._lease.lose()
+
+    with pytest.raises(fence.FenceRefused):
+        async with db.fenced(leader(1)):
+            pytest.fail("the block has begun")
+    with pytest.raises(fence.FenceRefused):
+        await db.enter(leader(1))
+
+    assert store.committed() == []
+
+
 @with_drivers(lambda driver: driver != "sqlite3")
 async def test_a_savepoint_works_inside_the_block_and_is_refused_around_it(store, db):
     with pytest.raises(HustingsError, match="inside a savepoint"):
@@ -119,7 +135,7 @@ async def test_no_write_escapes_by_a_commit_or_rollback_in_the_block(store, db):
 
 @each_driver
 async def test_a_block_whose_transaction_has_ended_or_failed_raises(store, db):
-    for statement in ["ROLLBACK"] if store.is_sqlite else ["ROLLBACK", "SELECT 1 / 0"]:
+    for statement in ["ROLLBACK", "COMMIT", *([] if store.is_sqlite else ["SELECT 1 / 0"])]:
         with pytest.raises(HustingsError, match="ended or has failed"):
             async with db.fenced(leader(1)):
                 with contextlib.suppress(Exception):

@@ -84,6 +84,18 @@ def test_a_doubtful_job_warns_once(fake, monkeypatch, caplog, zone, schedule, re
     assert warning in caplog.text
 
 
+def test_cron_without_a_zone_is_refused_beside_cron_tz(fake, monkeypatch):
+    monkeypatch.setenv("CRON_TZ", "Asia/Tokyo")
+    for schedule in ("0 9 * * *", "@daily"):
+        with pytest.raises(hustings.RefusedError, match='CRON_TZ="Asia/Tokyo" is set. Name'):
+            hustings.blocking.start([Job("a", nothing, schedule)])
+
+    for schedule in ("0 9 * * * Asia/Tokyo", "@daily UTC", "15m", "@every 1h", None):
+        hustings.blocking.start([Job("a", nothing, schedule)]).stop()
+    monkeypatch.setenv("CRON_TZ", "UTC")
+    hustings.blocking.start([Job("a", nothing, "0 9 * * *")]).stop()
+
+
 def test_a_leaving_client_stops_its_continuous_job_in_time_although_the_clock_stands():
     confirmed = []
 

@@ -64,8 +64,7 @@ class JobRunner(Holder):
     """Runs the jobs under one leadership, and releases when all attempts have ended."""
 
     def __init__(self, endpoint: Endpoint, call: Call, link: Link, lease: Lease) -> None:
-        super().__init__(link, lease)
-        self._endpoint = endpoint
+        super().__init__(endpoint, link, lease)
         self._jobs = {job.name: job for job in endpoint.jobs}
         self._call = call
         lease.has_jobs = True

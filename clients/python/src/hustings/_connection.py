@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import json
 import math
 import os
-import select
+import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Protocol, cast
+from collections.abc import Callable, Mapping, Sequence
+from socket import socket as Socket
+from typing import Any, Protocol
 
-from . import _protocol
+from . import _calls, _protocol
+from ._channel import Answer, Channel, open_socket
 from ._errors import REMINDER_INTERVAL, NoSocketError, RefusedError, log
 from ._job import ATTEMPTS_DEFAULT, Job
 from ._lease import Lease
 from ._protocol import Ending
 from ._system import HAS_UNIX_SOCKETS, after_fork, now
-from ._time_zone import ignored_zone_warnings
+from ._time_zone import ignored_zone_warnings, refuse_ignored_zone
 from ._without_member import LocalLink, chosen_mode
 
 # How long the first connection is tried, in seconds: a sidecar may start after its application.
@@ -30,17 +31,18 @@ RETRY_MIN, RETRY_MAX = 0.05, 1.0
 GRACE = 0.5
 # The renewal that the member holds back, and the report that ends its wait.
 UNANSWERED_MAX = 2
-LINE_MAX = 65_536
+# Without a `work_timeout`, the member bears a blocked holder for this many seconds after its lease.
+BLOCKED_MAX = 30.0
+ANSWER_POLL_INTERVAL = 0.001
 REMEDY = (
     "Start this program with `hustings run --standby ... -- COMMAND` (for development: `hustings "
-    "run --single --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside it and "
-    "set HUSTINGS_SOCKET to that path. To run tests or a development server without a member, set "
-    "HUSTINGS_LEAD=never or HUSTINGS_LEAD=always"
+    "run --single --volatile --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside "
+    "it and set HUSTINGS_SOCKET to that path. To run tests or a development server without a "
+    "member, set HUSTINGS_LEAD=never or HUSTINGS_LEAD=always"
 )
 PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode"
 UPGRADE_REMEDY = "upgrade its `hustings` program to the release of this package"
 
-_endpoints_in_use: list[Endpoint] = []
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 
@@ -68,11 +70,15 @@ class Endpoint:
     def __init__(
         self,
         socket: str | os.PathLike[str] | None,
+        work: object,
         jobs: Sequence[Job],
         *,
         is_async: bool = True,
         is_background: bool = False,
     ) -> None:
+        for job in jobs:
+            refuse_ignored_zone(job)
+
         self._mode = None if double else chosen_mode(socket)
         path = "" if double or self._mode else socket_path(socket)
         if self._mode == "always":
@@ -89,27 +95,29 @@ class Endpoint:
         self.jobs = jobs
         # Equal for the calls that use one member.
         self.key = (double, os.path.realpath(path))
+        self._work = work
         self._path = path
         self._double = double
         self._were_jobs_accepted = False
         self._logged_refusal: str | None = None
         self._logged_warnings: set[str] = set()
 
-    @contextlib.contextmanager
-    def in_use(self) -> Iterator[None]:
-        _endpoints_in_use.append(self)
-        if sum(other.key == self.key for other in _endpoints_in_use.copy()) > 1:
-            log.warning(
-                "this process already seeks leadership, and only one call leads at a time, so this "
-                "work may never run. Pass all work to one call, as a list: "
-                "[hustings.Job(name, work), hustings.Job(name, work, schedule=...)]"
-            )
+    async def begin(self) -> Link:
+        """Makes the call's first connection. `retire` must follow, unless this raises."""
+        # A call that has just been cancelled retires in this turn of the event loop.
+        await asyncio.sleep(0)
+        if self._mode != "never":
+            _calls.register(self, self.key, self._work, self.jobs)
+
         try:
-            yield
-        finally:
-            # A forked child has forgotten it.
-            with contextlib.suppress(ValueError):
-                _endpoints_in_use.remove(self)
+            return await self.connect(CONNECT_TIMEOUT)
+        except BaseException:
+            self.retire()
+            raise
+
+    def retire(self) -> None:
+        """Records that the call seeks no further leadership. Any thread may call it."""
+        _calls.unregister(self)
 
     async def connect(self, timeout: float | None) -> Link:
         """Connects, and declares the jobs. After a setback, the link is closed and never leads."""
@@ -171,12 +179,11 @@ def socket_path(socket: str | os.PathLike[str] | None) -> str:
 
 
 async def _connect(path: str, timeout: float | None) -> Connection:
-    loop = asyncio.get_running_loop()
     began, pause, has_warned = now(), RETRY_MIN, False
     remind_at = began + CONNECT_TIMEOUT
     while True:
         try:
-            _, connection = await loop.create_unix_connection(Connection, path)
+            opened = await open_socket(path)
         except OSError as error:
             if timeout is not None and isinstance(error, PermissionError):
                 remedy = PERMISSION_REMEDY
@@ -198,20 +205,18 @@ async def _connect(path: str, timeout: float | None) -> Connection:
             await asyncio.sleep(pause)
             pause = min(2 * pause, RETRY_MAX)
         else:
-            return connection
+            return Connection(opened)
 
 
-class Connection(asyncio.Protocol):
+class Connection:
     """Has at most two requests under way, apart from the release."""
 
-    def __init__(self) -> None:
+    def __init__(self, opened: Socket) -> None:
         self.warnings: list[str] = []
         self._loop = asyncio.get_running_loop()
-        self._transport: asyncio.Transport | None = None
+        self._channel = Channel(opened, self._read)
         self._is_closed = False
-        self._unread = b""
-        # The time at which each unanswered request was sent.
-        self._sent: deque[float] = deque()
+        self._is_connected = True
         self._timer: asyncio.TimerHandle | None = None
         # The end of the lease, or of the grace.
         self._cancel_at = math.inf
@@ -222,6 +227,7 @@ class Connection(asyncio.Protocol):
         self._must_send_stop = False
         self._is_leaving = False
         self._is_stop_refused = False
+        _connections.add(self)
 
     async def declare(self, job: Job) -> bool:
         """Returns False if the member has gone, has no room, or does not answer."""
@@ -251,7 +257,7 @@ class Connection(asyncio.Protocol):
 
     async def _send_job(self, job: Job, *, with_retry_for: bool) -> Mapping[str, Any] | None:
         declared = self._declared = self._loop.create_future()
-        self._send(_protocol.job_line(job, with_retry_for=with_retry_for))
+        self._channel.send(_protocol.job_line(job, with_retry_for=with_retry_for))
         either: list[asyncio.Future[Any]] = [declared, self._granted]
         answered, _ = await asyncio.wait(
             either, timeout=CONNECT_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
@@ -269,7 +275,7 @@ class Connection(asyncio.Protocol):
         if self._is_closed:
             return None
         if not self._granted.done():
-            self._send(_protocol.LEAD)
+            self._channel.send(_protocol.LEAD)
         granted = await self._granted
         if isinstance(granted, RefusedError):
             raise granted
@@ -292,9 +298,9 @@ class Connection(asyncio.Protocol):
         lease = self._lease
         has_outcome = error is not None or finished
         if has_outcome and lease and now() < lease.valid_until and lease.take_progress():
-            self._send(_protocol.renew_line(deque(), progress=True))
+            self._channel.send(_protocol.renew_line(deque(), progress=True))
 
-        self._send(_protocol.release_line(error, finished))
+        self._channel.send(_protocol.release_line(error, finished))
 
     def abandon(self) -> None:
         """The caller goes on while the work still runs. The connection stays for its release."""
@@ -304,17 +310,12 @@ class Connection(asyncio.Protocol):
 
     def close(self) -> None:
         self._is_closed = True
-        if self._transport is not None:
-            self._transport.close()
-        self._transport = None
         self._lose()
+        self._disconnect()
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)
-        _connections.add(self)
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        self._transport = None
+    def _disconnect(self) -> None:
+        self._is_connected = False
+        self._channel.close()
         self._settle(None)
         # The lease runs on, so the job in hand gets the rest of it.
         if self._lease is not None and not self._lease.is_lost:
@@ -324,29 +325,30 @@ class Connection(asyncio.Protocol):
             self._lease.stop()
             self._lease.take_orders({"done": True})
 
-    def data_received(self, data: bytes) -> None:
-        *lines, self._unread = (self._unread + data).split(b"\n")
+    def _read(self) -> None:
+        self._channel.receive()
+        # Another thread may read the last answer and the end meanwhile.
+        has_ended = self._channel.has_ended
         try:
-            if len(self._unread) > LINE_MAX:
-                raise ValueError("a line is too long")
-            for line in lines:
-                self._take(json.loads(line))
+            while answer := self._channel.take():
+                self._take(json.loads(answer.line), answer.asked_at)
         except (ValueError, LookupError, TypeError) as error:
             self._settle(RefusedError(f"the socket is not that of a hustings member: {error!r}"))
             self._lose()
 
-    def _take(self, answer: Mapping[str, Any]) -> None:
+        if has_ended and self._is_connected:
+            self._disconnect()
+
+    def _take(self, answer: Mapping[str, Any], asked_at: float | None) -> None:
         if answer["state"] == "leading":
-            self._extend(answer)
+            self._extend(answer, _lease_end(answer, asked_at))
         elif self._declared is not None and (
             answer["state"] == "idle" or answer.get("error") in ("invalid_job", "invalid_request")
         ):
-            self._sent.popleft()
             self._declared.set_result(answer)
         elif self._is_leaving and answer.get("error") == "invalid_request":
             # Release 0.1.1 does not know `stop`. The lease stays.
             self._is_stop_refused = True
-            self._sent.popleft()
             self._renew()
         elif answer["state"] == "refused" and answer["error"] != "shutting_down":
             text = f"the member refuses this client: {answer['message']}"
@@ -359,10 +361,10 @@ class Connection(asyncio.Protocol):
             self._settle(None)
             self._lose()
 
-    def _extend(self, answer: Mapping[str, Any]) -> None:
-        valid_until = self._sent.popleft() + answer["lease_ms"] / 1000
+    def _extend(self, answer: Mapping[str, Any], valid_until: float) -> None:
         if self._lease is None:
             self._lease = Lease(answer)
+            self._lease.renew_ahead = self._renew_ahead
             self._settle(self._lease)
         lease = self._lease
         if lease.is_lost:
@@ -390,10 +392,10 @@ class Connection(asyncio.Protocol):
     def _renew(self) -> None:
         """Sends what there is to report, or a plain renewal if no request is unanswered."""
         lease = self._lease
-        if lease is None or lease.is_lost or self._transport is None:
+        if lease is None or lease.is_lost or not self._is_connected:
             return
 
-        while len(self._sent) < (UNANSWERED_MAX if self._endings or self._must_send_stop else 1):
+        while self._channel.count_open_requests() < self._open_requests_max():
             alive = [attempt.id for attempt in lease.attempts.values() if attempt.take_progress()]
             line = _protocol.renew_line(
                 self._endings,
@@ -404,12 +406,35 @@ class Connection(asyncio.Protocol):
                 blocker=lease.take_blocker(),
             )
             self._must_send_stop = False
-            self._send(line)
+            self._channel.send(line)
 
-    def _send(self, line: bytes) -> None:
-        if self._transport is not None:
-            self._sent.append(now())
-            self._transport.write(line)
+    def _open_requests_max(self) -> int:
+        return UNANSWERED_MAX if self._endings or self._must_send_stop else 1
+
+    def _renew_ahead(self) -> bool:
+        """Asks the member whether the lease holds, in any thread. The event loop may be blocked."""
+        lease = self._lease
+        assert lease is not None
+        # These renewals must not hide for ever from the member that the event loop is blocked.
+        timeout_ms = lease.work_timeout_ms
+        blocked_max = BLOCKED_MAX if timeout_ms is None else timeout_ms / 1000
+        deadline = now() + GRACE
+
+        while not lease.is_lost and now() < lease.valid_until + blocked_max:
+            # This process may be paused at any point, so the last read comes after the deadline.
+            is_last_read = now() >= deadline or self._channel.has_ended
+            valid_until = _lease_end_of(self._channel.read_ahead())
+            if valid_until is None:
+                return False
+            if now() < valid_until:
+                return True
+
+            if not self._channel.has_ended and self._channel.send_unless_waiting(_protocol.RENEW):
+                deadline = now() + GRACE
+            elif is_last_read:
+                return False
+            time.sleep(ANSWER_POLL_INTERVAL)
+        return False
 
     def _settle(self, outcome: Lease | RefusedError | None) -> None:
         if not self._granted.done():
@@ -422,17 +447,14 @@ class Connection(asyncio.Protocol):
 
     def _check(self) -> None:
         # After a blocked event loop, this can run before the answer in the socket is read.
-        if now() < self._cancel_at or self._is_readable():
+        self._read()
+        if self._lease is None or self._lease.is_lost:
+            return
+
+        if now() < self._cancel_at:
             self._arm()
         else:
             self._lose()
-
-    def _is_readable(self) -> bool:
-        if self._transport is None or self._transport.is_closing():
-            return False
-        poll = select.poll()
-        poll.register(self._transport.get_extra_info("socket").fileno(), select.POLLIN)
-        return bool(poll.poll(0))
 
     def _lose(self) -> None:
         if self._timer is not None:
@@ -446,17 +468,25 @@ class Connection(asyncio.Protocol):
             # Its watchers belong to the parent's event loop, so they are not notified.
             for lease in (self._lease, *self._lease.attempts.values()):
                 lease.is_lost = lease.is_stopping = True
-        transport, self._transport = self._transport, None
-        descriptor = -1 if transport is None else transport.get_extra_info("socket").fileno()
-        if descriptor >= 0:
-            # The transport still owns the number, so it must not become free.
-            null = os.open(os.devnull, os.O_RDWR)
-            os.dup2(null, descriptor, inheritable=False)
-            os.close(null)
+        self._is_connected = False
+        self._channel.disown()
+
+
+def _lease_end(answer: Mapping[str, Any], asked_at: float | None) -> float:
+    if asked_at is None:
+        raise ValueError("nothing was asked")
+    return asked_at + float(answer["lease_ms"] / 1000)
+
+
+def _lease_end_of(answer: Answer | None) -> float | None:
+    """Returns None unless the answer grants a lease. The event loop reports an invalid one."""
+    try:
+        return None if answer is None else _lease_end(json.loads(answer.line), answer.asked_at)
+    except (ValueError, LookupError, TypeError):
+        return None
 
 
 def _disown_all() -> None:
-    _endpoints_in_use.clear()
     for connection in list(_connections):
         connection._disown()
 

@@ -60,8 +60,8 @@ class Execution:
             self._warn_at = now() + REMINDER_INTERVAL
             log.warning(
                 "code of %s still runs after its cancellation, and this process cannot start it "
-                "again until it ends. Let CancelledError propagate, give blocking calls a timeout, "
-                "and run the member with --kill-holder",
+                "again until it ends. Let CancelledError propagate, and give blocking calls a "
+                "timeout. A sidecar also needs --kill-holder",
                 self._lease,
             )
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from ._connection import Link
+from ._connection import Endpoint, Link
 from ._errors import log
 from ._lease import Lease
 from ._system import after_fork
@@ -38,11 +38,12 @@ class _Waiter(asyncio.Future[None]):
 class Holder:
     """Owns the link from the grant to the release, which may come after the caller has left.
 
-    A member with --kill-holder kills this process unless the release arrives on that link.
+    A member with `kill_holder` kills this process unless the release arrives on that link.
     """
 
-    def __init__(self, link: Link, lease: Lease) -> None:
+    def __init__(self, endpoint: Endpoint, link: Link, lease: Lease) -> None:
         self.lease = lease
+        self._endpoint = endpoint
         self._link = link
         self._released: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         lease.on_lost = self._on_lost
@@ -55,6 +56,7 @@ class Holder:
         try:
             await waiter
         except asyncio.CancelledError:
+            self._endpoint.retire()
             try:
                 await self._drain()
             finally:

@@ -86,6 +86,8 @@ class Lease:
         self.on_lost: Callable[[], object] = lambda: None
         # Called at each renewal and each sleep.
         self.on_activity: Callable[[], object] = lambda: None
+        # Asks the member whether the lease holds, without the event loop.
+        self.renew_ahead: Callable[[], bool] = lambda: False
         self._drained_at = math.inf
         self._watchers: set[Callable[[], object]] = set()
 
@@ -103,6 +105,13 @@ class Lease:
 
     def holds(self) -> bool:
         return not self.is_lost and now() < self.valid_until
+
+    def confirm_in_place(self) -> bool:
+        """Like `holds`, but asks the member if this process was blocked. That blocks the thread briefly.
+
+        The caller may itself block the event loop, or a thread that the event loop waits for.
+        """
+        return self.holds() or (not self.is_lost and self.renew_ahead() and not self.is_lost)
 
     def extend(self, valid_until: float) -> None:
         self.valid_until = max(self.valid_until, valid_until)
@@ -217,6 +226,7 @@ class Lease:
             cause = cause or ("drain_limit" if now() >= self._drained_at else "lease_lost")
             self.before_loss(cause)
             self.is_lost = True
+            self.renew_ahead = lambda: False
             for attempt in self.attempts.values():
                 attempt.lose(cause)
             self.stop()
@@ -274,6 +284,7 @@ class Attempt(Lease):
     def __init__(self, parent: Lease, order: Mapping[str, Any]) -> None:
         super().__init__(parent.grant)
         self.parent = parent
+        self.renew_ahead = parent.renew_ahead
         self.id: int = order["id"]
         self.job = order["job"]
         self.number = order["attempt"]

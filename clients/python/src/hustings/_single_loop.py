@@ -37,10 +37,9 @@ class SingleLoop(Holder, Generic[T]):
         link: Link,
         lease: Lease,
     ) -> None:
-        super().__init__(link, lease)
+        super().__init__(endpoint, link, lease)
         # The work has returned without being asked to, and `task` has its result.
         self.has_finished = False
-        self._endpoint = endpoint
         self._description = f"the work with fence {lease.grant['fence']}"
         self.task = asyncio.create_task(self._run(work), name="hustings.work")
         self._execution = Execution(self.task, lease, self._end)

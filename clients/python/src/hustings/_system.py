@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import os
 import socket
+import sys
 import time
 from collections.abc import Callable
 
 # Members listen on such a socket.
 HAS_UNIX_SOCKETS = hasattr(socket, "AF_UNIX")
 
-# CLOCK_MONOTONIC counts suspend on macOS, and does not on Linux. Windows has neither clock.
-_CLOCK: int | None = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
+# On macOS, CLOCK_MONOTONIC follows the wall clock while that is being set. The raw clock never does,
+# and counts suspend there. On Linux, only CLOCK_BOOTTIME counts it. Windows has none of these.
+_CLOCK_NAME = "CLOCK_MONOTONIC_RAW" if sys.platform == "darwin" else "CLOCK_BOOTTIME"
+_CLOCK: int | None = getattr(time, _CLOCK_NAME, getattr(time, "CLOCK_MONOTONIC", None))
 
 
 def now() -> float:

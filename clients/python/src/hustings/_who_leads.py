@@ -13,6 +13,7 @@ from socket import AddressFamily
 from socket import socket as Socket
 
 from . import _connection, _protocol, _without_member
+from ._channel import LINE_MAX
 from ._errors import NoSocketError, RefusedError
 from ._holder import holders
 from ._system import after_fork
@@ -111,7 +112,7 @@ def _exchange(path: str) -> bytes:
             # A member that refuses the connection closes it, and its reason can still be read.
             with contextlib.suppress(BrokenPipeError):
                 connection.sendall(_protocol.LEADER)
-            if line := answers.readline(_connection.LINE_MAX):
+            if line := answers.readline(LINE_MAX):
                 return line
             raise ConnectionError("it closed the connection")
     except PermissionError as error:

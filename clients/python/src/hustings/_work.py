@@ -59,11 +59,11 @@ async def while_leader(
         NoSocketError: No socket is configured, or nothing has listened on it for 10 s. Once
             connected, this reconnects without a limit.
         RefusedError: The member refuses this client for good, finds a job invalid, or is too old
-            to run jobs.
+            to run jobs. Or another call in this process seeks leadership for other work.
     """
     preload()
-    endpoint = Endpoint(socket, jobs_of(work, is_async=True))
-    return await contend(work, endpoint, await endpoint.connect(_connection.CONNECT_TIMEOUT))
+    endpoint = Endpoint(socket, work, jobs_of(work, is_async=True))
+    return await contend(work, endpoint, await endpoint.begin())
 
 
 @contextlib.asynccontextmanager
@@ -78,8 +78,8 @@ async def leading(
     hand finish.
     """
     preload()
-    endpoint = Endpoint(socket, jobs_of(work, is_async=True), is_background=True)
-    link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
+    endpoint = Endpoint(socket, work, jobs_of(work, is_async=True), is_background=True)
+    link = await endpoint.begin()
     task = asyncio.create_task(contend(work, endpoint, link), name="hustings.leading")
     task.add_done_callback(log_refusal)
     try:
@@ -119,7 +119,7 @@ async def _lead_each_time(
     call: Call,
 ) -> T:
     pause = _connection.RETRY_MIN
-    with endpoint.in_use():
+    try:
         while True:
             try:
                 lease = await _wait_for_grant(endpoint, link)
@@ -140,6 +140,8 @@ async def _lead_each_time(
 
             pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
             link = await endpoint.connect(None)
+    finally:
+        endpoint.retire()
 
 
 async def _wait_for_grant(endpoint: Endpoint, link: Link) -> Lease | None:

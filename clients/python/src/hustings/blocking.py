@@ -81,7 +81,8 @@ def start(
 
     Raises:
         NoSocketError: There is no member.
-        RefusedError: The member finds a job invalid, or is too old to run jobs.
+        RefusedError: The member finds a job invalid, or is too old to run jobs. Or another call in
+            this process seeks leadership for other work.
     """
     _warn_of_wrong_process()
     runner = _Runner(work, socket, is_background=True)
@@ -149,7 +150,10 @@ class _Runner(Generic[T]):
         jobs = jobs_of(work, is_async=False)
         _refuse_green_threads()
         preload()
-        endpoint = _connection.Endpoint(socket, jobs, is_async=False, is_background=is_background)
+        endpoint = _connection.Endpoint(
+            socket, work, jobs, is_async=False, is_background=is_background
+        )
+        self._endpoint = endpoint
         self.work_threads: set[threading.Thread] = set()
         # The newest lease of plain work in the background.
         self._lease: _lease.Lease | None = None
@@ -196,6 +200,7 @@ class _Runner(Generic[T]):
         # A second cancellation would not wait for the work.
         if not self._is_stopping:
             self._is_stopping = True
+            self._endpoint.retire()
             if self._lease is not None and threading.current_thread() in self.work_threads:
                 self._lease.finish()
             self._post(self.task.cancel)
@@ -229,7 +234,7 @@ class _Runner(Generic[T]):
                 self._loop.run_until_complete(asyncio.wait(overdue))
 
     async def _contend(self, endpoint: _connection.Endpoint) -> T:
-        link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
+        link = await endpoint.begin()
         self._is_connected = True
         self._tried.set()
         if endpoint.is_background:

@@ -27,7 +27,8 @@ With SQLAlchemy:
 With Django:
 
 - The block is an `atomic` block. `set_rollback(True)` undoes its writes without an error.
-- `on_commit` callbacks are not fenced, including those that signal handlers and libraries register.
+- An `on_commit` callback runs after the fence has ended. Its writes are refused once the lease has
+  ended. Give it a block of its own if a pause just after that check must be harmless too.
 - Both calls work in a `TestCase`.
 """
 
@@ -64,9 +65,8 @@ def enter(
     Afterwards this attempt's transactions never create the tables in this database. If a migration
     drops them, those transactions are refused.
 
-    Call it once for each attempt and resource: a second call would create dropped tables again,
-    without their tokens. Call it with the same search path in every attempt. A tenant that has
-    fence tables of its own needs its own call, with its path.
+    Call it once for each attempt and resource. A tenant that has fence tables of its own needs its
+    own call, with its search path.
 
     Raises:
         FenceRefused: Nothing was written, and the work must end.
@@ -113,8 +113,8 @@ def transaction(
             what the block reads. SQLite always has one writer.
 
     Raises:
-        FenceRefused: Nothing of the transaction commits, and the work must end. A job's attempt
-            that was cancelled or has ended is refused too, also at the end of the block.
+        FenceRefused: Nothing of the transaction commits, and the work must end. A leadership or
+            an attempt that has ended is refused whatever the tables say, also at the block's end.
     """
     fenced = block.transaction(lookup.blocking_driver(db), Claim(resource, lead, wait_max, shared))
     with lookup.scope_guard(db), Blocking(fenced):

@@ -78,6 +78,11 @@ async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
             await _verify(driver, claim, use, has_mark)
 
 
+def open_claim(driver: Driver) -> Claim:
+    """Returns the claim of the outermost call that is in progress on the connection."""
+    return _uses[id(driver.db)].claim
+
+
 def is_in_block(driver: Driver) -> bool:
     use = _uses.get(id(driver.db))
     return use is not None and use.open_blocks > 0
@@ -231,7 +236,7 @@ async def _verify(driver: Driver, claim: Claim, use: _Use, has_mark: bool = True
         if sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
             raise broken_error() from error
         raise
-    claim.refuse_ended_attempt()
+    claim.confirm_lease()
 
 
 @contextlib.asynccontextmanager

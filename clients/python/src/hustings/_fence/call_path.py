@@ -20,9 +20,6 @@ class PathWarning:
     def __init__(self) -> None:
         self._logged: dict[tuple[Hashable, str], object] = {}
 
-    def is_logged(self, subject: Hashable) -> bool:
-        return (subject, _stack()) in self._logged
-
     def log(self, subject: Hashable, text: str, *arguments: object) -> None:
         key = (subject, _stack())
         if key in self._logged:

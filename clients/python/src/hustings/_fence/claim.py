@@ -47,7 +47,6 @@ _CREATION_ADVICE = (
     "the first transaction"
 )
 _row_locks = PathWarning()
-_off_search_path = PathWarning()
 
 
 class _DefaultWait(float):
@@ -119,7 +118,7 @@ class Claim:
                 with self._refusing():
                     prepare = self._fill(postgres.PREPARE)
                     self._facts = Facts.parse(await driver.commit_at_once(prepare, self._opening()))
-            self.refuse_ended_attempt()
+            self.confirm_lease()
 
         if is_first:
             await self._report_blockers(driver)
@@ -145,7 +144,7 @@ class Claim:
         """
         if not driver.has_advisory_locks():
             await self._store_token(driver)
-            self.refuse_ended_attempt()
+            self.confirm_lease()
             return
 
         creates = False
@@ -155,7 +154,7 @@ class Claim:
             if not await self._prepare_at_once(driver):
                 creates = await self._prepare(driver)
         elif await self._share_at_once(driver):
-            self.refuse_ended_attempt()
+            self.confirm_lease()
             return
 
         async with self._entering(driver):
@@ -169,7 +168,7 @@ class Claim:
             self._log_creation()
         if creates and self._is_enter:
             self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
-        self.refuse_ended_attempt()
+        self.confirm_lease()
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
@@ -198,9 +197,12 @@ class Claim:
         parts = [line.partition("\t") for line in lines.splitlines()]
         return [Blocker(table, description) for table, _, description in parts]
 
-    def refuse_ended_attempt(self) -> None:
-        """The attempts of a leadership share its token, so the database cannot tell them apart."""
-        if isinstance(self._lease, Attempt) and self._lease.is_lost:
+    def confirm_lease(self) -> None:
+        """Call it with the resource locked. A successor or a retry that starts later waits for the lock.
+
+        The tables alone cannot tell: they may have lost a newer token, and attempts share theirs.
+        """
+        if self._lease is not None and not self._lease.confirm_in_place():
             raise self._refusal(f"{self._lease} was cancelled or has ended")
 
     async def _prepare(self, driver: Driver) -> bool:
@@ -225,7 +227,6 @@ class Claim:
                 raise self._refusal(_REFUSALS["no_tables"])
 
             self._entries.has_missed_path |= self._misses_tables
-            await self._warn_if_off_default_path(driver, facts)
             return False
 
         # The user's `enter` may always create them. That of a LangGraph saver, which is shared, may
@@ -241,27 +242,6 @@ class Claim:
 
         self._has_missed_share = self.is_shared
         return False
-
-    async def _warn_if_off_default_path(self, driver: Driver, facts: Facts) -> None:
-        """A fence outside the default search path may be a tenant's, and another replica's may differ."""
-        table = (facts.database, self._entered_table)
-        if table in self._entries.on_default_path or _off_search_path.is_logged(table):
-            return
-
-        find = self._fill(postgres.OFF_PATH, entered_table=self._entered_table)
-        schema = await driver.fetch(find)
-        if schema is None:
-            self._entries.on_default_path.add(table)
-        else:
-            _off_search_path.log(
-                table,
-                "a transaction on %r has no fence on its search path, and falls back to "
-                "%s.raft_fence, which is outside the session's default search path. If another "
-                "replica has entered another schema, a former leader can write. Keep the fence in "
-                "one schema, and put that on every path, as in SET LOCAL search_path = tenant, public",
-                self.resource,
-                schema,
-            )
 
     def _entered_schemas(self, facts: Facts) -> set[str]:
         return {it.schema for it in self._entries.databases.entries(facts, self._earlier_entries)}

@@ -13,12 +13,13 @@ from django.db import connections  # type: ignore[import-untyped]
 from django.db.transaction import atomic  # type: ignore[import-untyped]
 from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
-from .._errors import HustingsError, log
+from .._errors import HustingsError
 from . import sql
-from .block import is_in_block
+from .block import is_in_block, open_claim
 from .driver import Driver, State, broken_error, first_text, savepoint_error
 
-_WRITE = re.compile(r"\s*(INSERT(?! INTO raft_fence)|UPDATE|DELETE)\b", re.IGNORECASE)
+# A former leader may still read, and end a savepoint.
+_NO_WRITE = re.compile(r"[\s(]*(SELECT|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
 
 
 class Django(Driver):
@@ -96,14 +97,16 @@ class Django(Driver):
                 self.db.run_on_commit[index] = (savepoints, self._watched(callback), *options)
 
     def _watched(self, callback: Callable[[], object]) -> Callable[[], object]:
-        """Warns if an `on_commit` callback writes outside a fenced block of its own."""
+        """Confirms the lease before each write that an `on_commit` callback makes outside a block."""
         # A test may compare the callbacks that it has captured.
         if self.is_in_test_case():
             return callback
 
+        claim = open_claim(self)
+
         def check(execute: Callable[..., object], statement: object, *rest: object) -> object:
-            if _WRITE.match(str(statement)) and not is_in_block(self):
-                log.warning("%r writes in on_commit, unfenced. Give it a fenced block", callback)
+            if not _NO_WRITE.match(str(statement)) and not is_in_block(self):
+                claim.confirm_lease()
             return execute(statement, *rest)
 
         @functools.wraps(callback)

@@ -21,8 +21,6 @@ class Entries:
         self.databases = EnteredDatabases()
         # A first try has failed on the server, which logs that, because its search path has no fence.
         self.has_missed_path = False
-        # The database and id of each `raft_fence` that a fallback found on the default search path.
-        self.on_default_path: set[tuple[str, int]] = set()
         self._entered: set[str] = set()
         self._entering: dict[str, Driver] = {}
 

@@ -148,12 +148,6 @@ BEGIN
     set_config('hustings.fences', concat(fences, CASE WHEN strpos(fences, key::text) = 0 THEN ' ' || key || '={mode}' END), true);
 END $$"""
 
-# The schema of the entered `raft_fence`, unless the session's default search path has it.
-OFF_PATH = """SELECT quote_ident(nspname) FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
-WHERE pg_class.oid = {entered_table}::oid AND relname = 'raft_fence' AND NOT EXISTS (
-  SELECT FROM pg_settings, unnest(string_to_array(reset_val, ',')) AS part
-  WHERE name = 'search_path' AND nspname IN (replace(btrim(part, ' "'), '$user', session_user), lower(btrim(part))))"""
-
 # Runs `check` with the role and the search path that opened a shared block. Raises unless it is 'held'.
 AFTER_BLOCK = """DO $$ DECLARE
   names text[] := ARRAY['session_authorization', 'role', 'search_path'];

@@ -1,4 +1,4 @@
-"""The fence's other statements. A test compares the first four with those of Rust.
+"""The fence's other statements. A test compares the first four with those of Rust's SQLite fence.
 
 Each parameter occurs once, and in order, so that `%s` can replace it.
 """
