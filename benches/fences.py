@@ -1,8 +1,14 @@
-"""Times 40 concurrent LangGraph conversations with and without the fence: see benches/README.md."""
+"""Measures the fence: see benches/README.md.
+
+Without an argument, it times 40 concurrent LangGraph conversations with and without the fence.
+With `cost`, it compares the CPU time and the round trips of one fenced write with the last release.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import math
 import statistics
 import subprocess
 import sys
@@ -15,10 +21,11 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path += [str(ROOT / "tests/fence/cases"), str(ROOT / "clients/python/src")]
 
-from database import PROXIED, Proxy, start_database
+from database import PROXIED, Database, Proxy, start_database
 from langgraph.checkpoint.postgres.aio import AsyncPostgresSaver
 from langgraph.graph import MessagesState, StateGraph
 from psycopg_pool import AsyncConnectionPool
+from writer import DRIVERS, Writer, build_released_node_package
 
 from hustings import Leadership
 from hustings._lease import Lease
@@ -29,6 +36,8 @@ CONNECTIONS = 20
 MODEL_SECONDS = 0.3
 DELAY_SECONDS = 0.002
 ROUNDS = 7
+COST_ROUNDS = 21
+WRITES = 200
 
 
 async def call_model(state: MessagesState) -> dict[str, list[str]]:
@@ -52,7 +61,9 @@ async def converse(new_saver: Callable[[], AsyncPostgresSaver]) -> float:
 
 async def measure_round(pool: Any, token: int) -> tuple[float, float]:
     grant = {"fence": token, "cluster": "bench", "group": "main", "bootstrap": "0123456789abcdef"}
-    lead = Leadership(Lease(grant))
+    lease = Lease(grant)
+    lease.extend(math.inf)
+    lead = Leadership(lease)
     plain = await converse(lambda: AsyncPostgresSaver(pool))
     return plain, await converse(lambda: AsyncFencedPostgresSaver(pool, "chat", lead))
 
@@ -70,7 +81,68 @@ async def compare(url: str) -> None:
     print(f"{plain:.2f} s without the fence, {fenced:.2f} s with it, ratio {fenced / plain:.2f}")
 
 
+def cpu_per_write(writer: Writer, options: dict[str, Any]) -> float:
+    """Returns the microseconds of the writer's process. The server runs the same statements."""
+    before = writer.cpu_seconds()
+    assert writer.write(times=WRITES, **options).result() == "done"
+    return (writer.cpu_seconds() - before) / WRITES * 1e6
+
+
+def round_trips_per_write(database: Database, writer: Writer, options: dict[str, Any]) -> int:
+    """The difference of two requests leaves out the round trips of connecting."""
+    counts = []
+    with contextlib.closing(Proxy(database, delay=0.02)) as proxy:
+        for times in (1, 2):
+            before = proxy.round_trips
+            call = writer.write(times=times, url=database.url(PROXIED), **options)
+            assert call.result() == "done"
+            counts.append(proxy.round_trips - before)
+    return counts[1] - counts[0]
+
+
+def compare_cost(database: Database, driver: str, options: dict[str, Any]) -> str:
+    """Each round runs both releases, in alternating order. Each has its own resource."""
+    with contextlib.ExitStack() as stack:
+        sides = []
+        for is_released in (True, False):
+            writer = Writer(driver, database.url(), 1, is_volatile=False, is_released=is_released)
+            stack.callback(writer.close, prints_log=False)
+            own = {**options, "resource": f"{uuid.uuid4()}"}
+            assert writer.enter(resource=own["resource"]).result() == "done"
+            sides.append((writer, own))
+
+        rounds = []
+        for number in range(2 * COST_ROUNDS):
+            step = 1 if number % 2 else -1
+            rounds.append([cpu_per_write(*side) for side in sides[::step]][::step])
+        trips = [round_trips_per_write(database, *side) for side in sides]
+
+    # The first half has warmed up Node's compiler.
+    rounds = rounds[COST_ROUNDS:]
+    old, new = map(statistics.median, zip(*rounds))
+    low, ratio, high = statistics.quantiles([new / old for old, new in rounds])
+    return f"{old:.0f} | {new:.0f} | {ratio:.3f} ({low:.2f} to {high:.2f}) | {trips[0]}, {trips[1]}"
+
+
+def print_costs() -> None:
+    build_released_node_package()
+    print("| driver | mode | µs, released | µs, now | ratio (quartiles) | round trips |")
+    print("|---|---|---|---|---|---|")
+
+    with start_database() as database:
+        database.query("CREATE TABLE writes (token int, attempt int)")
+        for driver, is_pooled in [*((driver, False) for driver in DRIVERS), ("pg", True)]:
+            for mode in ("exclusive", "shared"):
+                options = {"shared": mode == "shared", "is_pooled": is_pooled}
+                name = f"{driver}'s pool" if is_pooled else driver
+                print(
+                    f"| {name} | {mode} | {compare_cost(database, driver, options)} |", flush=True
+                )
+
+
 def main() -> None:
+    if sys.argv[1:] == ["cost"]:
+        return print_costs()
     if sys.argv[1:]:
         return asyncio.run(compare(sys.argv[1]))
 

@@ -92,26 +92,17 @@ async fn dropped_tables_are_not_created_again_by_the_same_attempt() {
 }
 
 #[tokio::test]
-async fn two_clusters_do_not_write_with_one_token() {
+async fn two_single_members_do_not_write_with_one_token() {
     let folder = tempfile::tempdir().unwrap();
     let start = async |name: &str| {
-        let network = MemoryNetwork::new(1);
-        let builder = |node: &str| {
-            let builder = Elector::builder().cluster("planner").node(node);
-            let builder = builder.tolerate_pauses(Duration::from_secs(2));
-            let transport = network.transport(&NodeId::new(node).unwrap());
-            builder.transport(transport).data_dir(folder.path().join(name).join(node))
-        };
-        let leader = builder("a").members(["a"]).start().await.unwrap();
-        let lead = leader.campaign().await.unwrap();
-
-        // A single member is never taken for another cluster.
-        let other = builder("b").members(["a", "b"]).join_existing().start().await.unwrap();
-        leader.add_member(NodeId::new("b").unwrap(), "b").await.unwrap();
-        (leader, lead, other)
+        let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
+        let builder = Elector::builder().cluster("planner").node("a").members(["a"]);
+        let builder = builder.expect_members(1).transport(transport);
+        let elector = builder.data_dir(folder.path().join(name)).start().await.unwrap();
+        let lead = elector.campaign().await.unwrap();
+        (elector, lead)
     };
-    let ((_blue, first, _other), (green, second, _voter)) =
-        (start("blue").await, start("green").await);
+    let ((_blue, first), (green, second)) = (start("blue").await, start("green").await);
     assert_eq!(first.fence(), second.fence());
 
     let db = database();
@@ -123,6 +114,19 @@ async fn two_clusters_do_not_write_with_one_token() {
     drop(second);
     write(&db, &green.campaign().await.unwrap()).unwrap();
     assert_eq!(refusal(write(&db, &first)), FenceRefusal::Outdated);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leadership_that_has_ended_is_refused_whatever_the_tables_say() {
+    let (elector, lead) = lead_alone().await;
+    let db = database();
+    write(&db, &lead).unwrap();
+
+    elector.shutdown().await;
+    db.execute("DELETE FROM raft_fence", ()).unwrap();
+
+    assert!(matches!(write(&db, &lead), Err(FenceError::Ended(_))));
+    assert_eq!(count_orders(&db), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -206,38 +210,17 @@ async fn row_locks_are_warned_of_once_for_each_line_resource_and_job() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_fallback_off_the_default_path_is_warned_of_once_for_each_line() {
-    log::start();
-    let (_elector, lead) = lead_alone().await;
-    let resource = FencedResource::postgres("paths");
-    let in_tenant = || postgres(json!({ "has_tables": false, "table": null, "schema": "tenant" }));
-    resource.fence_blocking(&lead, (), postgres(json!({}))).unwrap();
-
-    for _ in 0..2 {
-        resource.fence_blocking(&lead, (), in_tenant()).unwrap();
-        resource.fence_blocking(&lead, (), in_tenant()).unwrap();
-    }
-
-    assert_eq!(count_logged("a transaction on \"paths\" has no fence on its search path"), 2);
-}
-
-/// Answers as a server would whose fence is in the schema `other`, off the default search path.
+/// Answers as a server would that has the fence's tables.
 /// `changes` replace facts of the transaction.
 fn postgres(changes: Value) -> impl Fn(&mut (), String) -> Result<Option<String>, BoxError> {
     let mut facts = json!({
         "is_first_fence": true, "has_row_locks": false, "has_tables": true, "table": 7,
-        "database": "shop", "schema": "other", "server_started": 1, "now": 2,
+        "database": "shop", "schema": "public", "server_started": 1, "now": 2,
     });
     let Value::Object(changes) = changes else { panic!("no object") };
     facts.as_object_mut().unwrap().extend(changes);
 
-    move |(), sql| {
-        let answers =
-            [("is_first_fence", &*facts.to_string()), ("reset_val", "other"), ("'lost'", "lost")]
-                .map(|(word, answer)| sql.contains(word).then(|| answer.to_owned()));
-        Ok(answers.into_iter().flatten().next())
-    }
+    move |(), sql| Ok(sql.contains("is_first_fence").then(|| facts.to_string()))
 }
 
 fn count_logged(start: &str) -> usize {

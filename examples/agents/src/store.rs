@@ -111,13 +111,14 @@ impl Store {
 
 /// Checks the fence's group and token, and records the token. Call it first in a transaction.
 pub fn enter(transaction: &Transaction<'_>, fence: Fence) -> Result<(), BoxError> {
-    if transaction.execute(Fence::BIND_SQL, ("all", fence.group_key()))? == 0 {
-        return Err(WrongGroup.into());
-    }
-    match transaction.execute(Fence::ENTER_SQL, ("all", fence.as_i64()))? {
-        0 => Err(StaleFence.into()),
-        _ => Ok(()),
-    }
+    let check = |statement, number: i64, refusal: BoxError| {
+        transaction.execute(statement, ("all", number)).map(drop).map_err(|error| {
+            if error.to_string().contains("refused by the fence") { refusal } else { error.into() }
+        })
+    };
+
+    check(Fence::BIND_SQL, fence.group_key(), WrongGroup.into())?;
+    check(Fence::ENTER_SQL, fence.as_i64(), StaleFence.into())
 }
 
 /// Whether another process held the database for too long. Nothing was written: retry.

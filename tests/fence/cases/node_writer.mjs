@@ -4,14 +4,15 @@ import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 
-const require = createRequire(import.meta.resolve("../../../clients/node/package.json"));
+const require = createRequire(`${process.env.CLIENTS}/node/package.json`);
 const { enter, transaction } = require("hustings/fence");
 const { leadershipOf } = require("./dist/leadership.js");
 const { Attempt, Lease } = require("./dist/lease.js");
-const { Client } = require("pg");
+const { Client, Pool } = require("pg");
 
 const [url, token, bootstrap] = process.argv.slice(3);
 const lease = new Lease({ fence: Number(token), cluster: "planner", group: "main", bootstrap });
+lease.extend(Infinity);
 const attempts = [];
 let go;
 const going = new Promise((resolve) => (go = resolve));
@@ -19,7 +20,7 @@ const going = new Promise((resolve) => (go = resolve));
 const answer = (request, state) => console.log(JSON.stringify([request.id, state]));
 
 async function runSteps(db, request) {
-  answer(request, "inside");
+  if (request.times === undefined) answer(request, "inside");
   for (const step of request.steps) {
     if (step === "hold") await going;
     else if (typeof step === "string") await db.query(step);
@@ -41,10 +42,10 @@ async function use(db, request) {
 }
 
 async function serve(request) {
-  const db = new Client(request.url ?? url).on("error", () => undefined);
-  await db.connect();
+  const db = new (request.is_pooled ? Pool : Client)({ connectionString: request.url ?? url }).on("error", () => undefined);
+  if (!request.is_pooled) await db.connect();
   try {
-    await use(db, request);
+    for (let count = 0; count < (request.times ?? 1); count += 1) await use(db, request);
     answer(request, "done");
   } catch (error) {
     console.error(error.message);

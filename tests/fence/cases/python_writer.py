@@ -5,19 +5,20 @@ import contextlib
 import importlib
 import json
 import logging
+import math
+import re
 import sys
+from pathlib import Path
 
 from hustings import Leadership, fence
-
-try:
-    from hustings._lease import Attempt, Lease
-except ImportError:  # up to release 0.1.4
-    from hustings._leadership import Attempt, Lease
+from hustings._fence.identity import group_key
+from hustings._lease import Attempt, Lease
 
 DRIVER, URL, TOKEN, BOOTSTRAP = sys.argv[1:]
 logging.basicConfig(level=logging.INFO)
 library = importlib.import_module("asyncpg" if DRIVER == "asyncpg" else "psycopg")
 lease = Lease({"fence": int(TOKEN), "cluster": "planner", "group": "main", "bootstrap": BOOTSTRAP})
+lease.extend(math.inf)
 attempts = []
 going = asyncio.Event()
 
@@ -44,7 +45,33 @@ async def run_step(db, step):
         await asyncio.sleep(step)
 
 
+async def follow_recipe(db, request):
+    """Runs the manual's statements, and retries after a timeout as the manual says."""
+    manual = (Path(__file__).parents[3] / "docs/fences.md").read_text()
+    tables, transaction = re.findall(r"```sql\n(.*?)```", manual, re.DOTALL)
+    _, limits, lock, bind, enter, *_ = re.sub(r"--.*", "", transaction).split(";")
+    resource, key, token = request["resource"], group_key("planner", "main"), int(TOKEN)
+    parameters = {lock: (resource, key, token), bind: (resource, key), enter: (resource, token)}
+
+    await db.execute(tables)
+    for tries_left in (2, 1, 0):
+        try:
+            async with db.transaction():
+                for statement in (limits, lock, bind, enter):
+                    cursor = library.AsyncRawCursor(db)
+                    await cursor.execute(statement.strip(), parameters.get(statement))
+                for step in request.get("steps", ()):
+                    await run_step(db, step)
+            return
+        except library.errors.QueryCanceled:
+            if not tries_left:
+                raise
+
+
 async def use(db, request):
+    if DRIVER == "recipe":
+        return await follow_recipe(db, request)
+
     arguments = (db, request["resource"], Leadership(attempts[request["attempt"]]))
     options = {name: request[name] for name in ("shared", "wait_max") if request.get(name)}
     if request["op"] == "enter":
@@ -58,7 +85,8 @@ async def use(db, request):
         if request["resource"] is not None:
             await stack.enter_async_context(fence.transaction_async(*arguments, **options))
 
-        answer(request, "inside")
+        if "times" not in request:
+            answer(request, "inside")
         for step in request["steps"]:
             await run_step(db, step)
 
@@ -66,7 +94,8 @@ async def use(db, request):
 async def serve(request):
     db = await connect(request.get("url", URL))
     try:
-        await use(db, request)
+        for _ in range(request.get("times", 1)):
+            await use(db, request)
         answer(request, "done")
     except fence.FenceRefused as error:
         print(error, file=sys.stderr, flush=True)

@@ -12,11 +12,11 @@ import time
 
 import pytest
 from database import PROXIED, Proxy, wait_until
-from writer import HERE, RELEASE_0_1_2, RELEASES, RUST, Writer
+from writer import HERE, RECIPE, RELEASE, RUST, Writer
 
 each_mode = pytest.mark.parametrize("shared", [False, True], ids=["exclusive", "shared"])
-each_release = pytest.mark.parametrize("release", RELEASES)
 TOKENS = "SELECT token FROM writes ORDER BY 1"
+SESSIONS = "SELECT pid FROM pg_stat_activity"
 WAITERS = "SELECT pid FROM pg_locks WHERE NOT granted"
 INCREMENT = "UPDATE counter SET number = number + 1"
 # At the default tolerance, a successor starts 2.7 s after a freeze, and must write within 5 s.
@@ -155,9 +155,8 @@ def test_a_successor_gets_past_a_stream_of_short_blocks_of_a_former_leader(db, s
     assert db.query(TOKENS) == at_entry
 
 
-@each_release
-def test_a_released_client_and_this_one_end_each_others_frozen_sessions(db, start, driver, release):
-    for token, name in enumerate([release, driver, release], 1):
+def test_a_released_client_and_this_one_end_each_others_frozen_sessions(db, start, driver):
+    for token, name in enumerate([RELEASE, driver, RELEASE], 1):
         writer = entered(start(name, token))
         writer.write("hold", **PATIENT).inside()
         writer.freeze()
@@ -165,8 +164,8 @@ def test_a_released_client_and_this_one_end_each_others_frozen_sessions(db, star
     assert db.query("SELECT newest FROM raft_fence") == [3]
 
 
-def test_a_successor_of_0_1_2_gets_past_forty_frozen_shared_writers(db, start, driver):
-    old, new = entered(start(driver, 1)), start(RELEASE_0_1_2, 2)
+def test_a_successor_with_the_recipe_gets_past_forty_frozen_shared_writers(db, start, driver):
+    old, new = entered(start(driver, 1)), start(RECIPE, 2)
     # Only Rust's writers hold a lock that it waits for, until their idle limit.
     limits = {} if driver in RUST else PATIENT
     stall = ["stall"] if driver == "asyncpg" else []
@@ -181,6 +180,29 @@ def test_a_successor_of_0_1_2_gets_past_forty_frozen_shared_writers(db, start, d
     old.go()
     assert "done" not in results(calls)
     assert db.query(TOKENS) == [2]
+
+
+def test_the_recipe_and_the_built_in_fence_refuse_each_other_s_former_leaders(db, start, driver):
+    writers = [entered(start(name, token)) for token, name in enumerate([driver, RECIPE], 1)]
+    assert [writer.write().result() for writer in writers] == ["refused", "done"]
+
+    entered(start(driver, 3))
+    assert "refused by the fence: a newer leader has written" in writers[1].write().result()
+    assert db.query(TOKENS) == [2]
+
+
+@pytest.mark.parametrize("driver", RUST)
+def test_a_fence_in_a_savepoint_holds_until_the_outer_commit(db, start, driver):
+    old, new = entered(start(driver, 1)), start(driver, 2)
+    write = old.write("RELEASE own", "hold", before="SAVEPOINT own", **PATIENT).inside()
+    wait_until("it is released", lambda: db.query(f"{SESSIONS} WHERE query = 'RELEASE own'"))
+
+    entry = new.enter(**PATIENT)
+    wait_until("the successor waits", lambda: db.query(WAITERS))
+    old.go()
+
+    assert results([write, entry]) == {"done"}
+    assert old.write("RELEASE own", before="SAVEPOINT own").result() == "refused"
 
 
 def test_a_writer_of_the_same_token_is_named_and_not_ended(db, start, driver):
@@ -251,8 +273,8 @@ def test_the_manual_shows_the_rust_functions_that_run_here():
         assert function.replace("\n", "\n    ") in source
 
 
-def test_a_successor_of_0_1_2_gets_past_a_frozen_queue(db, start, driver):
-    old, new = entered(start(driver, 1)), start(RELEASE_0_1_2, 2)
+def test_a_successor_with_the_recipe_gets_past_a_frozen_queue(db, start, driver):
+    old, new = entered(start(driver, 1)), start(RECIPE, 2)
     for _ in range(10):
         old.write("hold")
     wait_until("all but one wait", lambda: len(db.query(WAITERS)) == 9)
@@ -261,8 +283,8 @@ def test_a_successor_of_0_1_2_gets_past_a_frozen_queue(db, start, driver):
     assert entered(new).write().result() == "done"
 
 
-def test_a_successor_of_0_1_2_gets_past_joined_blocks_that_freeze_at_their_end(db, start):
-    old, new = entered(start("asyncpg", 1)), start(RELEASE_0_1_2, 2)
+def test_a_successor_with_the_recipe_gets_past_joined_blocks_that_freeze_at_their_end(db, start):
+    old, new = entered(start("asyncpg", 1)), start(RECIPE, 2)
     calls = [old.write(number / 500, shared=True, before="SELECT 1") for number in range(40)]
     calls[15].result()
     old.freeze()

@@ -2,15 +2,15 @@
 
 `start(driver, token)` starts a writer that is a cluster of its own: see writer.py. The fence tells
 clusters apart by a stored *stamp*, which packs the token and the low 32 bits of the hash of the
-cluster's bootstrap. A volatile member has no data directory and no such hash, and releases
-before 0.1.4 store no stamp.
+cluster's bootstrap. A volatile member has no data directory and no such hash, and the SQL recipe
+stores no stamp.
 """
 
 import functools
 
 import pytest
 from test_cases import TOKENS, each_mode, entered
-from writer import RELEASE_0_1_2, RELEASE_0_1_4, RUST
+from writer import NO_BOOTSTRAP, RECIPE, RELEASE, RUST
 
 STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
 
@@ -55,20 +55,33 @@ def test_a_volatile_member_is_never_refused_for_its_cluster(db, start, driver):
         assert entered(writer).write(shared=True).result() == "done"
 
 
-def test_a_token_that_0_1_2_has_stored_belongs_to_no_cluster(db, start, driver):
+def test_a_token_that_the_recipe_has_stored_belongs_to_no_cluster(db, start, driver):
     entered(start(driver, 5))
-    entered(start(RELEASE_0_1_2, 6))
+    entered(start(RECIPE, 6))
 
     assert entered(start(driver, 6)).write().result() == "done"
-    assert entered(start(RELEASE_0_1_2, 6)).write().result() == "done"
+    assert entered(start(RECIPE, 6)).write().result() == "done"
 
 
-def test_0_1_4_and_this_release_refuse_each_other_s_cluster(db, start, driver):
-    entered(start(RELEASE_0_1_4, 5))
+def test_0_1_8_and_this_release_refuse_each_other_s_cluster(db, start, driver):
+    entered(start(RELEASE, 5))
     assert start(driver, 5).enter().result() == "refused"
 
     entered(start(driver, 6))
-    assert start(RELEASE_0_1_4, 6).enter().result() == "refused"
+    assert start(RELEASE, 6).enter().result() == "refused"
+
+
+def test_a_database_that_a_single_member_of_0_1_8_has_fenced_keeps_working(db, start, driver):
+    # Its member is then upgraded, with or without its disk, and rolled back.
+    for token, name, bootstrap in [
+        (5, RELEASE, NO_BOOTSTRAP),
+        (5, driver, ""),
+        (6, driver, ""),
+        (7, RELEASE, NO_BOOTSTRAP),
+    ]:
+        assert entered(start(name, token, bootstrap=bootstrap)).write().result() == "done"
+
+    assert db.query(TOKENS) == [5, 5, 6, 7]
 
 
 def test_all_languages_store_the_same_stamp(db, start):

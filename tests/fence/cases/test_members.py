@@ -11,9 +11,9 @@ import sys
 import pytest
 from database import PATIENCE, wait_until
 from processes import fetch, reserved_port, running_process
-from writer import HERE
+from writer import build_released_node_package, clients_of
 
-CLIENTS = HERE.parents[2] / "clients"
+COUNT = "SELECT number FROM counter"
 # The fence reports a session as a blocker only if its transaction is older than `wait_max`. This
 # statement waits out the default, which is 2 s.
 AGE_TRANSACTION = "SELECT pg_sleep(2)"
@@ -31,17 +31,17 @@ async def order(lead):
 job = hustings.Job("order", order, schedule="1s", timeout="3s", attempts=1)
 asyncio.run(hustings.while_leader([job]) if "HUSTINGS_SOCKET" in os.environ else order(None))
 """,
-    "app.cjs": f"""
-const load = require("node:module").createRequire("{CLIENTS}/node/package.json");
-const [{{ Job, whileLeader }}, {{ enter }}, pg] = ["hustings", "hustings/fence", "pg"].map(load);
-const pool = new pg.Pool({{ connectionString: process.env.URL, allowExitOnIdle: true }});
+    "app.cjs": """
+const load = require("node:module").createRequire(`${process.env.CLIENTS}/node/package.json`);
+const [{ Job, whileLeader }, { enter }, pg] = ["hustings", "hustings/fence", "pg"].map(load);
+const pool = new pg.Pool({ connectionString: process.env.URL, allowExitOnIdle: true });
 
-async function order(lead) {{
+async function order(lead) {
   await enter(pool, "orders", lead);
   await pool.query("UPDATE counter SET number = number + 1");
-}}
+}
 
-const job = new Job("order", order, {{ schedule: "1s", timeout: 3000, attempts: 1 }});
+const job = new Job("order", order, { schedule: "1s", timeout: 3000, attempts: 1 });
 process.env.HUSTINGS_SOCKET ? whileLeader([job]) : order(undefined);
 """,
 }
@@ -49,37 +49,46 @@ process.env.HUSTINGS_SOCKET ? whileLeader([job]) : order(undefined);
 each_program = pytest.mark.parametrize("program", PROGRAMS)
 
 
+def command_of(db, folder, name, source, is_released=False):
+    """Writes a program. Returns its command line, and its variables."""
+    folder.mkdir(exist_ok=True)
+    (folder / name).write_text(source)
+    clients = clients_of(is_released)
+
+    variables = {"URL": db.url(), "PYTHONPATH": clients / "python/src", "CLIENTS": clients}
+    interpreter = sys.executable if name.endswith(".py") else "node"
+    return [interpreter, name], {**os.environ, **variables}
+
+
 @contextlib.contextmanager
-def member(db, folder, program, *flags, has_witness=False):
-    """Runs a member, single by default. Yields a function that returns the text of its status."""
-    folder.mkdir()
-    (folder / program).write_text(PROGRAMS[program])
-    interpreter = sys.executable if program.endswith(".py") else "node"
-    variables = {**os.environ, "URL": db.url(), "PYTHONPATH": str(CLIENTS / "python/src")}
+def member(db, folder, program, *flags, sources=PROGRAMS, is_released=False, hustings=None):
+    """Runs a single member. Yields a function that returns the text of its status.
 
-    with contextlib.ExitStack() as stack:
-        port, other = (stack.enter_context(reserved_port()) for _ in range(2))
-        log = stack.enter_context((folder / "log").open("w"))
+    `is_released` selects the released packages, and `hustings` another program for the member.
+    """
+    command, variables = command_of(db, folder, program, sources[program], is_released)
 
-        def run(*arguments):
-            command = [os.environ["HUSTINGS_PROGRAM"], "run", "--drain-limit=1s", *arguments]
-            stack.enter_context(running_process(command, cwd=folder, env=variables, stderr=log))
+    with reserved_port() as port, (folder / "log").open("w") as log:
+        settings = ["--single", "--data=data", f"--listen=127.0.0.1:{port}", "--drain-limit=3s"]
+        run = [hustings or os.environ["HUSTINGS_PROGRAM"], "run", *settings, *flags, "--", *command]
+        with running_process(run, cwd=folder, env=variables, stderr=log):
+            yield lambda: (fetch(f"http://127.0.0.1:{port}/status", PATIENCE) or b"").decode()
 
-        cluster = ["--single", f"--listen=127.0.0.1:{port}"]
-        if has_witness:
-            cluster = [f"--peer=a=127.0.0.1:{port}", f"--peer=w=127.0.0.1:{other}"]
-            run(*cluster, "--id=w", "--data=witness", "--witness")
-        run(*cluster, "--id=a", "--data=data", *flags, "--", interpreter, program)
-        yield lambda: (fetch(f"http://127.0.0.1:{port}/status", PATIENCE) or b"").decode()
+
+def wait_for_a_write(db):
+    before = db.query(COUNT)
+    wait_until("it writes", lambda: db.query(COUNT) != before)
 
 
 @each_program
 # With --standby the program declares its job over a socket. With --schedule the member starts the
 # program for each run, and passes the token in its environment.
 @pytest.mark.parametrize("run_mode", ["--standby", "--schedule=1s"])
-def test_a_second_cluster_is_refused_for_the_first_one_s_token(db, tmp_path, program, run_mode):
-    with member(db, tmp_path / "blue", program, run_mode, has_witness=True):
-        wait_until("blue writes", lambda: db.query("SELECT number FROM counter") != [0])
+def test_a_second_single_member_is_refused_for_the_first_one_s_token(
+    db, tmp_path, program, run_mode
+):
+    with member(db, tmp_path / "blue", program, run_mode):
+        wait_for_a_write(db)
     stamp = "WHERE resource = 'hustings.bootstrap/orders'"
     [blue] = db.query(f"SELECT group_key & 4294967295 FROM raft_fence_group {stamp}")
 
@@ -90,19 +99,35 @@ def test_a_second_cluster_is_refused_for_the_first_one_s_token(db, tmp_path, pro
 
     # Green has the same name but a new data directory, so its tokens also begin at 1. Only the
     # cluster's identity lets the fence tell it from blue.
-    with member(db, tmp_path / "green", program, run_mode, has_witness=True):
+    with member(db, tmp_path / "green", program, run_mode):
         wait_until("green is refused", is_green_refused)
 
 
 @each_program
 @pytest.mark.parametrize("run_mode", ["--standby", "--schedule=1s"])
-def test_a_single_member_writes_after_its_data_is_wiped(db, tmp_path, program, run_mode):
-    for start in ("first", "wiped"):
-        db.query("UPDATE counter SET number = 0")
-        with member(db, tmp_path / start, program, run_mode):
-            wait_until("it writes", lambda: db.query("SELECT number FROM counter") != [0])
+def test_a_single_member_writes_after_a_restart_and_after_a_wipe(db, tmp_path, program, run_mode):
+    for folder in ("first", "first"):
+        with member(db, tmp_path / folder, program, run_mode):
+            wait_for_a_write(db)
+        assert "was refused" not in (tmp_path / folder / "log").read_text()
 
-        assert "was refused" not in (tmp_path / start / "log").read_text()
+    # Each refusal raises the new member's token, until that is above the stored one.
+    with member(db, tmp_path / "wiped", program, run_mode):
+        wait_for_a_write(db)
+
+
+@each_program
+def test_a_single_member_of_0_1_8_is_upgraded_in_either_order(db, tmp_path, program):
+    if "HUSTINGS_RELEASED" not in os.environ:
+        pytest.skip("HUSTINGS_RELEASED must name the folder of the released program")
+    old = os.path.join(os.environ["HUSTINGS_RELEASED"], "hustings")
+    build_released_node_package()
+
+    for hustings, is_released in [(old, True), (None, True), (None, False), (old, False)]:
+        options = {"hustings": hustings, "is_released": is_released}
+        with member(db, tmp_path, program, "--standby", **options):
+            wait_for_a_write(db)
+        assert "was refused" not in (tmp_path / "log").read_text()
 
 
 @each_program

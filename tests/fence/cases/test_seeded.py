@@ -8,7 +8,7 @@ import threading
 import time
 
 import pytest
-from writer import DRIVERS, RELEASE_0_1_2, RELEASES
+from writer import DRIVERS, RELEASE
 
 LEVELS = ["read committed", "repeatable read", "serializable"]
 THREADS = 4
@@ -32,7 +32,7 @@ class Load:
         rng = random.Random(seed)
         result = None
         while result != "refused":
-            options = {"shared": writer.driver != RELEASE_0_1_2 and rng.random() < 0.8}
+            options = {"shared": rng.random() < 0.8}
             if rng.random() < 0.2:
                 # The snapshot is then older than the fence.
                 options["before"] = "SELECT pg_sleep(0.05)"
@@ -57,7 +57,7 @@ def enter(writer):
 def test_no_earlier_writer_commits_after_an_entry(db, start, seed):
     rng = random.Random(seed)
     db.query(f"ALTER ROLE app SET default_transaction_isolation = '{LEVELS[seed % 3]}'")
-    drivers = rng.sample([*DRIVERS, *RELEASES], len(DRIVERS) + len(RELEASES))
+    drivers = rng.sample([*DRIVERS, RELEASE], len(DRIVERS) + 1)
     writer, *successors = [start(driver, token) for token, driver in enumerate(drivers, 1)]
     enter(writer)
 

@@ -22,8 +22,6 @@ BOTH = ["public.raft_fence", "public.raft_fence_group"]
 # Parts of the log line about new tables, and of the warning that they may have been dropped.
 CREATED = "have been created for"
 WARNED = "If a migration dropped them"
-# A part of the warning about a fallback to a fence that other replicas may not use.
-DOUBTED = "outside the session's default search path"
 IN_TENANT = "SET LOCAL search_path = tenant"
 REQUIRE_TENANT = "DO $$ BEGIN ASSERT current_setting('search_path') = 'tenant'; END $$"
 # A stand-in for Alembic's `context`. With no models, `changes` has each table that it would drop.
@@ -104,6 +102,19 @@ def test_a_former_leader_does_not_trust_tables_that_were_rebuilt(
 
 
 @each_mode
+@pytest.mark.parametrize("loss", ["TRUNCATE raft_fence", "UPDATE raft_fence SET newest = 1"])
+def test_an_attempt_that_has_ended_is_refused_although_the_newer_token_is_lost(
+    db, start, driver, shared, loss
+):
+    old, _ = entered(start(driver, 1)), entered(start(driver, 2))
+    old.retry()
+    db.query(loss)
+
+    assert old.write(attempt=0, shared=shared).result() == "refused"
+    assert db.query(TOKENS) == []
+
+
+@each_mode
 def test_tables_that_were_restored_with_their_rows_still_serve(db, start, driver, shared):
     writer = entered(start(driver, 1))
     db.query("""CREATE TABLE copy (LIKE raft_fence INCLUDING ALL); INSERT INTO copy TABLE raft_fence;
@@ -176,25 +187,6 @@ def test_a_path_without_a_fence_uses_the_one_that_its_resource_entered(db, start
 
 
 @each_mode
-@each_way
-def test_a_fallback_to_a_fence_off_the_default_path_is_warned_of_once(
-    db, start, driver, shared, way
-):
-    add_tenant(db)
-    db.query('CREATE SCHEMA "Other" AUTHORIZATION app', "admin")
-    in_other = db.url() + "&options=-csearch_path%3D%22Other%22"
-    writer = start(driver, 1)
-
-    for _ in range(2):
-        assert writer.enter(url=in_other).result() == "done"
-        assert results(writer.write(shared=shared, **way(db)) for _ in range(3)) == {"done"}
-        writer.retry()
-
-    (warning,) = [line for line in writer.log().splitlines() if DOUBTED in line]
-    assert '"Other".raft_fence' in warning and "search_path = tenant, public" in warning
-
-
-@each_mode
 @pytest.mark.parametrize(
     ("default_path", "home", "path"),
     [
@@ -204,7 +196,7 @@ def test_a_fallback_to_a_fence_off_the_default_path_is_warned_of_once(
         ('missing, "Other"', '"Other"', "tenant"),
     ],
 )
-def test_a_fence_on_the_used_or_the_default_path_is_not_warned_of(
+def test_a_fence_on_the_used_or_the_default_path_serves(
     db, start, driver, shared, default_path, home, path
 ):
     add_tenant(db)
@@ -214,7 +206,6 @@ def test_a_fence_on_the_used_or_the_default_path_is_not_warned_of(
 
     assert writer.write(shared=shared, before=f"SET LOCAL search_path = {path}").result() == "done"
     assert db.query(f"SELECT newest FROM {home}.raft_fence") == [1]
-    assert DOUBTED not in writer.log()
 
 
 @each_mode

@@ -11,13 +11,15 @@ request. It serves them concurrently, each on a new connection, and prints `[id,
 | `retry` | Ends the newest attempt, and begins the next. The first is 0. | `done` |
 | `go` | Ends every step `hold`. | `done` |
 
-A request may name another `url`. The text of a refusal goes to the log.
+A request may name another `url`. With `times`, it is repeated on its connection, without `inside`.
+With `is_pooled`, Node passes a pool. The text of a refusal goes to the log.
 A step is SQL, a sleep in seconds, or `hold`. With asyncpg, `stall` leaves an exchange unfinished.
 With `fails_attempt`, Rust returns the error from its work, and prints what the member has recorded.
 """
 
 from __future__ import annotations
 
+import fcntl
 import itertools
 import json
 import os
@@ -27,6 +29,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 from pathlib import Path
 from typing import Any
 
@@ -35,9 +38,12 @@ from database import PATIENCE
 HERE = Path(__file__).parent
 RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
-# The Python packages of these releases, with psycopg. That of 0.1.2 has no shared mode.
-RELEASE_0_1_2, RELEASE_0_1_4 = "9e17abca", "37cb89e8"
-RELEASES = [RELEASE_0_1_2, RELEASE_0_1_4, "a747d448", "fec13e12", "dec95525"]
+# The commit of release 0.1.8. As a driver, it is that release's Python package with psycopg.
+RELEASE = "1321ca64"
+# As a driver, this is the manual's SQL recipe with psycopg. It has no shared mode and no attempts.
+RECIPE = "recipe"
+# The hash that a single member of that release sends.
+NO_BOOTSTRAP = "0" * 16
 
 
 class Call:
@@ -57,7 +63,7 @@ class Call:
 class Writer:
     """Each is a cluster of its own, unless it is given another's `bootstrap`.
 
-    A Rust writer needs a peer for that, and then cannot be frozen. So it is volatile by default.
+    A Rust writer draws its own, and is volatile by default. `is_released` selects RELEASE's code.
     """
 
     def __init__(
@@ -67,6 +73,7 @@ class Writer:
         token: int,
         is_volatile: bool | None = None,
         bootstrap: str = "",
+        is_released: bool = False,
     ) -> None:
         self.driver = driver
         self.token = token
@@ -78,16 +85,16 @@ class Writer:
         is_volatile = driver in RUST if is_volatile is None else is_volatile
         bootstrap = "" if is_volatile else bootstrap or os.urandom(8).hex()
 
-        is_released = driver in RELEASES
-        root = Path(os.environ["RELEASED_CHECKOUTS"], driver) if is_released else HERE.parents[2]
+        is_released |= driver == RELEASE
+        clients = clients_of(is_released)
         self._process: Any = subprocess.Popen(
-            [*_program(driver), driver, url, str(token), bootstrap],
+            [*_program(driver, is_released), driver, url, str(token), bootstrap],
             cwd=self._folder.name,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._log,
             bufsize=0,
-            env={**os.environ, "PYTHONPATH": str(root / "clients/python/src")},
+            env={**os.environ, "PYTHONPATH": str(clients / "python/src"), "CLIENTS": str(clients)},
         )
         threading.Thread(target=self._read, daemon=True).start()
         self.retry()
@@ -113,14 +120,19 @@ class Writer:
     def resume(self) -> None:
         self._process.send_signal(signal.SIGCONT)
 
+    def cpu_seconds(self) -> float:
+        """Reads Linux's CPU clock of the process."""
+        return time.clock_gettime(~self._process.pid << 3 | 2)
+
     def log(self) -> str:
         self._log.seek(0)
         return self._log.read()
 
-    def close(self) -> None:
+    def close(self, prints_log: bool = True) -> None:
         self._process.kill()
         self._process.wait()
-        print(self.log())
+        if prints_log:
+            print(self.log())
         self._log.close()
         self._folder.cleanup()
 
@@ -137,9 +149,28 @@ class Writer:
             self._calls[number].states.put(state)
 
 
-def _program(driver: str) -> list[str]:
+def clients_of(is_released: bool) -> Path:
+    root = Path(os.environ["RELEASED_CHECKOUTS"], RELEASE) if is_released else HERE.parents[2]
+    return root / "clients"
+
+
+def build_released_node_package() -> None:
+    """Compiles it with this checkout's tools, unless another process has."""
+    package = clients_of(is_released=True) / "node"
+    with (package / "package.json").open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (package / "node_modules").exists():
+            (package / "node_modules").symlink_to(
+                clients_of(is_released=False) / "node/node_modules"
+            )
+        if not (package / "dist").exists():
+            build = ["npm", "run", "--silent", "build", "--", "--noCheck", "--declaration", "false"]
+            subprocess.run(build, cwd=package, check=True)
+
+
+def _program(driver: str, is_released: bool) -> list[str]:
     if driver in RUST:
-        return [os.environ["RUST_WRITER"]]
+        return [os.environ["RELEASED_RUST_WRITER" if is_released else "RUST_WRITER"]]
     if driver == "pg":
         return ["node", str(HERE / "node_writer.mjs")]
     return [sys.executable, str(HERE / "python_writer.py")]

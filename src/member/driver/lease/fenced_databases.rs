@@ -34,8 +34,6 @@ pub(crate) struct Visit {
 pub(crate) struct FencedDatabases {
     /// Each visit, with the resources that were fenced in it.
     postgres: Vec<(Visit, HashSet<String>)>,
-    /// The database and id of each `raft_fence` that a fallback found on the default search path.
-    on_default_path: HashSet<(String, u64)>,
     /// For each file, a `schema_version` at which it had the tables.
     pub(crate) sqlite: HashMap<String, u64>,
 }
@@ -71,14 +69,6 @@ impl FencedDatabases {
             Some(creator) => visit.creators.push(creator),
             None => visit.creators.clear(),
         }
-    }
-
-    pub(crate) fn is_on_default_path(&self, here: &Place, table: u64) -> bool {
-        self.on_default_path.contains(&(here.database.clone(), table))
-    }
-
-    pub(crate) fn record_on_default_path(&mut self, here: &Place, table: u64) {
-        self.on_default_path.insert((here.database.clone(), table));
     }
 }
 

@@ -5,9 +5,6 @@ use crate::raft::types::DiskId;
 
 /// The prime 2^31 - 1, so that no raise of the token by a power of two leaves its remainder equal.
 const TOKEN_MODULUS: u64 = (1 << 31) - 1;
-/// Replaces the hash of a single member, whose data directory is often wiped in development. It has
-/// no stamp. The clients of release 0.1.4 store one, which is then the same after a wipe.
-const SINGLE: u64 = 0;
 
 impl Leadership {
     /// The hash of the cluster's bootstrap, as `hustings run` passes it on. Not part of the API.
@@ -19,14 +16,13 @@ impl Leadership {
 
     /// The number that a database stores beside this leadership's token.
     pub(super) fn stamp(&self) -> Option<i64> {
-        self.bootstrap().filter(|hash| *hash != SINGLE).map(|hash| stamp(self.fence().get(), hash))
+        self.bootstrap().map(|hash| stamp(self.fence().get(), hash))
     }
 
     /// A volatile member has no disk, so its hash does not identify a cluster.
     fn bootstrap(&self) -> Option<u64> {
         let who = &self.session.who;
-        let is_single = self.session.handle.members.borrow().len() == 1;
-        (who.disk != DiskId::NONE).then_some(if is_single { SINGLE } else { who.cluster_hash.0 })
+        (who.disk != DiskId::NONE).then_some(who.cluster_hash.0)
     }
 }
 

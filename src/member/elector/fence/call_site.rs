@@ -21,8 +21,6 @@ pub(super) struct CallSite {
     /// `None` for a name that is chosen at run time, as there may be one for each conversation.
     resource: Option<&'static str>,
     job: Option<String>,
-    /// The id of the `raft_fence` that the warning is about, if any.
-    table: Option<u64>,
 }
 
 /// One kind of warning.
@@ -38,21 +36,13 @@ impl CallSite {
             Cow::Borrowed(name) => Some(name),
             Cow::Owned(_) => None,
         };
-        CallSite { line, resource, job: lead.session.job.clone(), table: None }
-    }
-
-    pub(super) fn with_table(self, table: u64) -> CallSite {
-        CallSite { table: Some(table), ..self }
+        CallSite { line, resource, job: lead.session.job.clone() }
     }
 }
 
 impl SiteWarning {
     pub(super) const fn new() -> SiteWarning {
         SiteWarning(Mutex::new(BTreeSet::new()))
-    }
-
-    pub(super) fn is_logged(&self, site: &CallSite) -> bool {
-        self.0.lock().contains(site)
     }
 
     pub(super) fn log(&self, site: &CallSite, text: &str) {

@@ -83,11 +83,6 @@ pub(super) async fn fence(
         return Err(resource.refused(lead, FenceRefusal::TablesMissing));
     }
 
-    if let Tables::Elsewhere(table) = tables {
-        let checked = warn_if_off_default_path(resource, lead, caller, &facts.place, table, db);
-        checked.await.map_err(failed)?;
-    }
-
     let shares_lock = resource.is_shared && has_entered;
     db.fetch(open_statement(resource, lead, &limits, shares_lock, tables)).await.map_err(failed)?;
 
@@ -161,40 +156,6 @@ async fn are_off_the_path(
         creators = visit.creators,
     );
     Ok(db.fetch(lost).await?.is_some())
-}
-
-/// A fence outside the default search path may be a tenant's, and another replica's may differ.
-async fn warn_if_off_default_path(
-    resource: &FencedResource,
-    lead: &Leadership,
-    caller: &'static Location<'static>,
-    here: &Place,
-    table: u64,
-    db: &mut impl Fetch,
-) -> Result<(), BoxError> {
-    static WARNING: SiteWarning = SiteWarning::new();
-
-    let fences = &lead.session.fences;
-    let site = CallSite::new(caller, resource, lead).with_table(table);
-    if WARNING.is_logged(&site) || fences.databases().is_on_default_path(here, table) {
-        return Ok(());
-    }
-
-    let find = format!(include_str!("postgres/off_path.sql"), entered_table = table);
-    let Some(schema) = db.fetch(find).await? else {
-        fences.databases().record_on_default_path(here, table);
-        return Ok(());
-    };
-
-    let text = format!(
-        "a transaction on {:?} has no fence on its search path, and falls back to \
-         {schema}.raft_fence, which is outside the session's default search path. If another \
-         replica has entered another schema, a former leader can write. Keep the fence in one \
-         schema, and put that on every path, as in SET LOCAL search_path = tenant, public",
-        resource.name
-    );
-    WARNING.log(&site, &text);
-    Ok(())
 }
 
 /// Also logs the likeliest blocker once per leadership: a job may time out before its statement.

@@ -129,8 +129,8 @@ impl FencedResource {
             Database::Sqlite => sqlite::fence(self, lead, &mut connection).await?,
         }
 
-        // Attempts share a token, so the database cannot tell them apart. A retry that starts after
-        // this check waits for the lock.
+        // The tables may have lost a newer token, and attempts share theirs. A successor or a retry
+        // that starts after this check waits for the lock.
         if !lead.holds_lease() {
             return Err(FenceError::Ended(lead.loss_cause()));
         }

@@ -4,6 +4,23 @@ use std::time::Duration;
 
 use super::{FENCE_JUMP_MAX, Fence};
 
+/// An SQL condition that holds if `$check` does, and otherwise fails with `$reason` in its error.
+///
+/// PostgreSQL and SQLite share no function that raises an error. The text is no JSON path, which
+/// SQLite reports, and no number, which PostgreSQL reports. Neither needs a constraint on the table.
+macro_rules! or_refuse {
+    ($check:literal, $reason:literal) => {
+        concat!(
+            "(SELECT CAST(COALESCE(CAST('0' AS JSON) ->> refusal, refusal) AS BIGINT) IS NULL \
+             FROM (SELECT CASE WHEN ",
+            $check,
+            " THEN NULL ELSE '$ refused by the fence: ",
+            $reason,
+            "' END AS refusal) AS checked)"
+        )
+    };
+}
+
 impl Fence {
     /// SQL that creates the table for [`ENTER_SQL`](Fence::ENTER_SQL). In PostgreSQL it can fail
     /// when several sessions run it at once: use
@@ -35,22 +52,29 @@ impl Fence {
 
     /// SQL that binds a resource to the first group that writes to it. Run it just before
     /// [`ENTER_SQL`](Fence::ENTER_SQL), with the same resource name and
-    /// [`group_key`](Fence::group_key). If it changes no row, the resource belongs to another
-    /// cluster or group: roll back.
-    pub const BIND_SQL: &str = "INSERT INTO raft_fence_group (resource, group_key) VALUES ($1, $2) \
-        ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key \
-        WHERE raft_fence_group.group_key = excluded.group_key";
+    /// [`group_key`](Fence::group_key). If the resource belongs to another cluster or group, it
+    /// fails as that statement does.
+    pub const BIND_SQL: &str = concat!(
+        "INSERT INTO raft_fence_group (resource, group_key) VALUES ($1, $2) \
+         ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key WHERE ",
+        or_refuse!(
+            "raft_fence_group.group_key = excluded.group_key",
+            "the resource belongs to another cluster or group"
+        )
+    );
 
-    /// SQL that checks and stores the fence, in SQLite or PostgreSQL. Run it before each write, in
-    /// the same transaction. Its parameters are a resource name and [`as_i64`](Fence::as_i64).
+    /// SQL that checks and stores the fence, in PostgreSQL or in SQLite 3.38 or later. Run it before
+    /// each write, in the same transaction. Its parameters are a resource name and
+    /// [`as_i64`](Fence::as_i64).
     ///
     /// Prefer [`FencedResource`](super::FencedResource), which also refuses an ended attempt.
     ///
     /// Also commit it once before the work's first read. Until then the former leader can still
     /// write, and so complete a job that you have just read as open.
     ///
-    /// If it changes no row, roll back and stop the work: a newer leader has written, or the fence
-    /// is more than [`FENCE_JUMP_MAX`](crate::elector::FENCE_JUMP_MAX) above the stored one.
+    /// It fails if a newer leader has written, or if the fence is more than
+    /// [`FENCE_JUMP_MAX`](crate::elector::FENCE_JUMP_MAX) above the stored one. The error's text then
+    /// contains `refused by the fence`, and PostgreSQL's code is 22P02. Roll back, and stop the work.
     ///
     /// It compares numbers only. Without [`BIND_SQL`](Fence::BIND_SQL), two groups that use one
     /// resource name lock each other out. It also locks the resource until the transaction ends, so
@@ -58,10 +82,17 @@ impl Fence {
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
     /// indefinitely. The manual has [the whole recipe](crate::guide::fences#fence-a-postgresql-write),
     /// and says how to [reset a wrong fence](crate::guide::guarantees#reset-a-wrong-fence).
-    pub const ENTER_SQL: &str = "INSERT INTO raft_fence (resource, newest) SELECT resource, fence \
-        FROM (SELECT CAST($1 AS TEXT) AS resource, CAST($2 AS BIGINT) AS fence) AS given \
-        WHERE fence - COALESCE((SELECT newest FROM raft_fence WHERE resource = given.resource), 0) <= 274877906944 \
-        ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest WHERE raft_fence.newest <= excluded.newest";
+    pub const ENTER_SQL: &str = concat!(
+        "INSERT INTO raft_fence (resource, newest) SELECT resource, fence \
+         FROM (SELECT CAST($1 AS TEXT) AS resource, CAST($2 AS BIGINT) AS fence) AS given WHERE ",
+        or_refuse!(
+            "fence - COALESCE((SELECT newest FROM raft_fence WHERE resource = given.resource), 0) \
+             <= 274877906944",
+            "the token is too far above the stored one"
+        ),
+        " ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest WHERE ",
+        or_refuse!("raft_fence.newest <= excluded.newest", "a newer leader has written")
+    );
 
     /// The first statement of a fenced transaction in PostgreSQL. It bounds how long a frozen or
     /// disconnected leader blocks its successor; pass

@@ -5,6 +5,10 @@ use super::resource::Fetch;
 use super::{Fence, FenceError, FencedResource};
 use crate::member::elector::{FenceRefusal, Leadership};
 
+// Unlike `Fence::BIND_SQL` and `Fence::ENTER_SQL`, these two refuse by changing no row. That works
+// before SQLite 3.38 too, and with a `fetch` that drops the text of errors.
+const BIND_SQL: &str = include_str!("sqlite/bind.sql");
+const ENTER_SQL: &str = include_str!("sqlite/enter.sql");
 /// Stores the stamp `$2` (token and cluster: `bootstrap.rs`), unless another cluster has the token.
 const STAMP_SQL: &str = "INSERT INTO raft_fence_group (resource, group_key) \
     VALUES ('hustings.bootstrap/' || $1, $2) \
@@ -82,7 +86,7 @@ async fn store_token(
         statement.replace("$3", &token.to_string()) + " RETURNING resource"
     };
 
-    let bind = fill(Fence::BIND_SQL, lead.fence().group_key());
+    let bind = fill(BIND_SQL, lead.fence().group_key());
     if !returns_row(db, bind).await? {
         return Err(resource.refused(lead, FenceRefusal::WrongGroup));
     }
@@ -93,7 +97,7 @@ async fn store_token(
         return Err(resource.refused(lead, FenceRefusal::OtherCluster));
     }
 
-    let enter = fill(Fence::ENTER_SQL, token);
+    let enter = fill(ENTER_SQL, token);
     if returns_row(db, enter).await? {
         return Ok(());
     }

@@ -27,6 +27,10 @@ const RESET_GROUP: &str = "DELETE FROM raft_fence_group WHERE resource = 'orders
 const LEGACY_SCHEMA: &str = "CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL); \
     INSERT INTO raft_fence VALUES ('orders', 5)";
 
+/// The tables as a migration tool may declare them.
+const NULLABLE_SCHEMA: &str = "CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT); \
+    CREATE TABLE raft_fence_group (resource TEXT PRIMARY KEY, group_key BIGINT)";
+
 /// A fault of the old leader's process in the middle of a write.
 #[cfg(unix)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,6 +83,29 @@ fn check_wrong_fences(mut write: impl FnMut(Fence) -> bool, run: impl Fn(&str)) 
     assert!(write(fence_of("search", 40)));
 }
 
+/// Checks that each refusal is an error that names its reason. `run` executes statements, at first
+/// on empty tables, and returns the text of their error.
+fn check_refusals(run: impl Fn(&str) -> Result<(), String>) {
+    let write = |fence: Fence| {
+        let fill = |statement: &str, number: i64| {
+            statement.replace("$1", "'orders'").replace("$2", &number.to_string())
+        };
+        let bind = fill(Fence::BIND_SQL, fence.group_key());
+        run(&format!("{bind}; {}", fill(Fence::ENTER_SQL, fence.as_i64())))
+    };
+    let is_refused = |fence, reason| {
+        write(fence).is_err_and(|error| error.contains(&format!("refused by the fence: {reason}")))
+    };
+
+    assert!(is_refused(fence(FENCE_JUMP_MAX + 1), "the token is too far"));
+    assert_eq!([2, 2, 3].map(|number| write(fence(number))), [Ok(()), Ok(()), Ok(())]);
+
+    assert!(is_refused(fence(2), "a newer leader"));
+    assert!(is_refused(fence(FENCE_JUMP_MAX + 4), "the token is too far"));
+    assert!(is_refused(fence_of("search", 4), "the resource belongs to another"));
+    assert_eq!(write(fence(3)), Ok(()));
+}
+
 #[test]
 fn the_guide_shows_the_statements_that_are_tested() {
     let guide = collapse_whitespace(GUIDE);
@@ -99,7 +126,8 @@ fn the_guide_shows_the_statements_that_are_tested() {
 
     let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
     for statement in [&lock, Fence::BIND_SQL, Fence::ENTER_SQL] {
-        let parameters: String = statement.split('$').skip(1).map(|rest| &rest[..1]).collect();
+        let after_dollars = statement.split('$').skip(1).filter_map(|rest| rest.chars().next());
+        let parameters: String = after_dollars.filter(char::is_ascii_digit).collect();
         assert!("123".starts_with(&parameters), "%s cannot replace the parameters of {statement}");
     }
 }

@@ -9,20 +9,23 @@ use std::time::{Duration, Instant};
 use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use rustix::process::Signal;
 
-use super::{FAULTS, Fault, LEGACY_SCHEMA, check_wrong_fences, fence, signal};
+use super::{
+    FAULTS, Fault, LEGACY_SCHEMA, NULLABLE_SCHEMA, check_refusals, check_wrong_fences, fence,
+    signal,
+};
 use crate::support::waiting::{PATIENCE, wait_for};
 use server::{Server, Session};
 
 // The SQLSTATE and the row count with which a write ends.
 const WRITTEN: &str = "00000 1";
-const REFUSED: &str = "00000 0";
+const REFUSED: &str = "22P02 0";
 const TIMED_OUT: &str = "57014 0";
 
 /// The number of [`steps`] after which a write has entered the fence, and has committed.
 const ENTERED: usize = 5;
 const COMMITTED: usize = 7;
 
-/// The recipe as a script for `psql`.
+/// The recipe as a script for `psql`. After an error it skips to the end, and so keeps its code.
 fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
     let number = fence.as_i64();
     let group_key = fence.group_key();
@@ -273,4 +276,29 @@ fn a_wrong_fence_is_refused_or_can_be_reset() {
         error => panic!("{error}"),
     };
     check_wrong_fences(can_write, |statement| drop(server.query(statement)));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_refusal_is_an_error_that_says_so() {
+    let server = Server::start();
+    for schema in [Fence::POSTGRES_TABLES_SQL, NULLABLE_SCHEMA] {
+        server.query(&format!("DROP TABLE IF EXISTS raft_fence, raft_fence_group; {schema}"));
+        check_refusals(|statements| server.try_query(statements).map(drop));
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_script_that_checks_nothing_cannot_commit_after_a_refusal() {
+    let server = server_with(NULLABLE_SCHEMA);
+    let mut leader = connect(&server);
+
+    for number in [2, 1, 3] {
+        let enter = format!("EXECUTE enter ('orders', {number})");
+        let insert = format!("INSERT INTO orders (fence) VALUES ({number})");
+        assert_eq!(leader.ask(&format!("BEGIN; {enter}; {insert}; COMMIT;\n\\echo end")), "end");
+    }
+
+    assert_eq!(written(&server), "2 3");
 }

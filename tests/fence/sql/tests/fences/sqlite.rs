@@ -7,7 +7,7 @@ use hustings::elector::Fence;
 use hustings_agents::store::{StaleFence, Store, WrongGroup};
 use rusqlite::Connection;
 
-use super::{LEGACY_SCHEMA, check_wrong_fences, fence};
+use super::{LEGACY_SCHEMA, NULLABLE_SCHEMA, check_refusals, check_wrong_fences, fence};
 
 struct Database {
     file: PathBuf,
@@ -57,9 +57,19 @@ fn written(file: &Path) -> Vec<i64> {
 fn each_resource_has_a_fence_of_its_own() {
     let connection = Connection::open_in_memory().unwrap();
     connection.execute(Fence::TABLE_SQL, ()).unwrap();
-    let enter = |given| connection.execute(Fence::ENTER_SQL, given).unwrap();
+    let enter = |given| connection.execute(Fence::ENTER_SQL, given).is_ok();
     let given = [("orders", 1), ("orders", 2), ("orders", 2), ("orders", 1), ("bills", 1)];
-    assert_eq!(given.map(enter), [1, 1, 1, 0, 1]);
+    assert_eq!(given.map(enter), [true, true, true, false, true]);
+}
+
+#[test]
+fn a_refusal_is_an_error_that_says_so() {
+    let own_schema = format!("{}; {}", Fence::TABLE_SQL, Fence::GROUP_TABLE_SQL);
+    for schema in [&own_schema, NULLABLE_SCHEMA] {
+        let connection = Connection::open_in_memory().unwrap();
+        connection.execute_batch(schema).unwrap();
+        check_refusals(|sql| connection.execute_batch(sql).map_err(|error| error.to_string()));
+    }
 }
 
 #[test]

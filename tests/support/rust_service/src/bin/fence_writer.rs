@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::message::{CallError, Reply, Request, RequestBody};
-use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
-use hustings::transport::{Inbox, Transport, TransportError};
-use hustings::types::TraceContext;
+use hustings::transport::memory::MemoryNetwork;
 use hustings::{BoxError, Elector, FenceError, FencedResource, Leadership, NodeId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, raw_sql};
@@ -40,55 +37,17 @@ struct Attempt {
     task: JoinHandle<()>,
 }
 
-/// Keeps other members from campaigning, so that `a` leads the first term, which is its token.
-struct OnlyACampaigns(MemoryTransport);
-
-impl Transport for OnlyACampaigns {
-    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
-        self.0.start(inbox).await
-    }
-
-    async fn call(
-        &self,
-        request: Request,
-        context: TraceContext,
-        deadline: Duration,
-    ) -> Result<Reply, CallError> {
-        if request.from.node.as_str() != "a"
-            && matches!(request.body, RequestBody::PreVote { last: Some(_) })
-        {
-            return Err(CallError::Timeout);
-        }
-        self.0.call(request, context, deadline).await
-    }
-
-    async fn stop(&self) {
-        self.0.stop().await;
-    }
-}
-
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let arguments: Arc<[String]> = std::env::args().skip(1).collect();
     let token: u64 = arguments[2].parse()?;
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
 
-    let network = MemoryNetwork::new(1);
-    let start = async |name: &str, members: &[&str]| {
-        let builder = Elector::builder().cluster("planner").node(name).members(members.to_vec());
-        let builder = match members {
-            [_] => builder.volatile(),
-            _ => builder.data_dir(name).tolerate_pauses(Duration::from_secs(2)),
-        };
-        let builder = builder.transport(OnlyACampaigns(network.transport(&NodeId::new(name)?)));
-        Ok::<_, BoxError>(builder.fence_floor(token - 1).start().await?)
-    };
-
-    // A single member keeps its lease through a freeze, and sends no hash of its bootstrap.
-    let has_peer = !arguments[3].is_empty();
-    let members = if has_peer { &["a", "b"][..] } else { &["a"] };
-    let elector = start("a", members).await?;
-    let _peer = if has_peer { Some(start("b", members).await?) } else { None };
+    // A single member keeps its lease through a freeze.
+    let builder = Elector::builder().cluster("planner").node("a").members(["a"]).expect_members(1);
+    let builder = if arguments[3].is_empty() { builder.volatile() } else { builder.data_dir("a") };
+    let transport = MemoryNetwork::new(1).transport(&NodeId::new("a")?);
+    let elector = builder.transport(transport).fence_floor(token - 1).start().await?;
     let mut leadership = Some(elector.campaign().await?);
     assert_eq!(leadership.as_ref().map(|lead| lead.fence().get()), Some(token));
 
@@ -159,20 +118,23 @@ async fn serve(arguments: Arc<[String]>, lead: Leadership, request: Value) {
 
 async fn write_with_sqlx(url: &str, lead: &Leadership, request: &Value) -> Result<(), BoxError> {
     let mut db = PgConnection::connect(url).await?;
-    let mut tx = db.begin().await?;
-    if let Some(sql) = request["before"].as_str() {
-        raw_sql(AssertSqlSafe(sql)).execute(&mut *tx).await?;
-    }
-    if let Some(resource) = resource_of(request) {
-        tx = resource.fence(lead, tx, with_sqlx::fetch).await?;
-    }
-
-    for step in begin_steps(request) {
-        if let Some(sql) = wait_or_sql(step).await {
+    for _ in 0..times(request) {
+        let mut tx = db.begin().await?;
+        if let Some(sql) = request["before"].as_str() {
             raw_sql(AssertSqlSafe(sql)).execute(&mut *tx).await?;
         }
+        if let Some(resource) = resource_of(request) {
+            tx = resource.fence(lead, tx, with_sqlx::fetch).await?;
+        }
+
+        for step in begin_steps(request) {
+            if let Some(sql) = wait_or_sql(step).await {
+                raw_sql(AssertSqlSafe(sql)).execute(&mut *tx).await?;
+            }
+        }
+        tx.commit().await?;
     }
-    Ok(tx.commit().await?)
+    Ok(())
 }
 
 async fn write_with_tokio_postgres(
@@ -183,20 +145,23 @@ async fn write_with_tokio_postgres(
     let (mut db, connection) = tokio_postgres::connect(url, tokio_postgres::NoTls).await?;
     tokio::spawn(connection);
 
-    let mut tx = db.transaction().await?;
-    if let Some(sql) = request["before"].as_str() {
-        tx.batch_execute(sql).await?;
-    }
-    if let Some(resource) = resource_of(request) {
-        tx = resource.fence(lead, tx, with_tokio_postgres::fetch).await?;
-    }
-
-    for step in begin_steps(request) {
-        if let Some(sql) = wait_or_sql(step).await {
+    for _ in 0..times(request) {
+        let mut tx = db.transaction().await?;
+        if let Some(sql) = request["before"].as_str() {
             tx.batch_execute(sql).await?;
         }
+        if let Some(resource) = resource_of(request) {
+            tx = resource.fence(lead, tx, with_tokio_postgres::fetch).await?;
+        }
+
+        for step in begin_steps(request) {
+            if let Some(sql) = wait_or_sql(step).await {
+                tx.batch_execute(sql).await?;
+            }
+        }
+        tx.commit().await?;
     }
-    Ok(tx.commit().await?)
+    Ok(())
 }
 
 fn resource_of(request: &Value) -> Option<FencedResource> {
@@ -210,8 +175,14 @@ fn resource_of(request: &Value) -> Option<FencedResource> {
     Some(resource)
 }
 
+fn times(request: &Value) -> u64 {
+    request["times"].as_u64().unwrap_or(1)
+}
+
 fn begin_steps(request: &Value) -> &[Value] {
-    answer(request, "inside");
+    if request["times"].is_null() {
+        answer(request, "inside");
+    }
     request["steps"].as_array().map_or(&[], Vec::as_slice)
 }
 

@@ -24,6 +24,10 @@ use crate::{collapse_whitespace, fence, fence_of, signal};
 
 const DRIVERS: &[&str] = &["psycopg", "asyncpg", "tokio-postgres"];
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/src");
+const SQLITE_BIND: &str =
+    include_str!("../../../../../../src/member/elector/fence/sqlite/bind.sql");
+const SQLITE_ENTER: &str =
+    include_str!("../../../../../../src/member/elector/fence/sqlite/enter.sql");
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 /// No unique key, so that only the fence keeps a job from being committed twice.
@@ -39,8 +43,8 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
     let mut expected = vec![
         ("TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
         ("GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
-        ("BIND".to_owned(), Fence::BIND_SQL.to_owned()),
-        ("ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
+        ("BIND".to_owned(), SQLITE_BIND.to_owned()),
+        ("ENTER".to_owned(), SQLITE_ENTER.to_owned()),
         (
             "transaction.__wrapped__.__kwdefaults__['wait_max']".to_owned(),
             format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),

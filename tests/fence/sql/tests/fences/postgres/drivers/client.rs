@@ -12,6 +12,8 @@ use tokio_postgres::{Client, Config, NoTls, Transaction};
 use super::{INSERT, NEXT};
 use crate::fence;
 
+const REFUSED: SqlState = SqlState::INVALID_TEXT_REPRESENTATION;
+
 #[tokio::main(flavor = "current_thread")]
 pub(super) async fn lead() -> Result<(), BoxError> {
     let resource = env::var("RESOURCE")?;
@@ -25,7 +27,7 @@ pub(super) async fn lead() -> Result<(), BoxError> {
     let retrying = async |db: &mut Client, statement: &str, parameters: &[&(dyn ToSql + Sync)]| {
         for _ in 0..2 {
             match run(db, statement, parameters).await {
-                Err(error) if is_timeout(&error) => {}
+                Err(error) if has_code(&error, &SqlState::QUERY_CANCELED) => {}
                 outcome => return outcome,
             }
         }
@@ -51,8 +53,8 @@ pub(super) async fn lead() -> Result<(), BoxError> {
         };
         match next_job.await {
             Ok(_) => {}
-            Err(error) if error.is::<tokio_postgres::Error>() => db = connect().await?,
-            Err(_refused) => return Ok(()),
+            Err(error) if has_code(&error, &REFUSED) => return Ok(()),
+            Err(_) => db = connect().await?,
         }
     }
 }
@@ -68,16 +70,13 @@ async fn enter<'a>(
     write.execute(&Fence::postgres_limits_sql(FENCE_WAIT_MAX), &[]).await?;
     let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
     write.execute(&lock, &[&resource, &group_key, &token]).await?;
-    if write.execute(Fence::BIND_SQL, &[&resource, &group_key]).await? == 0
-        || write.execute(Fence::ENTER_SQL, &[&resource, &token]).await? == 0
-    {
-        return Err("refused".into());
-    }
+    write.execute(Fence::BIND_SQL, &[&resource, &group_key]).await?;
+    write.execute(Fence::ENTER_SQL, &[&resource, &token]).await?;
     Ok(write)
 }
 
-fn is_timeout(error: &BoxError) -> bool {
-    error.downcast_ref().and_then(tokio_postgres::Error::code) == Some(&SqlState::QUERY_CANCELED)
+fn has_code(error: &BoxError, code: &SqlState) -> bool {
+    error.downcast_ref().and_then(tokio_postgres::Error::code) == Some(code)
 }
 
 async fn connect() -> Result<Client, BoxError> {
