@@ -9,8 +9,6 @@
 //! The leader logs `working` with its fencing token. Stop it with Ctrl-C, and another takes over.
 //! Replica N serves the application and Raft on port 734N, and admin commands on port 735N.
 
-use std::time::Duration;
-
 use axum::body::Bytes;
 use axum::extract::Path;
 use axum::http::{HeaderMap, StatusCode};
@@ -69,8 +67,7 @@ async fn main() -> Result<(), BoxError> {
         // The CLI connects here, and learns the other members' admin ports from this mapping.
         .listen(format!("127.0.0.1:735{replica}"))
         .admin_addresses(|node| Some(node.as_str().replace("shop-", "127.0.0.1:735")))
-        .data_dir(format!("data/{name}"))
-        .tolerate_pauses(Duration::from_secs(2));
+        .data_dir(format!("data/{name}"));
 
     let work = async |lead: hustings::Leadership| {
         tracing::info!(fence = %lead.fence(), "working");

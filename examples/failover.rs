@@ -6,6 +6,7 @@
 
 #![allow(clippy::print_stdout, reason = "the example reports what happens")]
 
+use hustings::config::Timing;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{BoxError, Elector, NodeId};
 
@@ -18,6 +19,8 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     let mut members = Vec::new();
     for name in NAMES {
         let builder = Elector::builder().cluster("example").node(name).members(NAMES).volatile();
+        // This fails over in 150 ms. Without it, a member tolerates pauses of 2 s.
+        let builder = builder.timing(Timing::default());
         members.push(builder.transport(network.transport(&NodeId::new(name)?)).start().await?);
     }
 

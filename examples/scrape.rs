@@ -31,8 +31,7 @@ async fn main() -> Result<(), BoxError> {
         .node(format!("scraped-{replica}"))
         .listen(format!("127.0.0.1:733{replica}"))
         .peers((0..3).map(|n| (format!("scraped-{n}"), format!("127.0.0.1:733{n}"))))
-        .data_dir(format!("data/scraped-{replica}"))
-        .tolerate_pauses(std::time::Duration::from_secs(2));
+        .data_dir(format!("data/scraped-{replica}"));
     Service::start(member).await?.run(work).await
 }
 

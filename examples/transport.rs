@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hustings::config::Timing;
 use hustings::message::{CallError, Reply, Request};
 use hustings::transport::{Inbox, Transport, TransportError, contract};
 use hustings::types::TraceContext;
@@ -119,6 +120,8 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     for name in contract::NODES {
         let transport = contract::Cluster::transport(&mut directory, &NodeId::new(name)?).await;
         let builder = Elector::builder().cluster("example").node(name).members(contract::NODES);
+        // This elects in 150 ms. Without it, a member tolerates pauses of 2 s.
+        let builder = builder.timing(Timing::default());
         members.push(builder.volatile().insecure().transport(transport).start().await?);
     }
 

@@ -110,10 +110,6 @@ impl Options {
         if !options.operators.is_empty() && options.tls.is_none() {
             return Err("--operator names a certificate, so it needs --tls DIR".to_owned());
         }
-
-        if options.heartbeat_ms.is_none() && options.fastest_heartbeat_ms.is_none() {
-            options.tolerance_ms.get_or_insert(2000);
-        }
         Ok(Some(options))
     }
 

@@ -20,6 +20,8 @@ use super::printer::Printer;
 
 /// Longer than anything here takes, even on a busy machine.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Keeps the story short. Without it, a member tolerates pauses of 2 s, and waits for longer.
+const FASTEST_HEARTBEAT: Duration = Duration::from_millis(10);
 /// The one-way delay of every link.
 const LINK_DELAY: Range<Duration> = Duration::from_micros(250)..Duration::from_micros(750);
 
@@ -107,6 +109,7 @@ impl<'a> Cluster<'a> {
             .members(self.names.iter().map(|name| name.as_str().to_owned()))
             .transport(self.network.transport(node))
             .data_dir(self.data_dir.path().join(node.as_str()))
+            .fastest_heartbeat(FASTEST_HEARTBEAT)
             .observer(observer);
         let spans =
             self.exporter.map(|exporter| exporter.spans_for("watch", node.as_str()).build());

@@ -56,7 +56,7 @@ pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     }
     for at in 0..3 {
         let member =
-            site.member(at, &[]).peers(peers.clone()).journal(site.disk(at).join("journal"));
+            site.member(at, &[0, 1, 2]).peers(peers.clone()).journal(site.disk(at).join("journal"));
         all.push(start_one(member.advertise(format!("app-{at}:80"))).await);
     }
     lead(&all[0]).await;
@@ -166,7 +166,7 @@ async fn another_cluster_at_the_leaders_address_gets_no_command() {
     let all = [start_one(site.member(0, &[1])).await, start_one(site.member(1, &[0])).await];
     ready(&all).await;
     stop([&all[1]]).await;
-    let follower = start_one(site.member(1, &[]).peers(peers)).await;
+    let follower = start_one(site.member(1, &[0]).peers(peers)).await;
     lead(&all[0]).await;
     until("n0 is known to lead", || follower.view().leader == Some(node(0))).await;
 

@@ -132,7 +132,8 @@ async fn json_fields_of_status_are_kept() {
     let [leader, lonely, down] = [(); 3].map(|()| ports::free());
     let start = async |peers: &[(&str, &str)]| {
         let builder = Elector::builder().cluster("test").node("a").listen(peers[0].1).volatile();
-        let builder = builder.advertise("http://a").peers(peers.iter().copied()).expect_members(peers.len());
+        let builder =
+            builder.advertise("http://a").peers(peers.iter().copied()).expect_members(peers.len());
         builder.start().await.expect("it starts")
     };
     let electors = [start(&[("a", &leader)]).await, start(&[("a", &lonely), ("b", &down)]).await];
@@ -153,7 +154,8 @@ async fn json_fields_of_status_are_kept() {
 async fn json_fields_of_jobs_are_kept() {
     let address = ports::free();
     let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
-    let elector = builder.peers([("a", &*address)]).expect_members(1).start().await.expect("it starts");
+    let elector =
+        builder.peers([("a", &*address)]).expect_members(1).start().await.expect("it starts");
 
     let runs = Arc::new(AtomicU32::new(0));
     let counter = runs.clone();

@@ -161,7 +161,8 @@ fn the_flags_of_the_example_node_work() {
 
 #[test]
 fn a_file_may_have_a_byte_order_mark_crlf_line_ends_and_utf16() {
-    let text = "\u{feff}single = true  \r\nvolatile = true\r\nid = 'é'\r\n[timing]\r\nheartbeat = '20ms'";
+    let text =
+        "\u{feff}single = true  \r\nvolatile = true\r\nid = 'é'\r\n[timing]\r\nheartbeat = '20ms'";
     let utf8 = text.as_bytes().to_vec();
     let utf16_le = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -311,8 +312,9 @@ fn the_file_sets_how_the_command_runs_unless_a_flag_overrides_it() {
 fn a_nested_run_does_not_inherit_how_the_outer_command_runs() {
     let hustings = env!("CARGO_BIN_EXE_hustings");
     let pattern = "^HUSTINGS_(RESTART|SCHEDULE|ATTEMPT|DUE|STANDBY|SOCKET_MODE|KILL)";
-    let count_inherited_variables =
-        format!("exec '{hustings}' run --single --volatile -- sh -c 'env | grep -cE \"{pattern}\"'");
+    let count_inherited_variables = format!(
+        "exec '{hustings}' run --single --volatile -- sh -c 'env | grep -cE \"{pattern}\"'"
+    );
     let outer = Run::new().flags("--single --volatile").script(&count_inherited_variables);
 
     let scheduled =

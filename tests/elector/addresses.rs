@@ -147,7 +147,7 @@ async fn a_version_1_address_file_loads_and_a_damaged_one_fails_the_start() {
     let file = site.disk(0).join("addresses.json");
     std::fs::create_dir(site.disk(0)).expect("a directory");
     let builder =
-        || site.member(0, &[]).peers([("n0", &*site.addresses[0]), ("n1", "127.0.0.1:1")]);
+        || site.member(0, &[1]).peers([("n0", &*site.addresses[0]), ("n1", "127.0.0.1:1")]);
     for text in [fixture.to_owned(), format!("\u{feff}{}", fixture.replace('\n', "\r\n"))] {
         std::fs::write(&file, text).expect("a file");
         let elector = start_one(builder()).await;

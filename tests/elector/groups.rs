@@ -157,8 +157,9 @@ async fn many_groups_limit_concurrent_campaigns_and_none_starves() {
 
 #[tokio::test]
 async fn many_groups_send_fewer_heartbeats_unless_a_timing_is_given() {
-    let alone = || Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
-    let given = builder(&MemoryNetwork::new(1), 1, 0);
+    let alone =
+        || Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
+    let given = builder(&MemoryNetwork::new(1), 1, 0).expect_members(1);
     // `ms` is the expected heartbeat interval. The default is 50 ms for every 200 groups or part of
     // that, and at least the tolerance's. `given` has an explicit timing of 100 ms, which is kept.
     for (builder, groups, ms) in [(alone(), 200, 250), (alone(), 1001, 300), (given, 401, 100)] {

@@ -117,7 +117,11 @@ async fn a_rolling_restart_moves_a_cluster_to_a_tolerance_and_back() {
     let data = tempfile::tempdir().expect("a directory");
     let start = async |at: usize, tolerates: bool| {
         let builder = plain(&network, 3, at).data_dir(data.path().join(at.to_string()));
-        let builder = if tolerates { builder.tolerate_pauses(ms(600)) } else { builder.fastest_heartbeat(ms(10)) };
+        let builder = if tolerates {
+            builder.tolerate_pauses(ms(600))
+        } else {
+            builder.fastest_heartbeat(ms(10))
+        };
         let elector = builder.start().await.expect("it starts");
         tokio::spawn(work(elector.clone(), workers.clone()));
         elector

@@ -464,7 +464,9 @@ async fn a_transport_that_panics_does_not_end_the_lease() {
 async fn a_panic_in_reach_refuses_the_address_and_keeps_the_leadership() {
     let disk = tempfile::tempdir().expect("a directory");
     let transport = PanickingTransport(MemoryNetwork::new(1).transport(&node(0)), Arc::default());
-    let elector = virtual_time::single(|it| it.data_dir(disk.path()).expect_members(1).transport(transport)).await;
+    let elector =
+        virtual_time::single(|it| it.data_dir(disk.path()).expect_members(1).transport(transport))
+            .await;
     let lead = patiently(elector.campaign()).await.expect("it leads");
 
     let added = patiently(elector.add_member(NodeId::new("d").expect("a name"), "d:1")).await;

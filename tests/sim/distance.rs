@@ -69,7 +69,7 @@ fn fail_over(network: Network, members: usize, death: &str, known_for: u64, seed
     let links = network.links(members, seed as usize);
     let wait = known_for + seed * 97 % 250;
     let script = format!(
-        "nodes {nodes}\nseed {seed}\nsettings\nshow nothing\nstart {nodes}\nrun 1s\n{links}\
+        "nodes {nodes}\nseed {seed}\nsettings\nshow nothing\nstart {nodes}\nrun 3s\n{links}\
          run {wait}ms\nexpect exclusive a\nexpect term = 1\n{death} a\n\
          run until term >= 2\nrun 4s\n"
     );
@@ -82,7 +82,7 @@ fn fail_over(network: Network, members: usize, death: &str, known_for: u64, seed
     // The story's clocks are exact, and start at 0.
     let (at, term) =
         exclusive.try_iter().nth(1).unwrap_or_else(|| panic!("no successor: {script}"));
-    Failover { took: at.0 as f64 / 1e6 - (1000 + wait) as f64, terms: term.0 - 1 }
+    Failover { took: at.0 as f64 / 1e6 - (3000 + wait) as f64, terms: term.0 - 1 }
 }
 
 /// Reports when and in which term its node becomes exclusive.

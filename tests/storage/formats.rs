@@ -175,7 +175,8 @@ fn the_cli_reads_the_attempts_of_jobs() {
 async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
     use hustings::agent::{Attempt, Retry, Task};
 
-    let settings = hustings::Settings::default().with_variables([("HUSTINGS_SINGLE", "1"), ("HUSTINGS_VOLATILE", "1")]);
+    let settings = hustings::Settings::default()
+        .with_variables([("HUSTINGS_SINGLE", "1"), ("HUSTINGS_VOLATILE", "1")]);
     let builder = settings.expect("valid").builder().expect("valid");
     let elector = builder.start().await.expect("it starts");
     let lead = elector.campaign().await.expect("it leads");

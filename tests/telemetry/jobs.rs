@@ -365,7 +365,8 @@ async fn a_blocked_exporter_delays_no_attempt() {
     let provider = SdkTracerProvider::builder().with_simple_exporter(exporter).build();
     let address = ports::free();
     let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
-    let builder = builder.peers([("a", &*address)]).expect_members(1).telemetry(virtual_spans(provider));
+    let builder =
+        builder.peers([("a", &*address)]).expect_members(1).telemetry(virtual_spans(provider));
     let elector = builder.start().await.unwrap();
 
     let relay = Job::continuous("relay", move |_| {

@@ -266,7 +266,8 @@ pub(super) async fn a_member_reports_its_custom_transport() {
     let provider = SdkTracerProvider::builder().with_simple_exporter(exported.clone()).build();
     let transport = ByteTransport::new(|_, _| async { Err("it has no peer".into()) });
 
-    let builder = Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
+    let builder =
+        Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
     let builder = builder.telemetry(Spans::builder().provider(provider).build());
     let member = builder.transport(transport).start().await.unwrap();
 

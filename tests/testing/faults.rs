@@ -260,9 +260,10 @@ async fn a_wait_for_the_loss_ends_at_its_first_poll_after_a_pause() {
 #[tokio::test(start_paused = true)]
 async fn a_new_cluster_waits_one_lease_before_its_first_work_and_a_sole_member_does_not() {
     let lease = Timing::tolerating(2 * SECOND).expect("in range").promise;
-    for (size, when) in [1, 3, 5].into_iter().flat_map(|size| {
-        [StartWhen::Exclusive, StartWhen::Elected].map(|when| (size, when))
-    }) {
+    for (size, when) in [1, 3, 5]
+        .into_iter()
+        .flat_map(|size| [StartWhen::Exclusive, StartWhen::Elected].map(|when| (size, when)))
+    {
         let began = tokio::time::Instant::now();
         let builder = TestCluster::builder(size).configure(move |_, it| it.start_when(when));
         let (cluster, mut commits) = jobs::start(builder, 10 * MS).await;

@@ -221,7 +221,8 @@ async fn a_member_whose_disk_failed_does_not_serve() {
 async fn a_blocked_loop_is_reported_as_stalled_until_it_resumes() {
     let brake = Brake::default();
     let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
-    let elector = Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
+    let elector =
+        Elector::builder().cluster("test").node("a").members(["a"]).expect_members(1).volatile();
     let elector =
         elector.transport(Braked(transport, brake.clone())).start().await.expect("it starts");
     patiently(elector.campaign()).await.expect("it leads");

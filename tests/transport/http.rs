@@ -261,7 +261,8 @@ async fn local_admin_takes_commands_from_127_0_0_1_only() {
         security: Security::InsecureLocalAdmin,
         backoff_max: shipped().heartbeat,
     });
-    let builder = Elector::builder().cluster("site").node("n0").members(["n0"]).expect_members(1).volatile();
+    let builder =
+        Elector::builder().cluster("site").node("n0").members(["n0"]).expect_members(1).volatile();
     let _elector = start_one(builder.transport(transport)).await;
     let done = status::order(&address, None, &Security::Insecure, &Order::Campaign, PATIENCE).await;
     assert_eq!(done.as_deref(), Ok("n0 campaigns"));

@@ -87,7 +87,8 @@ async fn alone(directory: &Path) -> Result<(Elector, String), String> {
     let tls = Tls::from_directory(directory).map_err(|error| error.to_string())?;
     let address = ports::free();
     let builder = Elector::builder().cluster("planner").node("a").listen(&address).volatile();
-    let started = builder.peers([("a", &address)]).expect_members(1).timing(shipped()).tls(tls).start().await;
+    let started =
+        builder.peers([("a", &address)]).expect_members(1).timing(shipped()).tls(tls).start().await;
     Ok((started.map_err(|error| error.to_string())?, address))
 }
 

@@ -60,7 +60,7 @@ async fn main() -> Result<(), BoxError> {
 
     let member = Elector::builder().cluster("planner").node("a").members(["a"]).volatile();
     let member = member.transport(MemoryNetwork::new(1).transport(&NodeId::new("a")?));
-    let elector = member.tolerate_pauses(Duration::from_secs(2)).start().await?;
+    let elector = member.expect_members(1).start().await?;
 
     let (done, mut finished) = tokio::sync::mpsc::unbounded_channel();
     let jobs = Jobs::new([Job::continuous("relay", move |_| {

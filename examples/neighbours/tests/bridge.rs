@@ -32,7 +32,12 @@ impl<S: Subscriber> Layer<S> for Events {
 async fn lead_once() -> Result<(), BoxError> {
     let data = tempfile::tempdir()?;
     let builder = Elector::builder().cluster("planner").node("a").listen("127.0.0.1:0");
-    let elector = builder.peers([("a", "127.0.0.1:0")]).expect_members(1).data_dir(data.path()).start().await?;
+    let elector = builder
+        .peers([("a", "127.0.0.1:0")])
+        .expect_members(1)
+        .data_dir(data.path())
+        .start()
+        .await?;
     let work = async |lead: Leadership| {
         link(&tracing::info_span!("job"), &lead);
         drop(Task::announce("trip-1"));

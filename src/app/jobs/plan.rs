@@ -106,7 +106,8 @@ impl Plan {
 
         let parse = |text| {
             let cron_tz = std::env::var("CRON_TZ").ok();
-            let clear = |schedule: Schedule| schedule.check_clear(cron_tz.as_deref()).map(|()| schedule);
+            let clear =
+                |schedule: Schedule| schedule.check_clear(cron_tz.as_deref()).map(|()| schedule);
             Schedule::parse(text).and_then(clear).map_err(|cause| {
                 refuse(&format!("has the invalid schedule {:?}: {cause}", shortened(text)))
             })

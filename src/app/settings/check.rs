@@ -85,8 +85,13 @@ impl Settings {
         let (listen, peers) = self.addresses(&id, transport)?;
         self.check_size(peers.len())?;
         if self.data.is_none() && !self.volatile && self.single {
-            let problem = "a directory is required, or a restart would repeat fencing tokens and lose runs";
-            return Err(self.missing("data", problem).or_set("for development", "volatile", "true"));
+            let problem =
+                "a directory is required, or a restart would repeat fencing tokens and lose runs";
+            return Err(self.missing("data", problem).or_set(
+                "for development",
+                "volatile",
+                "true",
+            ));
         }
         if self.data.is_none() && !self.volatile {
             let error = self.missing("data", "a directory for this member's vote is required");

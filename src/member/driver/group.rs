@@ -338,14 +338,7 @@ impl Group {
 
     pub(super) fn observed(&mut self) -> Observed<'_> {
         let Group { index, node, peers, lease, members, heartbeats, .. } = self;
-        Observed {
-            index: *index,
-            node,
-            peers,
-            lease: lease.as_ref(),
-            members,
-            heartbeats,
-        }
+        Observed { index: *index, node, peers, lease: lease.as_ref(), members, heartbeats }
     }
 
     /// The slower of the current and the configured timing, for waits that involve disks or work.

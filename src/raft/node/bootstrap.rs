@@ -292,17 +292,7 @@ impl Bootstrap {
         if record.has_voter(&common.config.node, common.identity.disk) {
             // This admits the disk: it may vote in every term.
             common.hard.votes_above = Some(Term(0));
-        }
-
-        // E3: these empty disks may replace those of a cluster whose leader still has a lease. So
-        // the first lease waits, unless a sole member has replaced only itself. A fence floor means
-        // that there was such a cluster, and a volatile member cannot tell: then the votes wait too.
-        let is_plain = common.config.fence_floor == 0
-            && self.consent == (Consent::Given { keeps_quarantine: false });
-        if record.members.len() == 1 && (is_plain || common.config.volatile) {
-            common.promises.forget_earlier_life();
-        } else if is_plain && !common.config.volatile {
-            common.promises.clear_quarantine();
+            self.end_quarantine(common, record.members.len());
         }
         common.formed_at = Some(common.now);
 
@@ -319,6 +309,20 @@ impl Bootstrap {
         common.storage.changed(PersistCause::Bootstrap);
         common.emit(EventKind::Bootstrapped { cluster_hash, members });
         common.warn_if_not_voting();
+    }
+
+    /// E3: these empty disks may replace those of a cluster whose leader still has a lease. So the
+    /// first lease waits, unless a sole member has replaced only itself. A fence floor means that
+    /// there was such a cluster, and a volatile member cannot tell: then the votes wait too.
+    fn end_quarantine(&self, common: &mut Common, members: usize) {
+        let is_plain = common.config.fence_floor == 0
+            && self.consent == (Consent::Given { keeps_quarantine: false });
+
+        if members == 1 && (is_plain || common.config.volatile) {
+            common.promises.forget_earlier_life();
+        } else if is_plain && !common.config.volatile {
+            common.promises.clear_quarantine();
+        }
     }
 }
 

@@ -210,6 +210,10 @@ async fn start(
 
     if options.has("--heartbeat") {
         elector = elector.timing(options.timing()?);
+    } else if !options.has("--tolerance") && !options.has("--groups") {
+        elector = elector.fastest_heartbeat(Duration::from_millis(10));
+    } else if !options.has("--tolerance") {
+        elector = elector.timing(options.timing()?);
     }
     if options.has("--tolerance") {
         elector = elector.tolerate_pauses(Duration::from_millis(options.get("--tolerance")?));

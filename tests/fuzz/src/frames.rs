@@ -37,6 +37,7 @@ async fn feed(data: &[u8]) -> Result<(), BoxError> {
     let sockets = Arc::new(FakeSockets { inbound, outbound });
     let builder = Elector::builder().cluster("fuzz").node("b").listen("127.0.0.1:2").volatile();
     let builder = builder.peers([("a", "127.0.0.1:1"), ("b", "127.0.0.1:2")]);
+    let builder = builder.fastest_heartbeat(10 * MS);
     let machine = Machine { seed: 1, clock_ppm: 0, disk_takes: MS, sockets };
     let elector = machine.carry(builder).start().await?;
 

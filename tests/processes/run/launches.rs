@@ -15,6 +15,7 @@ fn a_command_that_cannot_start_has_the_error_of_the_operating_system() {
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
 
     let mut member = cluster.member(Command::new(HUSTINGS), "a");
+    member.arg("--volatile=false");
     cluster.spawn("a", member.args(["--data", "data", "--schedule", "1s", "--", "./script"]));
 
     wait_for("the error", || cluster.read("data/hustings.journal").contains("Permission denied"));
@@ -55,7 +56,10 @@ fn a_launch_that_outlasts_a_lease_that_was_renewed_starts_the_command() {
 
 #[test]
 fn a_command_without_the_separator_gets_a_tip() {
-    let output = Command::new(HUSTINGS).args(["run", "--single", "--volatile", "echo", "hi"]).output().unwrap();
+    let output = Command::new(HUSTINGS)
+        .args(["run", "--single", "--volatile", "echo", "hi"])
+        .output()
+        .unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("hustings run ... -- echo"));
 }
 

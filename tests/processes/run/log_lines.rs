@@ -24,8 +24,7 @@ fn every_member_logs_its_start_and_each_leader_once() {
 
 #[test]
 fn only_a_directive_for_hustings_removes_default_lines() {
-    const LINES: [&str; 4] =
-        ["has no effect", "the member started", "the leader changed", "DEBUG"];
+    const LINES: [&str; 4] = ["has no effect", "the member started", "the leader changed", "DEBUG"];
     let default = &LINES[..3];
 
     for (filter, expected) in [

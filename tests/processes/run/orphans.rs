@@ -25,7 +25,7 @@ fn kill(cluster: &mut RunCluster, node: &str) {
 /// is suspended, so the old command runs until the test resumes it.
 #[test]
 fn a_single_member_waits_for_the_old_command_by_either_lock() {
-    for (data, same_tmpdir) in [(&[][..], true), (&["--data", "a"], false)] {
+    for (data, same_tmpdir) in [(&[][..], true), (&["--volatile=false", "--data", "a"], false)] {
         let mut cluster = RunCluster::of(&[]);
         let start = |cluster: &mut RunCluster, tmpdir: &str| {
             fs::create_dir_all(cluster.path(tmpdir)).expect("a directory");

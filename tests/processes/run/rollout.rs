@@ -51,7 +51,9 @@ fn a_command_that_keeps_exiting_fails_every_gate_until_its_member_is_drained() {
 fn the_work_and_its_standby_command_share_one_drain_limit() {
     let script =
         "HUSTINGS_FENCE=0; trap 'sleep 0.2; note cleaned' TERM; note socket $HUSTINGS_SOCKET; work";
-    let mut cluster = RunCluster::single(&["--standby", "--drain-limit", "3s"], script);
+    // The holder is this process.
+    let flags = ["--standby", "--drain-limit", "3s", "--kill-holder=false"];
+    let mut cluster = RunCluster::single(&flags, script);
     let mut holder = Client::of(Path::new(&cluster.note("socket", 0).text["socket ".len()..]));
     holder.lead();
 

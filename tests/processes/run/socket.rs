@@ -251,7 +251,8 @@ fn wrong_flags_and_paths_are_refused_before_anything_is_written() {
         (&["--socket", "a.sock"], "another member serves it"),
     ] {
         let mut member = cluster.member(Command::new(HUSTINGS), "b");
-        let output = member.args(["--data", "b"]).args(flags).output().expect("it runs");
+        let output =
+            member.args(["--volatile=false", "--data", "b"]).args(flags).output().expect("it runs");
         let stderr_text = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && stderr_text.contains(problem), "{stderr_text}");
     }

@@ -130,8 +130,7 @@ fn the_command_reads_a_terminal_and_ctrl_c_ends_the_member() {
     use std::io::Write;
 
     let mut cluster = RunCluster::of(&[]);
-    let line =
-        r#"exec "$BINARY" run --single --volatile -- sh -c 'read line; echo "$line" >typed; sleep 600'"#;
+    let line = r#"exec "$BINARY" run --single --volatile -- sh -c 'read line; echo "$line" >typed; sleep 600'"#;
     let (keys, mut keyboard) = std::io::pipe().expect("a pipe");
     // A test runner in the background ignores SIGINT.
     let mut script = Command::new("env");

@@ -424,7 +424,7 @@ fn bootstrap_forms_the_first_record_once_all_members_reply() {
 
     let out = a.request_vote("b", 1, id(0, 0));
     assert!(verdict(&out).is_granted(), "no quarantine at the very first start");
-    assert_eq!(remainder(&out), Duration::ZERO);
+    assert_eq!(remainder(&out), PROMISE, "an earlier cluster's leader may still have a lease");
 }
 
 /// F1: a cluster that is bootstrapped again starts above the fencing tokens of its predecessor.

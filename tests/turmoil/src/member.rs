@@ -142,6 +142,8 @@ impl Member {
         // Only a builder without a timing adapts its heartbeat.
         if self.timing != Timing::default() {
             builder = builder.timing(self.timing.clone());
+        } else if self.tolerance.is_none() {
+            builder = builder.fastest_heartbeat(Duration::from_millis(10));
         }
         if let Some(tolerance) = self.tolerance {
             builder = builder.tolerate_pauses(tolerance);

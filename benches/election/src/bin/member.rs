@@ -46,7 +46,7 @@ async fn main() -> Result<(), BoxError> {
     let dir = Path::new(dir);
     let reporter = Reporter::start();
     let mut builder = builder(name, dir, peers, &reporter)?;
-    let mut groups = 1;
+    let mut groups: usize = 1;
     // These two only need to stay alive until the process exits.
     let mut _ballast = Vec::new();
     let mut _exporter = None;
@@ -77,6 +77,17 @@ async fn main() -> Result<(), BoxError> {
             }
             _ => return Err(format!("{setting:?} is no setting").into()),
         }
+    }
+
+    // The benchmarks measure the timing without a tolerance, unless they name another.
+    let timings = ["heartbeat=", "fastest=", "tolerate="];
+    if !settings.iter().any(|setting| timings.iter().any(|key| setting.starts_with(key))) {
+        builder = match groups {
+            1 => builder.fastest_heartbeat(Duration::from_millis(10)),
+            _ => {
+                builder.timing(Timing::of(Duration::from_millis(50 * groups.div_ceil(200) as u64)))
+            }
+        };
     }
 
     let electors = match groups {

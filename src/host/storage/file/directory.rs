@@ -9,8 +9,8 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use super::{addresses, drained};
 use super::errors::io_error;
+use super::{addresses, drained};
 use crate::host::private_files;
 use crate::host::storage::StorageError;
 use crate::host::sync::{Mutex, MutexGuard};
@@ -271,7 +271,9 @@ impl Directory for OsDirectory {
         // Use a new inode instead of truncating: the old file's last sync may have failed.
         self.remove(name)?;
         let path = self.path.join(name);
-        LockedFile::new(private_files::options().read(true).write(true).create_new(true).open(path)?)
+        LockedFile::new(
+            private_files::options().read(true).write(true).create_new(true).open(path)?,
+        )
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {

@@ -165,7 +165,10 @@ mod tests {
         let builder = builder.tolerate_pauses(SECOND * 2);
         assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
         assert!(config_of(builder).storage_stall > SECOND * 5 / 2);
-        assert_eq!(config_of(ElectorBuilder::new().timing(Timing::default())).storage_stall, SECOND);
+        assert_eq!(
+            config_of(ElectorBuilder::new().timing(Timing::default())).storage_stall,
+            SECOND
+        );
     }
 
     #[test]

@@ -43,7 +43,9 @@ mod linux {
     /// Reads the TCP sockets of both families. A kernel without IPv6 has only one table.
     pub(super) fn socket_table() -> io::Result<String> {
         let read = |path| match std::fs::read_to_string(path) {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) =>
+            {
                 Ok(String::new())
             }
             read => read,

@@ -9,8 +9,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 
-use super::local_user::Ends;
 use super::error::LookupError;
+use super::local_user::Ends;
 use crate::host::clock;
 
 #[cfg(feature = "sim")]

@@ -16,8 +16,8 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
-use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
 use super::local_user::{self, Ends};
+use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
 use super::security::{LOOPBACK_OPERATOR, Rights};
 use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};

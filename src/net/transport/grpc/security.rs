@@ -159,7 +159,9 @@ impl Security {
             from.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
 
         match (self, caller) {
-            (Security::Loopback | Security::LoopbackLocalAdmin, _) => Rights::Admin(LOOPBACK_OPERATOR.into()),
+            (Security::Loopback | Security::LoopbackLocalAdmin, _) => {
+                Rights::Admin(LOOPBACK_OPERATOR.into())
+            }
             (Security::Insecure, _) => Rights::Read(NO_ADMIN),
             (Security::InsecureLocalAdmin, _) if is_local => {
                 Rights::Admin(LOOPBACK_OPERATOR.into())

@@ -116,7 +116,11 @@ impl InDataDir {
         let len = len_of(current)?;
         Volume::of(&self.space.directory)?.check_room(lines.len() + 1, len == 0)?;
 
-        let mut file = crate::host::private_files::options().read(true).append(true).create(true).open(current)?;
+        let mut file = crate::host::private_files::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(current)?;
         let line_end: &[u8] = if ends_torn(&mut file)? { b"\n" } else { b"" };
         file.write_all(line_end).and_then(|()| file.write_all(lines)).inspect_err(|_| {
             let _ = file.set_len(len);

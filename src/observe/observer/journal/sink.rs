@@ -56,7 +56,8 @@ impl RotatingFile {
 }
 
 fn open_to_append(path: &Path) -> io::Result<(File, bool)> {
-    let mut file = crate::host::private_files::options().read(true).append(true).create(true).open(path)?;
+    let mut file =
+        crate::host::private_files::options().read(true).append(true).create(true).open(path)?;
     let torn = ends_torn(&mut file)?;
     Ok((file, torn))
 }

@@ -27,7 +27,7 @@ struct Grant {
 pub(crate) struct Grants {
     timing: Timing,
     quarantine_until: Time, // No vote before then: a grant from before the start may be in force.
-    forgotten_until: Time, // No lease before then, even if a bootstrap has ended the quarantine.
+    forgotten_until: Time,  // No lease before then, even if a bootstrap has ended the quarantine.
     /// The node started without a record. Its quarantine ends if it bootstraps the cluster.
     is_first_start: bool,
     current: Option<Grant>,

@@ -243,9 +243,17 @@ impl History {
 
         entries.next += 1;
         let number = entries.next;
-        entries
-            .works
-            .insert(number, Work { at, lane, fence, exclusive, acts: true, token: lead.session.stop_token().clone() });
+        entries.works.insert(
+            number,
+            Work {
+                at,
+                lane,
+                fence,
+                exclusive,
+                acts: true,
+                token: lead.session.stop_token().clone(),
+            },
+        );
         entries.log.user_action(now, at, fence, "begins");
         Entry { history: self.clone(), what: Kind::Work(number) }
     }

@@ -306,7 +306,11 @@ impl Simulation {
 
         // Only a builder without a timing adapts its heartbeat.
         let timing = self.timing_of_start(rng);
-        if timing == Timing::default() { builder } else { builder.timing(timing) }
+        if timing == Timing::default() {
+            builder.without_default_tolerance()
+        } else {
+            builder.timing(timing)
+        }
     }
 
     /// Configures the members, and the automatic admission of the spare (initial non-member) node.

@@ -67,7 +67,8 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let builder = builder.serve_metrics()?.log_leaders_of_run();
     let victims = Victims::default();
-    let builder = if socket::kills_holder(&settings) { builder.observer(victims.clone()) } else { builder };
+    let builder =
+        if socket::kills_holder(&settings) { builder.observer(victims.clone()) } else { builder };
     let removal = Removal::default();
     let builder = builder.observer(removal.observer());
     let elector = builder.start().await.map_err(|error| error.to_string())?;

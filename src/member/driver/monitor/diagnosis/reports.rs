@@ -47,11 +47,7 @@ impl Reports {
     }
 
     /// Notes the settings whose change `hustings why` shows.
-    pub(crate) fn record_settings(
-        &mut self,
-        config: &Config,
-        drain_limit: Duration,
-    ) {
+    pub(crate) fn record_settings(&mut self, config: &Config, drain_limit: Duration) {
         let peers = BTreeSet::from_iter(config.members.iter().map(ToString::to_string));
         self.settings = vec![
             format!("release={}", env!("CARGO_PKG_VERSION")),

@@ -94,7 +94,9 @@ impl Supervisor {
         attempt.end(outcome_of(&ending));
 
         match ending {
-            Ending::Exited(_) | Ending::Unfinished | Ending::Signaled(_) | Ending::Error(_) => WorkEnd::Stopped,
+            Ending::Exited(_) | Ending::Unfinished | Ending::Signaled(_) | Ending::Error(_) => {
+                WorkEnd::Stopped
+            }
             Ending::Interrupted { .. } => {
                 warn!(
                     target: LOG_TARGET,
