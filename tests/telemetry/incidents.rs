@@ -191,7 +191,7 @@ who answered what: a connection_refused, c ok
 what took the time: raft.establish 3 ms, disk of c 1 ms
 what triggered it: connection_lost
 what it leads to: leaderless raft.leaderless.failover of b, previous_election raft.election.won of a, triggered_by raft.transition of b
-in one sentence: T2: leader a of T1 silent for 5ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 8ms
+in one sentence: T2: leader a of T1 silent for 30ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 8ms
 who works under it: b");
 }
 
@@ -251,7 +251,7 @@ who answered what: a connection_refused, c ok
 what took the time: raft.establish 402 ms, disk of c 400 ms
 what triggered it: connection_lost
 what it leads to: leaderless raft.leaderless.failover of b, previous_election raft.election.won of a, triggered_by raft.transition of b
-in one sentence: T2: leader a of T1 silent for 5ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 806ms
+in one sentence: T2: leader a of T1 silent for 30ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 806ms
 who works under it: b");
 }
 
@@ -276,7 +276,7 @@ who answered what: a connection_refused, c ok
 what took the time: raft.establish 3 ms, disk of c 1 ms
 what triggered it: connection_lost
 what it leads to: leaderless raft.leaderless.no_quorum of b, previous_attempt raft.election.pre_vote_refused of b, previous_election raft.election.won of a
-in one sentence: T2: leader a of T1 silent for 45153ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 8ms
+in one sentence: T2: leader a of T1 silent for 45178ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 8ms
 who works under it: b");
 }
 
