@@ -152,9 +152,9 @@ async fn the_start_and_the_drop_are_written_before_the_process_can_exit() {
 }
 
 #[test]
-fn a_rare_job_without_retries_is_warned_of_once() {
+fn a_schedule_with_disputed_days_is_warned_of_once() {
     if is_child() {
-        let job = Job::scheduled("nightly", "@daily", async |_, _| Ok(()));
+        let job = Job::scheduled("nightly", "0 0 */2 * 1", async |_, _| Ok(()));
         return replica(async |service| service.run_jobs([job]).await);
     }
     let mut replicas = Replicas::start(&[]);
@@ -163,7 +163,7 @@ fn a_rare_job_without_retries_is_warned_of_once() {
     assert!(replicas.stop(leader, Signal::TERM).success());
 
     let log = replicas.read(&format!("n{leader}.log"));
-    assert_eq!(log.matches("Set retry_for").count(), 1, "{log}");
+    assert_eq!(log.matches("disagree on its days").count(), 1, "{log}");
 }
 
 #[test]

@@ -127,7 +127,7 @@ async fn every_way_to_run_a_step_records_its_error_and_causes_without_passwords(
 
     let steps = spans("trip").into_iter().filter(|span| span.name == "task.step");
     let statuses: Vec<Status> = steps.map(|span| span.status).collect();
-    let expected = Status::error("cannot ask the model: 500 from http://me:***@model");
+    let expected = Status::error("cannot ask the model: 500 from http://***@model");
     assert_eq!(statuses, vec![expected; 6]);
 }
 
