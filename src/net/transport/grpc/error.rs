@@ -30,6 +30,11 @@ pub(super) enum LookupError {
 
 impl From<io::Error> for LookupError {
     fn from(error: io::Error) -> LookupError {
+        // glibc's answer to an unknown name if nsswitch.conf ends with a module that is missing.
+        if error.kind() == io::ErrorKind::ResourceBusy {
+            return LookupError::Unresolved("no installed name service knows it".to_owned());
+        }
+
         // On Unix, only a failed system call has a code. On Windows, the resolver's errors do too.
         if cfg!(unix) && error.raw_os_error().is_some() {
             return LookupError::Local(error.to_string());
@@ -139,6 +144,12 @@ mod tests {
         for words in ["No such host is known.", "Der angegebene Host ist unbekannt."] {
             assert_eq!(cause_of(io::Error::other(words)), PeerCause::Unresolved);
         }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_name_that_reaches_a_missing_name_service_is_unresolved() {
+        assert_eq!(cause_of(rustix::io::Errno::BUSY.into()), PeerCause::Unresolved);
     }
 
     #[test]
