@@ -60,7 +60,8 @@ const JOURNAL_WAIT_MAX: Duration = Duration::from_millis(500);
 /// - logs its start, each change of leader and its problems to standard error;
 /// - exports by OTLP if an `OTEL_*` variable names a collector;
 /// - hands over and stops at SIGTERM or Ctrl-C. A second Ctrl-C ends the process at once. On Windows,
-///   Ctrl-Break, a closed terminal and a system shutdown count as SIGTERM.
+///   Ctrl-Break and a closed terminal count as SIGTERM, and in a Windows service so does a system
+///   shutdown.
 ///
 /// The work and each attempt of a job get a thread of their own, on which they use your tokio
 /// runtime. So a call that blocks holds up neither the other jobs nor your web server. If it never
