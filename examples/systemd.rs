@@ -31,7 +31,10 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     let elector = service.elector().clone();
 
     #[cfg(unix)]
-    tokio::spawn(notify_systemd(elector.clone()));
+    {
+        tokio::spawn(report_ready(elector.clone()));
+        tokio::spawn(feed_watchdog(elector.clone()));
+    }
     let result = service.run(work).await;
 
     // The unit does not restart after this code, which `hustings run` uses too.
@@ -42,16 +45,20 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     result
 }
 
-/// Sends `READY=1` once the member is ready, and then `WATCHDOG=1` while it is alive. Outside
-/// systemd, `notify` does nothing.
+/// Sends `READY=1` once the member is ready. Outside systemd, `notify` does nothing.
 #[cfg(unix)]
-async fn notify_systemd(elector: Elector) -> std::io::Result<()> {
+async fn report_ready(elector: Elector) -> std::io::Result<()> {
     let mut health = elector.watch_health();
     while health.unready().is_some() {
         health.changed().await;
     }
-    notify(&[NotifyState::Ready])?;
+    notify(&[NotifyState::Ready])
+}
 
+/// Sends `WATCHDOG=1` while the member is alive, also while it waits for its peers: under
+/// `Type=exec`, the watchdog runs from the start.
+#[cfg(unix)]
+async fn feed_watchdog(elector: Elector) -> std::io::Result<()> {
     // systemd kills and restarts a service that sends no notification for `limit`.
     let Some(limit) = watchdog_enabled() else { return Ok(()) };
     let mut ticks = tokio::time::interval(limit / 3);

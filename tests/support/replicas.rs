@@ -30,13 +30,22 @@ pub(super) struct Service {
 impl Service {
     /// `first_ports` are the example's ports for replica 0. The other replicas have the next two.
     pub(super) fn start(first_ports: &[usize], prepare: impl Fn(&mut Command)) -> Service {
+        Service::start_only(&["0", "1", "2"], first_ports, prepare)
+    }
+
+    /// Starts these of the three replicas.
+    pub(super) fn start_only(
+        replicas: &[&str],
+        first_ports: &[usize],
+        prepare: impl Fn(&mut Command),
+    ) -> Service {
         let fixed_ports = first_ports.iter().flat_map(|first| *first..first + 3);
         let addresses = fixed_ports.map(|port| (port, ports::free())).collect();
         let folder = tempfile::tempdir().expect("a folder");
         let mut service = Service { replicas: Vec::new(), folder, addresses };
         let peers = [0, 1, 2].map(|n| format!("n{n}={}", service.addresses[&(first_ports[0] + n)]));
 
-        for replica in ["0", "1", "2"] {
+        for &replica in replicas {
             let mut program = process::child_running(
                 &process::this_binary(),
                 &[replica],

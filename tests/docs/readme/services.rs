@@ -81,6 +81,54 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     assert!(std::fs::read_to_string(journal).expect("a journal").contains("work_started"));
 }
 
+/// Stands in for systemd's notification socket.
+#[cfg(target_os = "linux")]
+struct Systemd {
+    socket: std::os::unix::net::UnixDatagram,
+    folder: tempfile::TempDir,
+}
+
+#[cfg(target_os = "linux")]
+impl Systemd {
+    fn new() -> Systemd {
+        let folder = tempfile::tempdir().expect("a folder");
+        let socket = std::os::unix::net::UnixDatagram::bind(folder.path().join("notify"));
+        let socket = socket.expect("a socket");
+        socket.set_read_timeout(Some(Duration::from_secs(60))).expect("a limit");
+        Systemd { socket, folder }
+    }
+
+    fn supervise(&self, program: &mut std::process::Command) {
+        program.env("NOTIFY_SOCKET", self.folder.path().join("notify"));
+        program.env("WATCHDOG_USEC", "300000");
+    }
+
+    fn receive(&self) -> String {
+        let mut received = [0; 64];
+        // On Linux, a read with a timeout is interrupted when its process is suspended and resumed.
+        let length = loop {
+            match self.socket.recv(&mut received) {
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+                result => break result.expect("the service reports"),
+            }
+        };
+        String::from_utf8_lossy(&received[..length]).trim().to_owned()
+    }
+}
+
+/// Under `Type=exec`, the watchdog runs from the start.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_service_that_waits_for_its_peers_feeds_the_watchdog_and_is_not_ready() {
+    if process::is_child() {
+        return examples::systemd::main().expect("the example succeeds");
+    }
+    let systemd = Systemd::new();
+    let _service = Service::start_only(&["0"], &[7340], |program| systemd.supervise(program));
+
+    assert_eq!([(); 6].map(|()| systemd.receive()), ["WATCHDOG=1"; 6]);
+}
+
 /// Each replica sends `READY=1` once, and otherwise only `WATCHDOG=1`.
 #[test]
 #[cfg(target_os = "linux")]
@@ -88,32 +136,17 @@ fn a_service_tells_systemd_when_it_is_ready() {
     if process::is_child() {
         return examples::systemd::main().expect("the example succeeds");
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("notify");
-    let systemd = std::os::unix::net::UnixDatagram::bind(&path).expect("a socket");
-    systemd.set_read_timeout(Some(Duration::from_secs(60))).expect("a limit");
-    let receive = || {
-        let mut received = [0; 64];
-        // On Linux, a read with a timeout is interrupted when its process is suspended and resumed.
-        let length = loop {
-            match systemd.recv(&mut received) {
-                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-                result => break result.expect("the service reports"),
-            }
-        };
-        String::from_utf8_lossy(&received[..length]).trim().to_owned()
-    };
-    let service = Service::start(&[7340], |program| {
-        program.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "300000");
-    });
+    let systemd = Systemd::new();
+    let service = Service::start(&[7340], |program| systemd.supervise(program));
+
     // A replica may feed its watchdog many times before the slowest one is ready.
     let mut received: Vec<String> = Vec::new();
     let ready = |received: &[String]| received.iter().filter(|word| *word == "READY=1").count();
     wait_for("all three to be ready", || {
-        received.push(receive());
+        received.push(systemd.receive());
         ready(&received) == 3
     });
-    received.extend((0..6).map(|_| receive()));
+    received.extend((0..6).map(|_| systemd.receive()));
     assert_eq!(ready(&received), 3, "each of the three, once: {received:?}");
     assert!(received.iter().all(|word| word == "READY=1" || word == "WATCHDOG=1"), "{received:?}");
     drop(service);
