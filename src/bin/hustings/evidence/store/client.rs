@@ -79,6 +79,8 @@ impl Client {
 impl Backend<'_> {
     /// Retries transient failures, and returns the last response, whatever its status.
     pub(super) fn fetch(self, path: &str) -> Result<Reply, String> {
+        self.address.check_scheme(!self.client.headers.is_empty())?;
+
         let (mut attempts, mut waited) = (1, Duration::ZERO);
         loop {
             let reply = self.get_following_redirects(path, attempts)?;

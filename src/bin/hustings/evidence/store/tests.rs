@@ -432,6 +432,19 @@ fn credentials_are_sent_and_never_printed() {
 }
 
 #[test]
+fn credentials_for_another_host_need_a_scheme() {
+    for (address, has_headers) in [("me:s3cret@jaeger:1", false), ("jaeger:1", true)] {
+        let error = Address::new(address).check_scheme(has_headers).expect_err("refused");
+        assert!(error.starts_with("jaeger:1 has no scheme"), "{error}");
+    }
+
+    assert_eq!(Address::new("jaeger:1").check_scheme(false), Ok(()));
+    for address in ["http://me:pw@jaeger", "https://jaeger", "me:pw@localhost:1", "[::1]:1"] {
+        assert_eq!(Address::new(address).check_scheme(true), Ok(()), "{address}");
+    }
+}
+
+#[test]
 fn a_malformed_header_is_not_echoed() {
     let error = Client::new(&["secret".to_owned()]).err().expect("no colon");
     assert!(!error.contains("secret"));
