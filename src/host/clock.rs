@@ -6,7 +6,7 @@
 //! | system | clock | counts sleep |
 //! |---|---|---|
 //! | Linux | `CLOCK_BOOTTIME` | yes |
-//! | macOS | `CLOCK_MONOTONIC` | yes, according to Apple's `clock_gettime(3)` |
+//! | macOS | `CLOCK_MONOTONIC_RAW` | yes, according to Apple's `clock_gettime(3)` |
 //! | other Unix systems | `CLOCK_MONOTONIC` | not on all of them |
 //! | Windows | `Instant` | yes, according to Microsoft |
 //!
@@ -175,9 +175,9 @@ impl Clock {
 }
 
 /// Returns the time on the monotonic clock that measures leases and timeouts: `CLOCK_BOOTTIME` on
-/// Linux, and `CLOCK_MONOTONIC` on other Unix systems.
+/// Linux, `CLOCK_MONOTONIC_RAW` on macOS, and `CLOCK_MONOTONIC` on other Unix systems.
 #[must_use]
-#[cfg(unix)]
+#[cfg(all(unix, not(target_os = "macos")))]
 pub fn now() -> Time {
     #[cfg(target_os = "linux")]
     let clock = rustix::time::ClockId::Boottime;
@@ -188,6 +188,15 @@ pub fn now() -> Time {
     let seconds = u64::try_from(now.tv_sec).unwrap_or(0);
     let nanos = u32::try_from(now.tv_nsec).unwrap_or(0);
     Time::ZERO + Duration::new(seconds, nanos)
+}
+
+/// Returns the time on the monotonic clock that measures leases and timeouts: `CLOCK_MONOTONIC_RAW`.
+#[must_use]
+#[cfg(target_os = "macos")]
+pub fn now() -> Time {
+    // macOS computes `CLOCK_MONOTONIC` from the wall clock, so it can step while the date is set.
+    let clock = nix::time::ClockId::from_raw(nix::libc::CLOCK_MONOTONIC_RAW);
+    Time::ZERO + Duration::from(clock.now().expect("macOS has this clock since 10.12"))
 }
 
 /// Returns the time on the monotonic clock that measures leases and timeouts, based on `Instant`.

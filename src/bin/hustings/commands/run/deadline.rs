@@ -1,16 +1,10 @@
-//! Deadlines for stopping the command of `hustings run`, on a clock that counts suspend. The guard
-//! and the supervisor share that clock.
+//! Deadlines for stopping the command of `hustings run`, on the library's clock, which counts
+//! suspend. The guard and the supervisor share that clock.
 
 use std::time::Duration;
 
 use hustings::types::{Time, nanos};
-use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-
-#[cfg(target_os = "linux")]
-const CLOCK: ClockId = ClockId::Boottime;
-#[cfg(not(target_os = "linux"))]
-const CLOCK: ClockId = ClockId::Monotonic;
 
 /// Timers do not count suspend, so the clock is read at least this often.
 pub(super) const TICK: Duration = Duration::from_millis(50);
@@ -23,8 +17,11 @@ impl Timestamp {
     pub(super) const NEVER: Timestamp = Timestamp(u64::MAX);
 
     pub(super) fn now() -> Timestamp {
-        let now = Duration::try_from(clock_gettime(CLOCK));
-        Timestamp(nanos(now.expect("a monotonic clock is not negative")))
+        Timestamp::of(hustings::clock::now())
+    }
+
+    fn of(time: Time) -> Timestamp {
+        Timestamp(nanos(time.since(Time::ZERO)))
     }
 
     pub(super) fn after(self, duration: Duration) -> Timestamp {
@@ -61,9 +58,8 @@ impl Deadline {
             return Deadline { terminate: never, kill: never, backstop: never };
         }
 
-        // In this order, a pause between the two readings makes the deadline early, not late.
         let now = Timestamp::now();
-        let left = end.since(hustings::clock::now());
+        let left = Duration::from_nanos(Timestamp::of(end).0.saturating_sub(now.0));
 
         let margin = (left / 32).clamp(Duration::from_millis(1), Duration::from_millis(50));
         let before = |margin| now.after(left.saturating_sub(margin));
