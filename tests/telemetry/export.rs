@@ -3,6 +3,7 @@
 #![cfg(unix)]
 
 mod agent_metrics;
+mod balancer;
 mod certificates;
 mod failing;
 mod groups;
@@ -11,8 +12,10 @@ mod measure;
 mod members;
 mod metrics;
 mod outage;
+mod protocols;
 mod proxy;
 mod receiver;
+mod refused;
 mod renewal;
 mod reserved;
 mod service;
@@ -232,7 +235,7 @@ fn an_untrusted_certificate_fails_the_export_and_is_logged() {
             // A refusal of this side's certificate may look like any end of a connection.
             (settings.trust(authority.file()).identity(&certificate, &key), "cannot be exported")
         } else {
-            (settings.trust(stranger.file()), "invalid peer certificate")
+            (settings.trust(stranger.file()), "signed by an unknown CA")
         };
 
         let guard = init(settings).expect("it is set up");

@@ -1,10 +1,12 @@
-//! The crypto provider and PEM reader, shared by TLS between members and TLS to a collector.
+//! What TLS between members shares with TLS to a collector: the crypto provider, the PEM reader,
+//! and the reasons for a rejected certificate.
 
 use std::sync::Arc;
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
 
 pub(crate) mod pem;
+pub(crate) mod rejection;
 
 /// The error text for when [`provider`] has none.
 pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: call \

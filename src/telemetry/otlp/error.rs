@@ -9,9 +9,9 @@ use crate::raft::types::passwords::without_passwords;
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum InitError {
-    /// A setting makes exporting impossible: an invalid address, an unreadable certificate, or
-    /// `https` without the feature `otlp-tls`. A value that has a fallback is not an error: see
-    /// [`Resolved::notes`](super::Resolved::notes).
+    /// A setting makes exporting impossible: an invalid address, an unreadable certificate,
+    /// credentials for an endpoint without a scheme, or `https` without the feature `otlp-tls`. A
+    /// value that has a fallback is not an error: see [`Resolved::notes`](super::Resolved::notes).
     #[error("{name}={value} {reason}")]
     Setting {
         /// The variable, or `endpoint` where it was an argument.

@@ -17,6 +17,7 @@ use crate::host::sync::Mutex;
 mod channel;
 mod client;
 mod metrics;
+mod post;
 mod queue;
 mod refusal;
 mod reporter;

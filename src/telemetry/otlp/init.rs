@@ -199,8 +199,8 @@ pub struct Exporter {
 
 /// Sets up OTLP export over gRPC or HTTP. It runs on its own thread, and needs no async runtime.
 ///
-/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, which is the default, `http/protobuf`
-/// or `http/json`), `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
+/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, `http/protobuf` or `http/json`),
+/// `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
 /// `_CLIENT_CERTIFICATE`, `_CLIENT_KEY` and `_INSECURE`, whose `_TRACES_` and `_METRICS_` forms
 /// take precedence; `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER`,
 /// `OTEL_PROPAGATORS`, `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_*`,
@@ -212,8 +212,12 @@ pub struct Exporter {
 /// OTLP over HTTP follows `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`. OTLP over gRPC
 /// connects directly, and warns if a proxy is set for the collector.
 ///
-/// An endpoint without a scheme is plaintext, with a warning, unless certificates are set or
-/// `OTEL_EXPORTER_OTLP_INSECURE` is `false`.
+/// The default protocol is `http/protobuf` if the endpoint has the port 4318, or a path on any port
+/// but 4317. Otherwise it is `grpc`.
+///
+/// An endpoint without a scheme is plaintext, unless certificates are set or
+/// `OTEL_EXPORTER_OTLP_INSECURE` is `false`. Beyond loopback, it is refused if it would get a
+/// header, a password or a query in plaintext, unless that variable is `true`.
 ///
 /// `https` addresses need the feature `otlp-tls`. Without `OTEL_EXPORTER_OTLP_CERTIFICATE` the
 /// system's certificates are trusted, as they are now. The files of the CA, the client certificate

@@ -131,9 +131,6 @@ impl Resolved {
             exports.then(|| Route::of(signal, endpoint, &mut env)).transpose()
         };
         let (traces, metrics) = (route(Signal::Traces)?, route(Signal::Metrics)?);
-        if let Some(warning) = route::plaintext_warning(traces.iter().chain(&metrics)) {
-            env.note(warning);
-        }
 
         let interval =
             env.positive("OTEL_METRIC_EXPORT_INTERVAL", "a number of milliseconds", METRICS_EVERY);

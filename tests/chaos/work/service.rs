@@ -10,8 +10,11 @@ use axum::Router;
 use axum::routing::get;
 use hustings::jobs::{Job, Run};
 use hustings::{BoxError, Leadership, Service, Settings};
-use opentelemetry_otlp::{Protocol, SpanExporter, WithExportConfig, WithHttpConfig};
-use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider, SpanData, SpanExporter};
 use serde::Deserialize;
 use tokio::net::TcpListener;
 
@@ -33,6 +36,36 @@ struct Attempt {
     due: u64,
 }
 
+/// The stage's collector reads only JSON, for which hustings leaves out the feature of
+/// `opentelemetry-otlp`.
+#[derive(Debug)]
+struct JsonExporter {
+    client: reqwest::Client,
+    url: String,
+    resource: Resource,
+}
+
+impl JsonExporter {
+    async fn post(&self, spans: Vec<SpanData>) -> Result<(), BoxError> {
+        let resource_spans = group_spans_by_resource_and_scope(spans, &(&self.resource).into());
+        let body = serde_json::to_vec(&ExportTraceServiceRequest { resource_spans })?;
+
+        let request = self.client.post(&self.url).header("content-type", "application/json");
+        request.body(body).send().await?.error_for_status()?;
+        Ok(())
+    }
+}
+
+impl SpanExporter for JsonExporter {
+    async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
+        self.post(spans).await.map_err(|error| OTelSdkError::InternalFailure(error.to_string()))
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.resource = resource.clone();
+    }
+}
+
 pub(crate) async fn run(jobs: &str) -> Result<(), BoxError> {
     let provider = install_provider()?;
     let result = serve(serde_json::from_str(jobs)?).await;
@@ -45,8 +78,11 @@ pub(crate) async fn run(jobs: &str) -> Result<(), BoxError> {
 fn install_provider() -> Result<SdkTracerProvider, BoxError> {
     // With rustls compiled in, the client needs a provider even for plain HTTP.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
-    let exporter = SpanExporter::builder().with_http().with_protocol(Protocol::HttpJson);
-    let exporter = exporter.with_http_client(reqwest::Client::new()).build()?;
+    let exporter = JsonExporter {
+        client: reqwest::Client::new(),
+        url: env::var("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")?,
+        resource: Resource::builder_empty().build(),
+    };
 
     let provider = hustings::telemetry::tracer_provider(exporter, Sampler::AlwaysOn).build();
     opentelemetry::global::set_tracer_provider(provider.clone());

@@ -17,6 +17,8 @@ pub(crate) struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     folder: TempDir,
     issued: AtomicUsize,
+    /// Edits each certificate for a collector, before it is signed.
+    pub(crate) edit_server: fn(&mut CertificateParams),
 }
 
 impl Authority {
@@ -29,7 +31,7 @@ impl Authority {
 
         let folder = tempfile::tempdir().expect("a temporary folder");
         fs::write(folder.path().join("ca.pem"), issuer.pem()).expect("it can be written");
-        Authority { issuer, folder, issued: AtomicUsize::new(0) }
+        Authority { issuer, folder, issued: AtomicUsize::new(0), edit_server: |_| {} }
     }
 
     /// Returns the path of the CA certificate.
@@ -39,7 +41,7 @@ impl Authority {
 
     /// The files of a new certificate and its key.
     pub(crate) fn client(&self) -> [String; 2] {
-        let (certificate, key) = self.issue();
+        let (certificate, key) = self.issue(|_| {});
         let number = self.issued.fetch_add(1, Ordering::Relaxed);
         [("crt", certificate), ("key", key)].map(|(end, pem)| {
             let path = self.folder.path().join(format!("{number}.{end}"));
@@ -56,7 +58,7 @@ impl Authority {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
 
-        let (certificate, key) = self.issue();
+        let (certificate, key) = self.issue(self.edit_server);
         let certificate =
             CertificateDer::from_pem_slice(certificate.as_bytes()).expect("a certificate");
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("a key");
@@ -71,9 +73,10 @@ impl Authority {
         Arc::new(config)
     }
 
-    fn issue(&self) -> (String, String) {
+    fn issue(&self, edit: fn(&mut CertificateParams)) -> (String, String) {
         let key = KeyPair::generate().expect("a key");
-        let params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
+        edit(&mut params);
         (params.signed_by(&key, &self.issuer).expect("a signature").pem(), key.serialize_pem())
     }
 }

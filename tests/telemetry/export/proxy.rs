@@ -28,14 +28,14 @@ const BODIES: [(&str, &[u8]); 7] = [
     ("application/octet-stream", b"\0\xff\xff\xff\xff"),
 ];
 
-fn html(status: u16, headers: &'static [(&'static str, &'static str)]) -> Page {
+pub(super) fn html(status: u16, headers: &'static [(&'static str, &'static str)]) -> Page {
     let (content_type, body) = BODIES[0];
     Page { status, headers, content_type, body }
 }
 
 /// Like [`process::passed_in_child`]. The child exports metrics every 20 ms, and as deltas, so that
 /// no later export makes up for a dropped one.
-fn passed_with_deltas() -> bool {
+pub(super) fn passed_with_deltas() -> bool {
     if process::is_child() {
         log::start();
         return false;

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::io::Read as _;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use flate2::read::GzDecoder;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::server::conn::{http1, http2};
@@ -45,6 +47,8 @@ pub(crate) struct Post {
     pub(crate) at: Instant,
     /// The certificate with which the client opened the connection.
     pub(crate) client: Option<CertificateDer<'static>>,
+    /// The number of the connection, from 0 in the order of their opening.
+    pub(crate) connection: usize,
 }
 
 /// The receiver's response to export requests.
@@ -113,6 +117,11 @@ struct State {
     hang_up: CancellationToken,
     refusal: Option<(Signal, Refusal)>,
     mode: Mode,
+    /// The number of connections so far.
+    connections: usize,
+    /// The connections below this number answer in `old_mode`.
+    old_connections: usize,
+    old_mode: Mode,
     posts: Vec<Post>,
     whole_spans: Vec<Span>,
     /// Service and name.
@@ -164,6 +173,13 @@ impl Receiver {
         lock(&self.store).mode = mode;
     }
 
+    /// Accepts exports on new connections. Those that are open go on answering as they did.
+    pub(crate) fn recover_for_new_connections(&self) {
+        let mut state = lock(&self.store);
+        state.old_connections = state.connections;
+        state.old_mode = std::mem::take(&mut state.mode);
+    }
+
     /// Closes all connections.
     pub(crate) fn hang_up(&self) {
         std::mem::take(&mut lock(&self.store).hang_up).cancel();
@@ -209,6 +225,15 @@ impl Receiver {
     }
 
     fn start(grpc: bool, authority: Option<&Authority>) -> Receiver {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        Receiver::on(listener, grpc, authority)
+    }
+
+    pub(crate) fn on(
+        listener: std::net::TcpListener,
+        grpc: bool,
+        authority: Option<&Authority>,
+    ) -> Receiver {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -217,11 +242,11 @@ impl Receiver {
 
         let store = Store::default();
         lock(&store).tls = authority.map(|authority| acceptor(grpc, authority));
-        let (sender, address) = mpsc::channel();
+        let address = listener.local_addr().expect("bound");
+        listener.set_nonblocking(true).expect("a socket");
         let kept = Arc::clone(&store);
         runtime.spawn(async move {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-            sender.send(listener.local_addr().expect("bound")).expect("the test waits");
+            let listener = TcpListener::from_std(listener).expect("a runtime");
             while let Ok((stream, _)) = listener.accept().await {
                 let hang_up = lock(&kept).hang_up.clone();
                 let served = accept(grpc, stream, Arc::clone(&kept));
@@ -229,7 +254,6 @@ impl Receiver {
             }
         });
 
-        let address = address.recv().expect("the receiver listens");
         Receiver { address, grpc, store, _runtime: runtime }
     }
 }
@@ -257,8 +281,13 @@ async fn serve(
     client: Option<CertificateDer<'static>>,
     store: Store,
 ) -> Option<()> {
+    let connection = {
+        let mut state = lock(&store);
+        state.connections += 1;
+        state.connections - 1
+    };
     let service = service_fn(move |request: Request<Incoming>| {
-        handle_export(grpc, request, client.clone(), Arc::clone(&store))
+        handle_export(grpc, request, client.clone(), connection, Arc::clone(&store))
     });
     let io = TokioIo::new(io);
     if grpc {
@@ -272,6 +301,7 @@ async fn handle_export(
     grpc: bool,
     request: Request<Incoming>,
     client: Option<CertificateDer<'static>>,
+    connection: usize,
     store: Store,
 ) -> Result<Response<ResponseBody>, Infallible> {
     let header = |name: &str| {
@@ -281,6 +311,7 @@ async fn handle_export(
     let path = request.uri().path().to_owned();
     let of_metrics = path.ends_with("metrics") || path.ends_with("MetricsService/Export");
     let json = header("content-type") == "application/json";
+    let is_gzip = header("content-encoding") == "gzip";
     let post = Post {
         path,
         host: header("host"),
@@ -290,12 +321,13 @@ async fn handle_export(
         of_metrics,
         at: Instant::now(),
         client,
+        connection,
     };
 
     let Ok(body) = request.into_body().collect().await else {
         return Ok(Response::new(ResponseBody::of(None, Vec::new())));
     };
-    let body = body.to_bytes();
+    let body = if is_gzip { unzipped(&body.to_bytes()) } else { body.to_bytes() };
     // A gRPC message follows a compression flag and a four-byte length.
     let message = if grpc { body.get(5..).unwrap_or_default() } else { &body };
 
@@ -309,7 +341,8 @@ async fn handle_export(
     let (mode, number) = {
         let mut state = lock(&store);
         state.posts.push(post);
-        (state.mode, state.posts.len())
+        let is_old = connection < state.old_connections;
+        (if is_old { state.old_mode } else { state.mode }, state.posts.len())
     };
     match mode {
         Mode::Hanging => std::future::pending().await,
@@ -344,7 +377,7 @@ async fn handle_export(
     }
 
     match (of_metrics, json) {
-        (true, true) => {}
+        (true, true) => state.record_metrics(&serde_json::from_slice(message).expect("metrics")),
         (true, false) => {
             state.record_metrics(&ExportMetricsServiceRequest::decode(message).expect("metrics"));
         }
@@ -356,6 +389,12 @@ async fn handle_export(
         if let Mode::Rejecting(count) = mode { rejection(count, json) } else { Vec::new() };
     drop(state);
     Ok(response.body(ResponseBody::of(grpc.then_some("0"), answer)).expect("a response"))
+}
+
+fn unzipped(body: &[u8]) -> Bytes {
+    let mut plain = Vec::new();
+    GzDecoder::new(body).read_to_end(&mut plain).expect("gzip");
+    plain.into()
 }
 
 /// Encodes a partial success that quotes a credential, as some servers do. The protobuf also serves

@@ -10,12 +10,12 @@ use super::outage::emit;
 use super::receiver::{Mode, Receiver, Refusal};
 use crate::support::process;
 
-const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
-const PROTOCOL: &str = "OTEL_EXPORTER_OTLP_PROTOCOL";
+pub(super) const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+pub(super) const PROTOCOL: &str = "OTEL_EXPORTER_OTLP_PROTOCOL";
 
 /// In the child process, exports a span and a metric, and returns true so that the test ends there.
 /// In the parent, returns false.
-fn exported() -> bool {
+pub(super) fn exported() -> bool {
     if process::is_child() {
         let guard = init("planner").expect("the settings will do");
         tracing::info!("{guard:?} {:?}", guard.resolved().endpoint());
@@ -27,7 +27,7 @@ fn exported() -> bool {
 }
 
 /// Runs the child, and returns its log.
-fn run(variables: &[(&str, &str)]) -> String {
+pub(super) fn run(variables: &[(&str, &str)]) -> String {
     let mut child = process::child();
     for name in ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"] {
         child.env_remove(name).env_remove(name.to_lowercase());
@@ -37,7 +37,7 @@ fn run(variables: &[(&str, &str)]) -> String {
     String::from_utf8(done.stderr).expect("text")
 }
 
-fn warnings(log: &str) -> Vec<&str> {
+pub(super) fn warnings(log: &str) -> Vec<&str> {
     log.lines().filter(|line| line.contains(" WARN ")).collect()
 }
 
@@ -63,7 +63,6 @@ fn credentials_are_sent_and_never_printed() {
             assert!(!log.contains(secret), "{secret}: {log}");
         }
         let warned = |text| warnings(&log).iter().filter(|line| line.contains(text)).count();
-        assert_eq!(warned("plaintext, and so are its credentials"), 1, "{log}");
         assert_eq!(warned("1 spans for"), 1, "{log}");
         assert_eq!(receiver.spans().len(), 1);
         for post in receiver.posts() {

@@ -13,7 +13,7 @@ use crate::net::grpc_details::{CleanBody, without_malformed_details};
 use crate::raft::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
-const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
+pub(super) const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
 
 /// Creates a channel, which connects at its first call, and again after it has lost its connection.
 pub(super) type Dial = Box<dyn Fn() -> Channel + Send + Sync>;

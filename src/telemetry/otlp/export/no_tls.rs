@@ -1,6 +1,9 @@
 //! Replaces `tls.rs` in builds without TLS: accepts plaintext routes, and refuses `https` ones.
 
+use std::error::Error;
+
 use super::channel::{self, Dial};
+use super::post::NewBuilder;
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
 pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
@@ -8,11 +11,13 @@ pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
     channel::plaintext(route)
 }
 
-pub(super) fn http(
-    client: reqwest::ClientBuilder,
-    route: &Route,
-) -> Result<reqwest::ClientBuilder, InvalidSetting> {
-    require_plaintext(route).map(|()| client)
+pub(super) fn http(route: &Route) -> Result<NewBuilder, InvalidSetting> {
+    require_plaintext(route)?;
+    Ok(Box::new(reqwest::Client::builder))
+}
+
+pub(super) fn explain_failure(_: &(dyn Error + 'static)) -> Option<String> {
+    None
 }
 
 fn require_plaintext(route: &Route) -> Result<(), InvalidSetting> {

@@ -85,7 +85,8 @@ impl Reporter {
     /// Describes why the newest export did not arrive in full.
     pub(super) fn problem(&self) -> Option<String> {
         let problem = self.state.lock().problem.clone()?;
-        Some(format!("export to {} fails: {problem}", self.endpoint))
+        // The status leaves this host, and some collectors take their token in the path.
+        Some(format!("export to {} fails: {problem}", without_passwords(&self.endpoint)))
     }
 
     /// Logs once that the collector does not accept this signal. Jaeger and Tempo take only traces,

@@ -13,6 +13,9 @@ use serde_json::Value;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use super::tls::explain_failure;
+use crate::raft::types::error_text::with_causes;
+
 /// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
 const THROTTLE_MAX: Duration = Duration::from_secs(600);
 
@@ -78,10 +81,8 @@ impl Accepted {
 
 impl Failure {
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
-        Failure {
-            kind: FailureKind::Retryable(Duration::ZERO),
-            reason: crate::raft::types::error_text::with_causes(error),
-        }
+        let reason = explain_failure(error).unwrap_or_else(|| with_causes(error));
+        Failure { kind: FailureKind::Retryable(Duration::ZERO), reason }
     }
 }
 

@@ -19,11 +19,15 @@ use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVeri
 use tonic::codegen::{BoxFuture, Service, StdError};
 
 use super::channel::{self, Dial};
+use super::post::NewBuilder;
 use crate::net::transport::crypto::{NO_PROVIDER, provider};
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
 mod certificates;
+mod failure;
 mod files;
+
+pub(super) use failure::explain_failure;
 
 use certificates::Certificates;
 
@@ -45,19 +49,20 @@ pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {
     Ok(Box::new(move || endpoint.connect_with_connector_lazy(connector.clone())))
 }
 
-pub(super) fn http(
-    client: reqwest::ClientBuilder,
-    route: &Route,
-) -> Result<reqwest::ClientBuilder, InvalidSetting> {
+pub(super) fn http(route: &Route) -> Result<NewBuilder, InvalidSetting> {
+    let with = |config: ClientConfig| reqwest::Client::builder().tls_backend_preconfigured(config);
+
     // Even for plaintext, reqwest panics if it must find a crypto provider and none is installed.
     if !route.is_secure() && !route.has_secure_proxy() {
         let config = builder(route)?.0.with_root_certificates(RootCertStore::empty());
-        return Ok(client.tls_backend_preconfigured(config.with_no_client_auth()));
+        let config = config.with_no_client_auth();
+        return Ok(Box::new(move || with(config.clone())));
     }
 
     let (config, certificates) = config(route)?;
     let reloading = move |inner| Reloading { certificates: Arc::clone(&certificates), inner };
-    Ok(client.tls_backend_preconfigured(config).connector_layer(tower_layer::layer_fn(reloading)))
+    let layer = tower_layer::layer_fn(reloading);
+    Ok(Box::new(move || with(config.clone()).connector_layer(layer.clone())))
 }
 
 /// Returns a configuration whose handshakes use the current `Certificates`.

@@ -68,7 +68,7 @@ pub(super) fn proxy(
     Ok(Some(Proxy { shown: redacted(&url), url: Secret(parsed.into()) }))
 }
 
-fn is_loopback(host: Option<&str>) -> bool {
+pub(super) fn is_loopback(host: Option<&str>) -> bool {
     let host = host.unwrap_or_default().trim_matches(['[', ']']);
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }

@@ -1,7 +1,6 @@
 //! Resolves the OTLP endpoint, protocol, headers and certificates of one signal (traces or metrics)
 //! from the `OTEL_*` variables.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -9,10 +8,12 @@ use http::{HeaderMap, HeaderName, Uri};
 
 use super::credentials::{self, Secret, redacted};
 use super::environment::{Environment, InvalidSetting};
-use super::proxy::{Proxy, proxy};
+use super::proxy::{Proxy, is_loopback, proxy};
 use super::signal::{Protocol, Signal};
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+const GRPC_PORT: u16 = 4317;
+const HTTP_PORT: u16 = 4318;
 
 /// The export settings of one signal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,8 +27,6 @@ pub(in super::super) struct Route {
     pub(super) shared: bool,
     /// Whether this is the localhost default, and no setting asks for this signal.
     pub(super) is_default: bool,
-    /// The endpoint as written, if it is plaintext for lack of a scheme and that needs a warning.
-    implicit_plaintext: Option<String>,
     pub(in super::super) proxy: Option<Proxy>,
     pub(in super::super) timeout: Duration,
     pub(in super::super) gzip: bool,
@@ -75,23 +74,23 @@ impl Route {
         given: Option<&str>,
         env: &mut Environment<'_>,
     ) -> Result<Route, InvalidSetting> {
-        let chosen_protocol = chosen_protocol(signal, env);
-        let protocol = chosen_protocol.unwrap_or(Protocol::Grpc);
-
         let trusted = FileSetting::of(signal, "CERTIFICATE", env);
         refuse_inline_pem(signal, env)?;
         let identity = identity(signal, env)?;
         let has_certificates = trusted.is_some() || identity.is_some();
 
-        let Endpoint { uri, userinfo, shared, schemeless, insecure } =
-            endpoint(signal, protocol, given, has_certificates, env)?;
+        let Endpoint { uri, protocol, userinfo, shared, implicit_plaintext } =
+            endpoint(signal, given, has_certificates, env)?;
         let secure = uri.scheme_str() == Some("https");
         let mut endpoint = redacted(&uri.to_string());
         if protocol == Protocol::Grpc && uri.path() == "/" {
             endpoint.truncate(endpoint.trim_end_matches('/').len());
         }
-        if chosen_protocol.is_none() {
-            hint_at_protocol(&endpoint, env);
+        if protocol == Protocol::Grpc && uri.path().len() > 1 {
+            let name = "OTEL_EXPORTER_OTLP_PROTOCOL";
+            env.note(format!(
+                "gRPC does not use the endpoint's path (for HTTP, set {name}=http/protobuf)"
+            ));
         }
 
         let timeout = timeout(signal, env);
@@ -100,9 +99,9 @@ impl Route {
         let userinfo = userinfo.unwrap_or_default();
         let query = uri.query().unwrap_or_default();
 
-        // Plaintext needs no warning if the user asked for it, and no credentials travel in it.
-        let has_credentials = !headers.is_empty() || !query.is_empty();
-        let warns = !secure && (insecure.is_none() || has_credentials);
+        if let Some(setting) = implicit_plaintext {
+            setting.check(&headers, query, env)?;
+        }
 
         let mut route = Route {
             protocol,
@@ -111,7 +110,6 @@ impl Route {
             is_default: given.is_none()
                 && env.of_signal(signal.name(), "ENDPOINT").is_none()
                 && env.get(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
-            implicit_plaintext: if warns { schemeless } else { None },
             proxy: proxy(&uri, protocol, env)?,
             timeout,
             gzip,
@@ -159,47 +157,68 @@ impl Route {
     }
 }
 
-/// One warning for all endpoints that are plaintext because they have no scheme.
-pub(super) fn plaintext_warning<'a>(routes: impl Iterator<Item = &'a Route>) -> Option<String> {
-    let mut endpoints = BTreeSet::new();
-    let mut carried = BTreeSet::new();
-    for route in routes {
-        let Some(endpoint) = &route.implicit_plaintext else { continue };
-        endpoints.insert(endpoint.as_str());
-        carried.extend(route.headers.0.keys().map(|name| format!("header {name}")));
-        if route.uri.0.query().is_some() {
-            carried.insert("the query".to_owned());
-        }
-    }
-    if endpoints.is_empty() {
-        return None;
-    }
-
-    let endpoints = Vec::from_iter(endpoints).join(" and ");
-    let carried = if carried.is_empty() {
-        String::new()
-    } else {
-        format!(", and so are its credentials ({})", Vec::from_iter(carried).join(", "))
-    };
-    Some(format!(
-        "{endpoints} has no scheme, so the export is plaintext{carried}: for TLS write https:// or \
-         set OTEL_EXPORTER_OTLP_INSECURE=false; to keep plaintext write http://"
-    ))
+/// An endpoint on another host that is plaintext only because it has no scheme.
+struct ImplicitPlaintext {
+    variable: String,
+    /// The setting without credentials.
+    value: String,
 }
 
-/// Returns the protocol that the environment sets, if it is a supported one.
-fn chosen_protocol(signal: Signal, env: &mut Environment<'_>) -> Option<Protocol> {
-    let (name, value) = env.of_signal(signal.name(), "PROTOCOL")?;
-    match value.to_ascii_lowercase().as_str() {
-        "grpc" => Some(Protocol::Grpc),
-        "http/protobuf" => Some(Protocol::Http),
-        "http/json" => Some(Protocol::HttpJson),
-        _ => {
-            env.note(format!(
-                "{name}={value} is not supported (use grpc, http/protobuf or http/json): grpc is used"
-            ));
-            None
+impl ImplicitPlaintext {
+    /// Refuses the endpoint if requests would carry credentials, and otherwise warns. Any header
+    /// may be one. TLS as the default would lose the traces of every plaintext collector instead.
+    fn check(
+        self,
+        headers: &HeaderMap,
+        query: &str,
+        env: &mut Environment<'_>,
+    ) -> Result<(), InvalidSetting> {
+        const REMEDY: &str = "begin it with https:// for TLS, or with http:// for plaintext";
+        let ImplicitPlaintext { variable, value } = self;
+
+        let mut credentials = Vec::from_iter(headers.keys().map(|name| format!("header {name}")));
+        if !query.is_empty() {
+            credentials.push("the query".to_owned());
         }
+        if credentials.is_empty() {
+            env.note(format!("{value} has no scheme, so the export is plaintext: {REMEDY}"));
+            return Ok(());
+        }
+
+        let credentials = credentials.join(", ");
+        let reason = format!(
+            "has no scheme, so credentials ({credentials}) would be sent in plaintext: {REMEDY}"
+        );
+        Err(InvalidSetting { name: variable, value, reason })
+    }
+}
+
+/// Returns the protocol that the environment sets, or else the one that the endpoint implies.
+fn protocol(signal: Signal, endpoint: Option<&Uri>, env: &mut Environment<'_>) -> Protocol {
+    let implied = endpoint.map_or(Protocol::Grpc, implied_protocol);
+    let Some((name, value)) = env.of_signal(signal.name(), "PROTOCOL") else { return implied };
+
+    match value.to_ascii_lowercase().as_str() {
+        "grpc" => Protocol::Grpc,
+        "http/protobuf" => Protocol::Http,
+        "http/json" => Protocol::HttpJson,
+        _ => {
+            let used = if implied == Protocol::Grpc { "grpc" } else { "http/protobuf" };
+            env.note(format!(
+                "{name}={value} is not supported (use grpc, http/protobuf or http/json): {used} is used"
+            ));
+            implied
+        }
+    }
+}
+
+/// OTLP has a standard port for each protocol. On any other port, only HTTP has a use for a path.
+fn implied_protocol(endpoint: &Uri) -> Protocol {
+    match endpoint.port_u16() {
+        Some(GRPC_PORT) => Protocol::Grpc,
+        Some(HTTP_PORT) => Protocol::Http,
+        _ if endpoint.path().len() > 1 => Protocol::Http,
+        _ => Protocol::Grpc,
     }
 }
 
@@ -238,21 +257,18 @@ fn identity(
 /// A parsed endpoint setting.
 struct Endpoint {
     uri: Uri,
+    protocol: Protocol,
     /// The `user:password` that was removed from `uri`.
     userinfo: Option<String>,
     /// See [`Route::shared`].
     shared: bool,
-    /// The setting without credentials, if it has no scheme.
-    schemeless: Option<String>,
-    /// `OTEL_EXPORTER_OTLP_INSECURE`.
-    insecure: Option<bool>,
+    implicit_plaintext: Option<ImplicitPlaintext>,
 }
 
 /// Parses the `given` endpoint, or else the environment's, or else the localhost default. Without a
 /// scheme, `INSECURE` decides on TLS. If that is unset too, TLS is used only with certificates.
 fn endpoint(
     signal: Signal,
-    protocol: Protocol,
     given: Option<&str>,
     has_certificates: bool,
     env: &mut Environment<'_>,
@@ -263,7 +279,8 @@ fn endpoint(
         None => env.of_signal(signal.name(), "ENDPOINT"),
     };
     let (name, value) = found.unwrap_or_else(|| {
-        let port = if protocol == Protocol::Grpc { 4317 } else { 4318 };
+        let is_grpc = protocol(signal, None, env) == Protocol::Grpc;
+        let port = if is_grpc { GRPC_PORT } else { HTTP_PORT };
         ("endpoint".to_owned(), format!("http://localhost:{port}"))
     });
     let invalid = |reason: &str| InvalidSetting {
@@ -290,15 +307,8 @@ fn endpoint(
     let (userinfo, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (path, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
 
-    // A signal's variable holds the full address. The general one is a base for the signal's path.
-    let shared = name != own;
-    let address = if protocol != Protocol::Grpc && shared && !host.is_empty() {
-        format!("{scheme}://{host}{}/{}{query}", path.trim_end_matches('/'), signal.path())
-    } else {
-        format!("{scheme}://{host}{rest}")
-    };
-
-    let uri: Uri = address.parse().map_err(|_| invalid("is not an address"))?;
+    let parse = |address: String| address.parse::<Uri>().map_err(|_| invalid("is not an address"));
+    let mut uri = parse(format!("{scheme}://{host}{rest}"))?;
     if uri.host().is_none_or(str::is_empty) {
         return Err(invalid("has no host"));
     }
@@ -308,25 +318,19 @@ fn endpoint(
         return Err(invalid("has no valid port after the colon"));
     }
 
+    // A signal's variable holds the full address. The general one is a base for the signal's path.
+    let protocol = protocol(signal, Some(&uri), env);
+    let shared = name != own;
+    if protocol != Protocol::Grpc && shared {
+        let base = path.trim_end_matches('/');
+        uri = parse(format!("{scheme}://{host}{base}/{}{query}", signal.path()))?;
+    }
+
+    let is_chosen = written.is_some() || insecure.is_some() || has_certificates;
+    let implicit_plaintext = (!is_chosen && !is_loopback(uri.host()))
+        .then(|| ImplicitPlaintext { variable: name, value: redacted(&value) });
     let userinfo = if userinfo.is_empty() { None } else { Some(userinfo.to_owned()) };
-    let schemeless = if written.is_none() { Some(redacted(&value)) } else { None };
-    Ok(Endpoint { uri, userinfo, shared, schemeless, insecure })
-}
-
-/// Adds a note if an endpoint for which gRPC is used by default looks like one for HTTP.
-fn hint_at_protocol(endpoint: &str, env: &mut Environment<'_>) {
-    let Ok(uri) = endpoint.parse::<Uri>() else { return };
-    let why = if uri.port_u16() == Some(4318) {
-        "4318 is the port of OTLP over HTTP"
-    } else if uri.path().len() > 1 {
-        "gRPC does not use a path"
-    } else {
-        return;
-    };
-
-    env.note(format!(
-        "{endpoint}: {why} (for HTTP, set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf)"
-    ));
+    Ok(Endpoint { uri, protocol, userinfo, shared, implicit_plaintext })
 }
 
 fn timeout(signal: Signal, env: &mut Environment<'_>) -> Duration {

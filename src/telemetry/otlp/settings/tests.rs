@@ -223,18 +223,46 @@ fn unsupported_values_are_noted_with_their_fallbacks() {
 }
 
 #[test]
-fn grpc_to_an_http_port_or_path_gives_a_hint() {
-    let hint =
-        |endpoint: &str| resolved(&[("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint)]).notes.join("; ");
-    assert_eq!(
-        hint("http://a:4318"),
-        "http://a:4318: 4318 is the port of OTLP over HTTP (for HTTP, set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf)"
-    );
-    assert!(hint("http://a:9090/api/v1/otlp").contains("gRPC does not use a path"));
-    assert_eq!(hint("http://a:4317/"), "");
-    let chosen =
-        [("OTEL_EXPORTER_OTLP_ENDPOINT", "http://a:4318"), ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")];
-    assert_eq!(resolved(&chosen).notes.len(), 0, "somebody knows better");
+fn without_a_protocol_the_port_or_the_path_chooses_one() {
+    for (endpoint, protocol, address) in [
+        ("http://a:4318", Protocol::Http, "http://a:4318/v1/traces"),
+        ("localhost:4318/", Protocol::Http, "http://localhost:4318/v1/traces"),
+        ("https://a/otlp", Protocol::Http, "https://a/otlp/v1/traces"),
+        ("http://a:4317/", Protocol::Grpc, "http://a:4317"),
+        ("https://a/", Protocol::Grpc, "https://a"),
+        ("http://a:14318", Protocol::Grpc, "http://a:14318"),
+    ] {
+        let resolved = resolved(&[(ENDPOINT, endpoint)]);
+        assert_eq!(resolved.notes, [""; 0]);
+        let route = resolved.traces.unwrap();
+        assert_eq!((route.protocol, route.endpoint.as_str()), (protocol, address));
+    }
+
+    let prometheus = "http://a:9090/api/v1/otlp/v1/metrics";
+    let own = ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", prometheus);
+    let Resolved { traces, metrics, .. } = resolved(&[(ENDPOINT, "http://a:4317"), own]);
+    assert_eq!(traces.unwrap().protocol, Protocol::Grpc);
+    let metrics = metrics.unwrap();
+    assert_eq!((metrics.protocol, metrics.endpoint.as_str()), (Protocol::Http, prometheus));
+}
+
+#[test]
+fn only_a_valid_protocol_overrides_the_port() {
+    let with = |protocol| resolved(&[(ENDPOINT, "http://a:4318"), (HTTP.0, protocol)]);
+    for (name, protocol) in [("grpc", Protocol::Grpc), ("http/json", Protocol::HttpJson)] {
+        assert_eq!(with(name).traces.unwrap().protocol, protocol);
+        assert_eq!(with(name).notes, [""; 0]);
+    }
+
+    assert_eq!(with("http").traces.unwrap().protocol, Protocol::Http);
+    assert!(with("http").notes.concat().ends_with(": http/protobuf is used"));
+}
+
+#[test]
+fn a_path_on_the_port_of_grpc_is_noted_as_unused() {
+    let resolved = resolved(&[(ENDPOINT, "http://a:4317/v1/traces")]);
+    assert_eq!(resolved.traces.unwrap().protocol, Protocol::Grpc);
+    assert!(resolved.notes.concat().starts_with("gRPC does not use the endpoint's path"));
 }
 
 #[test]
@@ -339,22 +367,48 @@ fn span_limits_override_the_general_limits() {
 }
 
 #[test]
-fn an_endpoint_without_a_scheme_gives_one_warning_that_names_its_credentials() {
-    let notes = resolved(&[HTTP, (ENDPOINT, "a:1")]).notes;
-    assert!(
-        notes.len() == 1 && notes[0].starts_with("a:1 has no scheme, so the export is plaintext: ")
-    );
-    let notes =
-        resolved(&[(ENDPOINT, "me:pw@a:1"), ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "key=1")]).notes;
-    assert_eq!(notes.len(), 1);
-    assert!(
-        notes[0].contains("so are its credentials (header authorization, header key)"),
-        "{notes:?}"
-    );
-    for insecure in ["true", "false"] {
-        let chosen = resolved(&[(ENDPOINT, "a:1"), ("OTEL_EXPORTER_OTLP_INSECURE", insecure)]);
-        assert_eq!(chosen.notes, [""; 0]);
+fn credentials_for_an_endpoint_without_a_scheme_are_refused() {
+    for (endpoint, headers, named) in [
+        ("a:1", "OTEL_EXPORTER_OTLP_HEADERS", "header key"),
+        ("10.0.0.1:4318", "OTEL_EXPORTER_OTLP_METRICS_HEADERS", "header key"),
+        ("localhost.example:1", "OTEL_EXPORTER_OTLP_TRACES_HEADERS", "header key"),
+        ("me:s3cret@a:1", "", "header authorization"),
+        ("a:1?key=s3cret", "", "the query"),
+    ] {
+        let refused = try_resolve(&[(ENDPOINT, endpoint), (headers, "key=s3cret")]).unwrap_err();
+        assert_eq!(refused.name, ENDPOINT);
+        let reason = format!("has no scheme, so credentials ({named}) would be sent in plaintext");
+        assert!(refused.reason.starts_with(&reason), "{refused:?}");
+        assert!(!format!("{refused:?}").contains("s3cret"), "{refused:?}");
     }
+}
+
+#[test]
+fn credentials_are_sent_on_loopback_and_wherever_the_user_has_chosen() {
+    let key = ("OTEL_EXPORTER_OTLP_HEADERS", "key=s3cret");
+    for (endpoint, choice, address) in [
+        ("localhost:1", ("", ""), "http://localhost:1"),
+        ("127.0.0.2:1", ("", ""), "http://127.0.0.2:1"),
+        ("[::1]:1", ("", ""), "http://[::1]:1"),
+        ("http://a:1", ("", ""), "http://a:1"),
+        ("a:1", ("OTEL_EXPORTER_OTLP_INSECURE", "true"), "http://a:1"),
+        ("a:1", ("OTEL_EXPORTER_OTLP_INSECURE", "false"), "https://a:1"),
+        ("a:1", ("OTEL_EXPORTER_OTLP_CERTIFICATE", "ca.pem"), "https://a:1"),
+    ] {
+        let resolved = resolved(&[(ENDPOINT, endpoint), key, choice]);
+        assert_eq!(resolved.endpoint(), Some(address));
+        assert_eq!(resolved.notes, [""; 0]);
+    }
+
+    assert_eq!(resolved(&[(ENDPOINT, "a:1"), key, ("OTEL_SDK_DISABLED", "true")]).endpoint(), None);
+}
+
+#[test]
+fn an_endpoint_without_a_scheme_or_credentials_is_plaintext_with_one_warning() {
+    let resolved = resolved(&[(ENDPOINT, "a:1")]);
+    assert_eq!(resolved.endpoint(), Some("http://a:1"));
+    assert_eq!(resolved.notes.len(), 1);
+    assert!(resolved.notes[0].starts_with("a:1 has no scheme, so the export is plaintext: "));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 
 use super::{AUTHORITIES, TlsError, pem_error};
+use crate::net::transport::crypto::rejection;
 
 const DAY: u64 = 24 * 3600;
 /// The expiry warning starts in the last quarter of a certificate's lifetime. cert-manager renews
@@ -235,29 +236,12 @@ pub(super) fn explain(error: &Error) -> String {
             "it or an intermediate certificate lacks an extended key usage: a member needs both \
              serverAuth and clientAuth"
         }
-        Error::CaUsedAsEndEntity => {
-            "it is a CA certificate: issue one with basicConstraints CA:FALSE"
-        }
-        Error::EndEntityUsedAsCa | Error::PathLenConstraintViolated => {
-            "the basicConstraints of an intermediate certificate do not allow this chain: reissue \
-             it with CA:TRUE and a sufficient pathlen"
-        }
-        Error::NameConstraintViolation => {
-            "it has a name that the nameConstraints of its CA exclude: reissue it with allowed names"
-        }
-        Error::UnsupportedCertVersion => {
-            "it is not X.509 version 3: reissue it with a DNS subject alternative name \
-             (`openssl x509 -req` needs `-copy_extensions copy`)"
-        }
         Error::UnsupportedSignatureAlgorithmContext(_)
         | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
             "its chain has an unsupported signature, such as SHA-1 or P-521, or ca.crt holds \
              another CA of the same name: use SHA-256 or SHA-384 with P-256, P-384 or RSA"
         }
-        Error::UnsupportedCriticalExtension => {
-            "its chain has an unknown critical extension: reissue it without"
-        }
-        other => return format!("it is damaged or malformed ({other}): copy or issue it again"),
+        other => return rejection::explain(other),
     };
     text.to_owned()
 }

@@ -29,6 +29,7 @@ use super::files::Pem;
 use super::names::Member;
 use super::{AUTHORITIES, CERTIFICATE, TlsError, pem_error};
 use crate::net::transport::crypto;
+use crate::net::transport::crypto::rejection::explain_unnamed;
 
 /// One version of the certificates, with the client and server configurations built from it.
 pub(in crate::net::transport::grpc) struct TlsContext {
@@ -269,6 +270,10 @@ fn describe(error: &rustls::Error) -> String {
         ) => "the certificate is not valid yet, or a clock is wrong",
         InvalidCertificate(CertificateError::UnknownIssuer) => {
             "the certificate is signed by an unknown CA"
+        }
+        InvalidCertificate(other) => {
+            let Some(reason) = explain_unnamed(other) else { return error.to_string() };
+            return format!("the certificate is refused: {reason}");
         }
         AlertReceived(AlertDescription::CertificateExpired) => {
             "it refuses the certificate of this node, which has expired"

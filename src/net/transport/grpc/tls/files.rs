@@ -11,6 +11,7 @@ use webpki::EndEntityCert;
 use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
 use crate::net::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::rejection::UNUSABLE_KEY;
 use crate::raft::types::passwords::without_passwords;
 
 #[derive(Clone, PartialEq, Eq)]
@@ -55,11 +56,8 @@ impl Pem {
 
         let key = PemFile::parse(&self.key).and_then(|file| file.key());
         let key = key.map_err(|reason| pem_error(KEY, &format_args!("tls.key {reason}")))?;
-        let key = provider.key_provider.load_private_key(key).map_err(|_| {
-            let reason = "tls.key is damaged or of an unsupported type: use ECDSA with the named \
-                          curve P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
-            pem_error(KEY, &reason)
-        })?;
+        let key = provider.key_provider.load_private_key(key);
+        let key = key.map_err(|_| pem_error(KEY, &format_args!("tls.key {UNUSABLE_KEY}")))?;
 
         if let Some(public) = key.public_key() {
             let own = position_of(&public, &chain)?;

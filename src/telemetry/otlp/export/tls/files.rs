@@ -8,8 +8,10 @@ use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::CertifiedKey;
+use webpki::EndEntityCert;
 
 use crate::net::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::rejection::{UNUSABLE_KEY, explain};
 use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
 
 const NO_SYSTEM_CAS: &str =
@@ -57,7 +59,8 @@ fn verifier(
     let mut roots = RootCertStore::empty();
     if let Some(setting) = &route.trusted {
         for certificate in authorities {
-            roots.add(certificate.clone()).map_err(|error| setting.invalid(&error.to_string()))?;
+            let damaged = |_| setting.invalid("holds a damaged certificate: copy the file again");
+            roots.add(certificate.clone()).map_err(damaged)?;
         }
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -77,11 +80,19 @@ fn identity(
     let Some(files) = &route.identity else { return Ok(None) };
     let chain = certificates(&files.certificate)?;
     let key = read(&files.key)?.key().map_err(|reason| files.key.invalid(&reason))?;
+    let key = provider.key_provider.load_private_key(key);
+    let key = key.map_err(|_| files.key.invalid(UNUSABLE_KEY))?;
 
-    let identity = CertifiedKey::from_der(chain, key, provider).map_err(|error| {
-        files.key.invalid(&format!("does not match {}: {error}", files.certificate.path))
-    })?;
-    Ok(Some(Arc::new(identity)))
+    // A file without certificates has been refused.
+    let leaf = EndEntityCert::try_from(&chain[0])
+        .map_err(|error| files.certificate.invalid(&format!("is refused: {}", explain(&error))))?;
+    if key.public_key().is_some_and(|public| *public != *leaf.subject_public_key_info()) {
+        let path = &files.certificate.path;
+        return Err(files.key.invalid(&format!(
+            "does not match the first certificate in {path}: replace both files together"
+        )));
+    }
+    Ok(Some(Arc::new(CertifiedKey::new(chain, key))))
 }
 
 fn certificates(setting: &FileSetting) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
