@@ -26,43 +26,6 @@ fn passwords_are_masked_and_similar_text_is_kept() {
     }
 }
 
-#[test]
-fn keys_are_masked_and_advice_about_them_is_kept() {
-    const LINE: &str = "MC4CAQAwBQYDK2VwBCIEIHunter2+hunter2/hunter2hunter2hunter2hunter";
-    let expand = |text: &str| {
-        let text = text.replace('<', "-----BEGIN KEY-----").replace('>', "-----END KEY-----");
-        text.replace('#', LINE)
-    };
-
-    for (text, expected) in [
-        ("read <\n#\nAb==\n>\n: no file", "read <***>\n: no file"),
-        ("<\nProc-Type: 4,ENCRYPTED\n\n#\n> and < # >", "<***> and <***>"),
-        (r#""<\n#\nAb"... is cut"#, r#""<***"... is cut"#),
-        ("<hunter2hunter2hunter2…hunter2: refused", "<***: refused"),
-        ("tls=#\nAb==: no file", "tls=***: no file"),
-    ] {
-        assert_eq!(without_passwords(&expand(text)), expand(expected));
-        assert_eq!(without_passwords(&expand(expected)), expand(expected));
-    }
-    for kept in ["no line starts with < in that file. Copy it", "/MIGRATED/tls", "sha256:a#"] {
-        assert_eq!(without_passwords(&expand(kept)), expand(kept));
-    }
-
-    // The starts of keys for P-256, P-521 and RSA, of a certificate, and of paths that resemble them.
-    for start in ["MIGHAgEA", "MIHuAgEA", "MIGbMFcG", "MIIEvQIB", "MIIDazCC"] {
-        assert_eq!(without_passwords(&format!("/{start}{}", &LINE[8..])), "/***");
-    }
-    for folder in ["MIGRATIONS", "MIGRATED", "MIGHT", "MIIS"] {
-        let path = format!("/{folder}/customers/europe/production/scheduler/hustings/member/state");
-        assert_eq!(without_passwords(&path), path);
-    }
-
-    for piece in ["-----BEGIN ", "<", "MII", "MII ", "<a "] {
-        let text = expand(&format!("{}. <#>", piece.repeat(50_000)));
-        assert!(without_passwords(&text).ends_with(&expand("<***>")), "{piece}");
-    }
-}
-
 /// The inputs are so long that a quadratic algorithm would make the test hang.
 #[test]
 fn long_words_take_linear_time() {

@@ -1,5 +1,7 @@
 // Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules.
 
+import { MASK, withoutKeys } from "./pem.js";
+
 /**
  * The meaning of the text that follows a colon.
  *
@@ -9,7 +11,6 @@
  */
 type AfterColon = "password" | "database" | "unknown";
 
-const MASK = "***";
 /** A pattern for the quotes between two strings of compact JSON or of a list. A URL ends there. */
 const STRING_GAP = `","|":"|','`;
 /** Punctuation at the end of a word, which belongs to the text around a URL. */
@@ -23,7 +24,7 @@ const HTTP_URL = new RegExp(`https?://(?=((?:(?![/?#]|://|${STRING_GAP}).)*))`, 
 
 /** Replaces each secret with `***`, in linear time. */
 export function withoutPasswords(text: string): string {
-  const labelled = maskAfterLabels(text.replace(QUOTED_PASSWORD, `$1${MASK}`));
+  const labelled = maskAfterLabels(withoutKeys(text).replace(QUOTED_PASSWORD, `$1${MASK}`));
   return labelled.replace(/[^ \t\n\f\r]+/g, (word) => maskHttpUrls(maskUserinfo(maskParameters(word))));
 }
 

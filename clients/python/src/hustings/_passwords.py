@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from typing import Literal
 
+from ._pem import MASK, without_keys
+
 # The meaning of the text that follows a colon.
 # - "password": a password, if any `@` follows.
 # - "database": a port and a database, or a password if an `@` comes before the query.
 # - "unknown": a password only if `@host:port` comes before the query.
 _AfterColon = Literal["password", "database", "unknown"]
 
-_MASK = "***"
 _WORD = re.compile(r"[^ \t\n\f\r]+")
 # A pattern for the quotes between two strings of compact JSON or of a list. A URL ends there.
 _STRING_GAP = '","|":"|\',\''
@@ -40,7 +41,7 @@ _LANDMARK = re.compile(
 
 def without_passwords(text: str) -> str:
     """Replaces each secret with `***`, in linear time."""
-    text = _mask_after_labels(_QUOTED_PASSWORD.sub(rf"\1{_MASK}", text))
+    text = _mask_after_labels(_QUOTED_PASSWORD.sub(rf"\1{MASK}", without_keys(text)))
     return _WORD.sub(lambda word: _mask_http_urls(_mask_userinfo(_mask_parameters(word[0]))), text)
 
 
@@ -51,7 +52,7 @@ def _mask_after_labels(text: str) -> str:
 
     for label in _LABEL.finditer(text):
         end = _value_end(text, label.end())
-        parts += [text[copied : label.end()], _MASK if end > label.end() else ""]
+        parts += [text[copied : label.end()], MASK if end > label.end() else ""]
         copied = end
 
     return "".join(parts) + text[copied:]
@@ -63,7 +64,7 @@ def _mask_parameters(word: str) -> str:
 
     while name := _PARAMETER.search(word, copied):
         end = _value_end(word, name.end(), name[1])
-        parts += [word[copied : name.end()], _MASK if end > name.end() else ""]
+        parts += [word[copied : name.end()], MASK if end > name.end() else ""]
         copied = end
 
     return "".join(parts) + word[copied:]
@@ -78,13 +79,13 @@ def _mask_http_urls(word: str) -> str:
         parts.append(word[copied : url.end()])
         copied, origin_end = url.span(2)
         if (at := word.rfind("@", copied, origin_end)) >= 0:
-            parts.append(_MASK)
+            parts.append(MASK)
             copied = at
 
         # Without a path, the search goes on here: this may be a list of origins.
         has_path = word.startswith(("/", "?", "#"), origin_end)
         if has_path and (end := _value_end(word, origin_end + 1)) > origin_end + 1:
-            parts += [word[copied:origin_end], "/", _MASK]
+            parts += [word[copied:origin_end], "/", MASK]
             copied = end
 
     return "".join(parts) + word[copied:]
@@ -115,7 +116,7 @@ def _mask_userinfo(word: str) -> str:
         end, read = _find_password(word, start, meaning) if meaning else (start, start)
         scheme = None
         if end > start:
-            parts += [word[copied:start], _MASK]
+            parts += [word[copied:start], MASK]
             copied = end
 
     return "".join(parts) + word[copied:]
