@@ -5,7 +5,6 @@ A job that is declared with an `error` fails at once instead.
 """
 
 import json
-import re
 import signal
 import sys
 
@@ -233,12 +232,12 @@ def test_an_operator_runs_cancels_pauses_and_resumes(lab, start):
 def test_the_members_warnings_and_an_ignored_zone_are_logged_once(lab, start, member_zone):
     member = lab.member(LONG_LEASE, environment={"TZ": member_zone})
     lab.environment["TZ"] = "Asia/Tokyo"
-    start(member.socket, YEARLY, {"name": "bare", "schedule": "@yearly UTC"}, RELAY)
+    start(member.socket, YEARLY, {"name": "disputed", "schedule": "0 0 */31 1 1 UTC"}, RELAY)
     next_attempt(lab)
 
-    zone, retries = (lab.directory / "drivers.log").read_text().splitlines()
+    zone, days = (lab.directory / "drivers.log").read_text().splitlines()
     assert "report" in zone and "Asia/Tokyo" in zone
-    assert "bare" in retries and re.search("retry_for|retryFor", retries)
+    assert "disputed" in days and "cron implementations disagree" in days
 
 
 def test_an_older_member_gets_no_retry_for_and_defers_no_stop(lab, start, listener):

@@ -1,4 +1,4 @@
-"""`--kill-holder` kills a process whose work hangs, and no other."""
+"""`kill_holder` kills a process whose work hangs, and no other."""
 
 import signal
 import socket
@@ -58,6 +58,23 @@ def test_a_holder_that_does_not_release_is_killed(lab, cause):
     wait_until(lambda: "killed the client's process" in lab.logs(), "the member logs it")
 
 
+@pytest.mark.parametrize("flags", [[], ["--kill-holder=false"]])
+def test_standby_kills_a_hung_holder_unless_that_is_turned_off(lab, flags):
+    # The holder is no child of the member, so only `kill_holder` can end it.
+    where = f"--socket={lab.directory / 'a.sock'}"
+    command = ["--standby", "--", "sleep", "600"]
+    member, _, process = start(lab, "--work-timeout=1s", where, *flags, *command)
+    wait_until(lambda: "leads no more" in lab.logs(), "the holder is replaced")
+
+    # A member that stops carries out its pending kills first.
+    member.signal(signal.SIGTERM)
+    member.process.wait(TIMEOUT)
+    if flags:
+        assert process.poll() is None and "killed the" not in lab.logs()
+    else:
+        assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+
 @pytest.mark.parametrize("when", ["in time", "after its lease"])
 def test_a_holder_that_releases_lives(lab, when):
     member, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=5)
@@ -95,7 +112,7 @@ def test_without_the_setting_the_log_recommends_it(lab):
     member.signal(signal.SIGTERM)
 
     assert member.process.wait(TIMEOUT) == 0
-    assert process.poll() is None and "--kill-holder" in lab.logs()
+    assert process.poll() is None and "With kill_holder" in lab.logs()
 
 
 @pytest.mark.long

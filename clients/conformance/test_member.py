@@ -44,7 +44,8 @@ def test_the_answers_have_the_documented_fields(lab):
     holder = member.connect()
     grant = holder.ask("lead")
     assert grant.pop("lease_ms") > 60_000 and grant.pop("fence") > 0 and grant.pop("node")
-    assert grant.pop("bootstrap") == "0" * 16
+    bootstrap = grant.pop("bootstrap")
+    assert len(bootstrap) == 16 and int(bootstrap, 16) > 0
     leading = {"v": 1, "state": "leading", "stop": False}
     names = {"cluster": "jobs", "group": "mail", "traceparent": None, "drain_limit_ms": 7000}
     assert grant == leading | names

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness import PROGRAM, TIMEOUT, Connection, Lab, Member, wait_until
+from harness import HERE, PROGRAM, TIMEOUT, Connection, Lab, Member, wait_until
 from test_kill_holder import connect_from_process
 from test_member import IDLE
 
@@ -52,12 +52,20 @@ def test_every_client_gets_a_warning_and_the_member_logs_it_once(lab: Lab) -> No
     member = lab.member(environment={"TZ": "UTC"})
     for _ in range(3):
         client: Connection = member.connect()
-        [warning] = client.ask("job", name="a", schedule="@daily")["warnings"]
-        assert client.ask("job", name="b", schedule="@daily", retry_for_ms=60_000) == IDLE
+        [warning] = client.ask("job", name="a", schedule="0 9 */2 * mon")["warnings"]
+        assert client.ask("job", name="b", schedule="@daily") == IDLE
 
     member.signal(signal.SIGTERM)
     member.process.wait(TIMEOUT)
-    assert "retry_for" in warning and lab.logs().count(warning) == 1
+    assert "disagree" in warning and lab.logs().count(warning) == 1
+
+
+def test_the_member_refuses_the_schedules_that_the_test_doubles_refuse(lab: Lab) -> None:
+    client: Connection = lab.member(environment={"CRON_TZ": "UTC"}).connect()
+    for number, case in enumerate(json.loads((HERE / "schedules.json").read_text())):
+        answer = client.ask("job", name=f"job{number}", schedule=case["schedule"])
+        assert answer.get("error") == ("invalid_job" if "refusal" in case else None), case
+        assert case.get("refusal", "") in answer.get("message", "")
 
 
 @pytest.mark.parametrize("who", ["client", "sidecar", "standby"])

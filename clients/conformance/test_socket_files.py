@@ -76,7 +76,8 @@ def test_a_removed_directory_comes_back_with_its_mode_lock_and_lease(lab):
     assert int((directory / "socket.lock").read_text()) > 60_000
     assert holder.ask("renew")["stop"] is False
 
-    rival = lab.spawn("rival", [PROGRAM, "run", "--single", "--socket", member.socket])
+    run = [PROGRAM, "run", "--single", "--volatile", "--socket", member.socket]
+    rival = lab.spawn("rival", run)
     assert rival.wait(TIMEOUT) == 2 and "another member serves it" in lab.logs()
 
 

@@ -61,5 +61,5 @@ def test_an_old_member_is_an_error(lab, command):
 
 def test_the_command_of_a_plain_run_is_the_leader(lab, command):
     settings = ["--single", "--id=a", "--advertise=web:80", f"--listen=127.0.0.1:{lab.port()}"]
-    lab.spawn("a", [PROGRAM, "run", *settings, "--", *command])
+    lab.spawn("a", [PROGRAM, "run", "--volatile", *settings, "--", *command])
     wait_until(lambda: '[true,"a","web:80"]' in lab.logs(), "the command has its answer")

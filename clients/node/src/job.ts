@@ -24,7 +24,7 @@ export interface JobOptions {
   attempts?: number | undefined;
   /**
    * In milliseconds. A scheduled run is retried beyond its third attempt for this long after its
-   * first failure, but not past the next due time.
+   * first failure, but not past the next due time. Without it, the three attempts span at most ten minutes.
    */
   retryFor?: number | undefined;
 }

@@ -36,10 +36,20 @@ async function lead(t, work, options) {
   return { member, closing, result, warnings };
 }
 
-for (const { schedule, after, next, warning } of SCHEDULES) {
+for (const { schedule, refusal } of SCHEDULES.filter(({ refusal }) => refusal)) {
+  test(`"${schedule}" is refused`, async (t) => {
+    const member = await FakeMember.start();
+    t.after(() => member.close());
+
+    const result = whileLeader([new Job("a", nothing, { schedule })], { socket: member.socket });
+    await assert.rejects(result, { code: "REFUSED", message: new RegExp(refusal) });
+  });
+}
+
+for (const { schedule, after, next, warning } of SCHEDULES.filter(({ refusal }) => !refusal)) {
   test(`the due times of "${schedule}" after ${after}`, async (t) => {
     const dues = [];
-    const job = { name: "a", work: ({ due }) => dues.push(due), schedule, attempts: 3 };
+    const job = { name: "a", work: ({ due }) => dues.push(due), schedule };
     const { member, warnings } = await lead(t, [job], { start: new Date(after) });
     await member.advance(new Date(next.at(-1)) - new Date(after));
     assert.deepEqual(dues, next.map((due) => new Date(due)));
@@ -47,19 +57,18 @@ for (const { schedule, after, next, warning } of SCHEDULES) {
   });
 }
 
-for (const [zone, schedule, retryFor, warning] of [
-  ["", "1h", undefined, "Set retryFor"],
-  ["", "*/5 9-17 * * *"],
-  [":Etc/UTC", "@daily", MINUTE],
-  ["Asia/Tokyo", "0 9 * * *", MINUTE, 'TZ="Asia/Tokyo" is ignored'],
-  ["Asia/Tokyo", "1d", MINUTE, "is ignored"],
-  ["Asia/Tokyo", "TZ=UTC @daily", MINUTE],
+for (const [zone, schedule, warning] of [
+  ["", "1h"],
+  [":Etc/UTC", "@daily"],
+  ["Asia/Tokyo", "0 9 * * *", 'TZ="Asia/Tokyo" is ignored'],
+  ["Asia/Tokyo", "1d", "is ignored"],
+  ["Asia/Tokyo", "TZ=UTC @daily"],
   ["Asia/Tokyo", "15m"],
 ]) {
   test(`"${schedule}" with TZ=${zone} warns ${warning ? "once" : "of nothing"}`, async (t) => {
     process.env.TZ = zone;
     t.after(() => delete process.env.TZ);
-    const { member, warnings } = await lead(t, [new Job("a", nothing, { schedule, retryFor })]);
+    const { member, warnings } = await lead(t, [new Job("a", nothing, { schedule })]);
     await member.stop();
     await member.grant();
     assert.deepEqual(warnings.map((text) => text.includes(warning)), warning ? [true] : []);
@@ -197,18 +206,6 @@ test("advance waits for every loop that it has woken", async (t) => {
   const { member } = await lead(t, (lead) => Promise.all([loop(lead, 1000), loop(lead, 5000)]));
   await member.advance(10_000);
   assert.deepEqual(counts, { 1000: 10, 5000: 2 });
-});
-
-test("only a concurrent second call warns", async (t) => {
-  const { member, closing, result, warnings } = await lead(t, [new Job("a", nothing, { schedule: "1m" })]);
-  const options = { socket: member.socket, signal: closing.signal };
-  const second = whileLeader(nothing, options);
-  closing.abort();
-  await Promise.all([result, second]);
-
-  await whileLeader(nothing, options);
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0], /as a list: \[new Job/);
 });
 
 test("cron without a zone is refused beside CRON_TZ", async (t) => {

@@ -94,9 +94,15 @@ def test_stop_lets_a_job_finish_that_is_longer_than_the_lease(member):
         steps.put("took over")
         lead.sleep(math.inf)
 
-    holder = blocking.start(first)
+    # A process may seek leadership for one function only.
+    roles = [first, second]
+
+    def work(lead):
+        roles.pop(0)(lead)
+
+    holder = blocking.start(work)
     assert steps.get(timeout=PATIENCE) == "started"
-    with blocking.start(second):
+    with blocking.start(work):
         holder.stop()
         assert steps.get_nowait() == "committed"
         assert steps.get(timeout=PATIENCE) == "took over"

@@ -11,7 +11,7 @@ import threading
 from datetime import datetime, timedelta
 
 import pytest
-from support import PATIENCE, ROOT, wait_for
+from support import PATIENCE, ROOT
 from test_testing import in_thread
 
 import hustings
@@ -47,12 +47,14 @@ def fake():
         yield member
 
 
-@pytest.mark.parametrize("case", SCHEDULES, ids=lambda case: case["schedule"])
+@pytest.mark.parametrize(
+    "case", [it for it in SCHEDULES if "refusal" not in it], ids=lambda case: case["schedule"]
+)
 def test_due_times_are_those_of_the_member(case, caplog):
     start = date_of(case["after"])
     expected = [date_of(text) for text in case["next"]]
     dues = []
-    job = Job("a", lambda lead: dues.append(lead.due), case["schedule"], attempts=3)
+    job = Job("a", lambda lead: dues.append(lead.due), case["schedule"])
 
     with FakeMember(start=start) as member, hustings.blocking.start((job,)):
         member.grant()
@@ -63,20 +65,19 @@ def test_due_times_are_those_of_the_member(case, caplog):
 
 
 @pytest.mark.parametrize(
-    ("zone", "schedule", "retry_for", "warning"),
+    ("zone", "schedule", "warning"),
     [
-        ("", "1h", None, "Set retry_for"),
-        ("", "*/5 9-17 * * *", None, ""),
-        (":Etc/UTC", "@daily", "1h", ""),
-        ("Asia/Tokyo", "0 9 * * *", "1h", 'TZ="Asia/Tokyo" is ignored'),
-        ("Asia/Tokyo", "1d", "1h", "is ignored"),
-        ("Asia/Tokyo", "TZ=UTC @daily", "1h", ""),
-        ("Asia/Tokyo", "15m", None, ""),
+        ("", "1h", ""),
+        (":Etc/UTC", "@daily", ""),
+        ("Asia/Tokyo", "0 9 * * *", 'TZ="Asia/Tokyo" is ignored'),
+        ("Asia/Tokyo", "1d", "is ignored"),
+        ("Asia/Tokyo", "TZ=UTC @daily", ""),
+        ("Asia/Tokyo", "15m", ""),
     ],
 )
-def test_a_doubtful_job_warns_once(fake, monkeypatch, caplog, zone, schedule, retry_for, warning):
+def test_a_doubtful_job_warns_once(fake, monkeypatch, caplog, zone, schedule, warning):
     monkeypatch.setenv("TZ", zone)
-    with hustings.blocking.start([Job("a", nothing, schedule, retry_for=retry_for)]):
+    with hustings.blocking.start([Job("a", nothing, schedule)]):
         fake.grant()
         fake.ask_to_stop()
         fake.grant()
@@ -133,6 +134,7 @@ def test_a_leaving_client_stops_its_continuous_job_in_time_although_the_clock_st
         ({"retry_for": 60}, "is continuous"),
         ({"schedule": "1h", "attempts": 1, "retry_for": 60}, "has no effect"),
         ({"schedule": "0 0 * * mon/2"}, "reaches Sunday"),
+        *(({"schedule": it["schedule"]}, it["refusal"]) for it in SCHEDULES if "refusal" in it),
     ],
 )
 def test_a_bad_job_is_refused_at_start(fake, fields, cause):
@@ -298,15 +300,6 @@ def test_a_job_can_stop_its_own_client(fake, caplog):
         fake.grant()
         fake.advance(60)
     assert caplog.text == ""
-
-
-def test_only_a_concurrent_second_call_warns(fake, caplog):
-    hustings.blocking.start(nothing).stop()
-    hustings.blocking.start(nothing).stop()
-    assert caplog.text == ""
-
-    with hustings.blocking.start(nothing), start_async(nothing_async):
-        wait_for("the warning", lambda: "as a list: [hustings.Job(" in caplog.text)
 
 
 def test_a_finite_sleep_that_outlasts_the_work_timeout_warns_once(start_member, caplog):

@@ -92,7 +92,7 @@ def test_clients_take_turns():
     first, second = [], []
     with FakeMember() as member, client("blocking", first):
         member.grant()
-        with client("leading", second):
+        with client("blocking", second):
             # The second client may not wait yet when the first one has been stopped.
             for _ in range(100):
                 member.ask_to_stop()

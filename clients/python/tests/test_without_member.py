@@ -67,11 +67,11 @@ def test_always_keeps_a_continuous_job_going_while_the_exit_waits_for_a_run(monk
         events.put(("run", lead.sleep(0.2)))
 
     relay = Job("relay", lambda lead: events.put(("relay", lead.sleep(3600))))
-    with blocking.start([Job("a", run, "1s"), relay, Job("b", print, "@yearly")]) as client:
+    with blocking.start([Job("a", run, "1s"), relay, Job("b", print, "0 0 */31 1 1")]) as client:
         clients.put(client)
         assert events.get(timeout=PATIENCE) == ("run", True)
     assert events.get_nowait() == ("relay", False)
-    assert "Set retry_for" in caplog.text
+    assert "cron implementations disagree" in caplog.text
 
 
 def test_its_fence_survives_a_restart_and_a_real_clusters_resource_refuses_it(member, monkeypatch):

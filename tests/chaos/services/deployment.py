@@ -39,8 +39,8 @@ class Deployment:
         self.outages: list[Outage] = []
 
         options = ["--standby", f"--drain-limit={DRAIN_LIMIT}s"]
-        if safeguards.kill_holder:
-            options.append("--kill-holder")
+        if not safeguards.kill_holder:
+            options.append("--kill-holder=false")
         self.members = {member.name: member for member in lab.cluster(*options)}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.releases: dict[str, str] = {}

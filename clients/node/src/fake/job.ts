@@ -7,11 +7,7 @@ const JOBS_MAX = 128;
 const CONTINUOUS_BACKOFF_MAX_MS = 5000;
 /** A longer time without a leader is downtime, whose due times are not all made up. */
 const HANDOVER_MAX_MS = 5000;
-const RARE_PERIOD_MS = 3_600_000;
 const LOSSES_MAX = 1000;
-const EARLY_LOSS =
-  "a failing run gives up after three attempts in about 30 s, long before the next is due. Set " +
-  "retryFor to the longest outage that a run should survive, or set attempts";
 
 export interface Declaration extends Limits {
   name: string;
@@ -75,14 +71,9 @@ export class FakeJob {
   }
 
   warnings(): string[] {
-    const { name, schedule, attempts, retry_for_ms } = this.declared;
-    if (schedule === undefined) return [];
-
-    // One long period may be the night of a job such as `0-55/5 9-17 * * *`.
-    const isRare = [0, this.after(0)].every((time) => this.periodAt(time) >= RARE_PERIOD_MS);
-    const causes = this.schedule?.ambiguity ? [this.schedule.ambiguity] : [];
-    if (isRare && attempts === undefined && retry_for_ms === undefined) causes.push(EARLY_LOSS);
-    return causes.map((cause) => `job "${name}" has the schedule "${schedule}": ${cause}`);
+    const { name, schedule = "" } = this.declared;
+    const cause = this.schedule?.ambiguity;
+    return cause === undefined ? [] : [`job "${name}" has the schedule "${schedule}": ${cause}`];
   }
 
   /** Begins a leadership. A new job, or a changed schedule, begins at its next due time. */

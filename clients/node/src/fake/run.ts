@@ -41,7 +41,8 @@ export class Run {
 
     this.readyAt = now;
     if (isFailure(reason)) {
-      const first = Math.min(Math.max(period / 20, BACKOFF_MIN_MS), FIRST_BACKOFF_MAX_MS);
+      const firstMax = limits.retry_for_ms === undefined ? BACKOFF_MAX_MS : FIRST_BACKOFF_MAX_MS;
+      const first = Math.min(Math.max(period / 20, BACKOFF_MIN_MS), firstMax);
       this.readyAt += Math.min(first * 2 ** (this.starts - this.stops - 1), BACKOFF_MAX_MS);
       this.firstFailure ??= now;
     }

@@ -27,7 +27,6 @@ const NICKNAMES: Record<string, string> = {
 };
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
 const WEEKDAYS = "sun mon tue wed thu fri sat".split(" ");
-const CAPITAL_M = "`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month";
 const DISPUTED_DAYS =
   "cron implementations disagree on its days. Here it is due if either the day of the month or " +
   "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`";
@@ -50,8 +49,10 @@ export function parseSchedule(written: string): Schedule {
     if (period < 1000 || period > 366 * DAY) {
       throw new Error("the shortest period is 1s, and the longest 366d");
     }
-    const ambiguity = written.split(/[^a-z]+/i).includes("M") ? CAPITAL_M : undefined;
-    return { ambiguity, after: (time) => (Math.floor(time / period) + 1) * period };
+    if (written.split(/[^a-z]+/i).includes("M")) {
+      throw new Error("`M` can mean minutes or months. Write `m` for minutes, or `@monthly`");
+    }
+    return { ambiguity: undefined, after: (time) => (Math.floor(time / period) + 1) * period };
   }
   if (/^(@every )?(\d[\d. ]*[a-zµ]+ ?)+$/.test(text)) {
     throw new Unsupported("FakeMember reads periods in ms, s, m, h, d and w");

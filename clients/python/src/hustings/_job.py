@@ -41,7 +41,8 @@ class Job:
         attempts: How often a scheduled run may start; 1 means at most once. By default, it gives up
             at its third failure, and planned stops such as deploys do not count.
         retry_for: A duration, like `timeout`. A scheduled run is retried beyond its third attempt
-            for this long after its first failure, but not past the next due time.
+            for this long after its first failure, but not past the next due time. Without it,
+            the three attempts span at most ten minutes.
     """
 
     def __init__(

@@ -18,12 +18,7 @@ JOBS_MAX = 128
 CONTINUOUS_BACKOFF_MAX = 5.0
 # A longer time without a leader is downtime, whose due times are not all made up.
 HANDOVER_MAX = 5.0
-RARE_PERIOD = 3600.0
 LOSSES_MAX = 1000
-EARLY_LOSS = (
-    "a failing run gives up after three attempts in about 30 s, long before the next is due. Set "
-    "retry_for to the longest outage that a run should survive, or set attempts"
-)
 
 
 @dataclass
@@ -69,14 +64,11 @@ class FakeJob:
         if self.schedule is None:
             return []
 
-        # One long period may be the night of a job such as `*/5 9-17 * * *`.
-        is_rare = all(self._period_at(time) >= RARE_PERIOD for time in (0, self._after(0)))
-        causes = [self.schedule.ambiguity]
-        if is_rare and job._attempts is None and job._retry_for_ms is None:
-            causes.append(EARLY_LOSS)
-
-        subject = f'job "{job.name}" has the schedule "{job._schedule}"'
-        return [f"{subject}: {cause}" for cause in causes if cause] + ignored_zone_warnings(job)
+        cause = self.schedule.ambiguity
+        warnings = (
+            [f'job "{job.name}" has the schedule "{job._schedule}": {cause}'] if cause else []
+        )
+        return warnings + ignored_zone_warnings(job)
 
     def take_over(self, now: float) -> None:
         """Begins a leadership. A new job, or a changed schedule, begins at its next due time."""

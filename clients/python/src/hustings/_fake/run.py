@@ -44,7 +44,8 @@ class Run:
 
         self.ready_at = now
         if reason in FAILURES:
-            first = min(max(period / 20, BACKOFF_MIN), FIRST_BACKOFF_MAX)
+            first_max = BACKOFF_MAX if job._retry_for_ms is None else FIRST_BACKOFF_MAX
+            first = min(max(period / 20, BACKOFF_MIN), first_max)
             backoff = min(doubled(first, self.starts - self.stops), BACKOFF_MAX)
             self.ready_at = rounded(now + backoff)
             if self.first_failure is None:

@@ -28,7 +28,6 @@ NICKNAMES = {
 }
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec"
 WEEKDAYS = "sun mon tue wed thu fri sat"
-CAPITAL_M = "`M` is read as minutes. Write `m` for minutes, or `@monthly` for a month"
 DISPUTED_DAYS = (
     "cron implementations disagree on its days. Here it is due if either the day of the month or "
     "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`"
@@ -40,11 +39,14 @@ class Unsupported(ValueError):
 
 
 class Period:
+    ambiguity = None
+
     def __init__(self, ms: float, text: str) -> None:
         if not 1000 <= ms <= 366 * DAY * 1000:
             raise ValueError("the shortest period is 1s, and the longest 366d")
+        if "M" in re.findall("[A-Za-z]+", text):
+            raise ValueError("`M` can mean minutes or months. Write `m` for minutes, or `@monthly`")
         self._ms = round(ms)
-        self.ambiguity = CAPITAL_M if "M" in re.findall("[A-Za-z]+", text) else None
 
     def after(self, time: float) -> float:
         return (round(time * 1000, 3) // self._ms + 1) * self._ms / 1000
