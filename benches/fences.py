@@ -2,6 +2,7 @@
 
 Without an argument, it times 40 concurrent LangGraph conversations with and without the fence.
 With `cost`, it compares the CPU time and the round trips of one fenced write with the last release.
+It builds both releases' writers first. `cost check` only shows that this works, on debug builds.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import os
+import shutil
 import statistics
 import subprocess
 import sys
@@ -25,7 +28,7 @@ from database import PROXIED, Database, Proxy, start_database
 from langgraph.checkpoint.postgres.aio import AsyncPostgresSaver
 from langgraph.graph import MessagesState, StateGraph
 from psycopg_pool import AsyncConnectionPool
-from writer import DRIVERS, Writer, build_released_node_package
+from writer import DRIVERS, RELEASE, Writer, build_released_node_package
 
 from hustings import Leadership
 from hustings._lease import Lease
@@ -36,8 +39,10 @@ CONNECTIONS = 20
 MODEL_SECONDS = 0.3
 DELAY_SECONDS = 0.002
 ROUNDS = 7
-COST_ROUNDS = 21
-WRITES = 200
+IS_CHECK = sys.argv[2:] == ["check"]
+COST_ROUNDS = 2 if IS_CHECK else 21
+WRITES = 5 if IS_CHECK else 200
+RUST_SERVICE = "tests/support/rust_service"
 
 
 async def call_model(state: MessagesState) -> dict[str, list[str]]:
@@ -85,12 +90,13 @@ def cpu_per_write(writer: Writer, options: dict[str, Any]) -> float:
     """Returns the microseconds of the writer's process. The server runs the same statements."""
     before = writer.cpu_seconds()
     assert writer.write(times=WRITES, **options).result() == "done"
-    return (writer.cpu_seconds() - before) / WRITES * 1e6
+    seconds: float = writer.cpu_seconds() - before
+    return seconds / WRITES * 1e6
 
 
 def round_trips_per_write(database: Database, writer: Writer, options: dict[str, Any]) -> int:
     """The difference of two requests leaves out the round trips of connecting."""
-    counts = []
+    counts: list[int] = []
     with contextlib.closing(Proxy(database, delay=0.02)) as proxy:
         for times in (1, 2):
             before = proxy.round_trips
@@ -124,8 +130,33 @@ def compare_cost(database: Database, driver: str, options: dict[str, Any]) -> st
     return f"{old:.0f} | {new:.0f} | {ratio:.3f} ({low:.2f} to {high:.2f}) | {trips[0]}, {trips[1]}"
 
 
-def print_costs() -> None:
+def build_writers() -> None:
+    """Builds both Node packages, and this checkout's Rust writer with each release's crate."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+    folder = target / "fence-cost"
+    released = folder / RELEASE
+    if not released.exists():
+        archive = subprocess.check_output(["git", "archive", RELEASE], cwd=ROOT)
+        released.mkdir(parents=True)
+        subprocess.run(["tar", "-x"], input=archive, cwd=released, check=True)
+    source = f"{RUST_SERVICE}/src/bin/fence_writer.rs"
+    shutil.copy2(ROOT / source, released / source)
+
+    os.environ["RELEASED_CHECKOUTS"] = str(folder)
+    subprocess.run([ROOT / ".ci/clients", "build"], stdout=sys.stderr, check=True)
     build_released_node_package()
+
+    # One target directory shares the dependencies, so each build replaces the other's program.
+    build = ["cargo", "build", "--locked", "--bin=fence_writer", f"--target-dir={target}"]
+    flags, profile = ([], "debug") if IS_CHECK else (["--release"], "release")
+    for variable, root in [("RELEASED_RUST_WRITER", released), ("RUST_WRITER", ROOT)]:
+        subprocess.run([*build, *flags], cwd=root / RUST_SERVICE, check=True)
+        program = shutil.copy(target / profile / "fence_writer", folder / variable.lower())
+        os.environ[variable] = str(program)
+
+
+def print_costs() -> None:
+    build_writers()
     print("| driver | mode | µs, released | µs, now | ratio (quartiles) | round trips |")
     print("|---|---|---|---|---|---|")
 
@@ -141,7 +172,7 @@ def print_costs() -> None:
 
 
 def main() -> None:
-    if sys.argv[1:] == ["cost"]:
+    if sys.argv[1:] in (["cost"], ["cost", "check"]):
         return print_costs()
     if sys.argv[1:]:
         return asyncio.run(compare(sys.argv[1]))

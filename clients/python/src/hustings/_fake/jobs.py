@@ -64,11 +64,9 @@ class FakeJob:
         if self.schedule is None:
             return []
 
+        subject = f'job "{job.name}" has the schedule "{job._schedule}"'
         cause = self.schedule.ambiguity
-        warnings = (
-            [f'job "{job.name}" has the schedule "{job._schedule}": {cause}'] if cause else []
-        )
-        return warnings + ignored_zone_warnings(job)
+        return ([f"{subject}: {cause}"] if cause else []) + ignored_zone_warnings(job)
 
     def take_over(self, now: float) -> None:
         """Begins a leadership. A new job, or a changed schedule, begins at its next due time."""
