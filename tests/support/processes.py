@@ -91,11 +91,11 @@ def stop_process(process: subprocess.Popen[bytes], number: int, timeout: float) 
 
 
 @contextlib.contextmanager
-def running_process(command: Iterable[object], **options: Any) -> Iterator[None]:
+def running_process(command: Iterable[object], **options: Any) -> Iterator[subprocess.Popen[Any]]:
     """Runs a process during the block, and then kills it."""
     with subprocess.Popen(list(map(str, command)), **options) as process:
         try:
-            yield
+            yield process
         finally:
             process.kill()
 

@@ -62,17 +62,20 @@ def command_of(db, folder, name, source, is_released=False):
 
 @contextlib.contextmanager
 def member(db, folder, program, *flags, sources=PROGRAMS, is_released=False, hustings=None):
-    """Runs a single member. Yields a function that returns the text of its status.
+    """Runs a single member, and then stops it as a deploy would.
 
-    `is_released` selects the released packages, and `hustings` another program for the member.
+    It yields a function that returns the text of its status. `is_released` selects the released
+    packages, and `hustings` another program for the member.
     """
     command, variables = command_of(db, folder, program, sources[program], is_released)
 
     with reserved_port() as port, (folder / "log").open("w") as log:
         settings = ["--single", "--data=data", f"--listen=127.0.0.1:{port}", "--drain-limit=3s"]
         run = [hustings or os.environ["HUSTINGS_PROGRAM"], "run", *settings, *flags, "--", *command]
-        with running_process(run, cwd=folder, env=variables, stderr=log):
+        with running_process(run, cwd=folder, env=variables, stderr=log) as process:
             yield lambda: (fetch(f"http://127.0.0.1:{port}/status", PATIENCE) or b"").decode()
+            process.terminate()
+            process.wait(PATIENCE)
 
 
 def wait_for_a_write(db):
