@@ -150,7 +150,8 @@ def build_writers() -> None:
     build = ["cargo", "build", "--locked", "--bin=fence_writer", f"--target-dir={target}"]
     flags, profile = ([], "debug") if IS_CHECK else (["--release"], "release")
     for variable, root in [("RELEASED_RUST_WRITER", released), ("RUST_WRITER", ROOT)]:
-        subprocess.run([*build, *flags], cwd=root / RUST_SERVICE, check=True)
+        manifest = f"--manifest-path={root / RUST_SERVICE}/Cargo.toml"
+        subprocess.run([*build, *flags, manifest], cwd=ROOT, check=True)
         program = shutil.copy(target / profile / "fence_writer", folder / variable.lower())
         os.environ[variable] = str(program)
 
