@@ -219,11 +219,8 @@ impl Client {
         policy.completion.record_end(&end, self.plan.names().next().is_some());
 
         if matches!(end, WorkEnd::Killed) {
-            let remedy = if policy.kills_holder {
-                ""
-            } else {
-                ". With kill_holder, such a process is killed"
-            };
+            let remedy =
+                if policy.kills_holder { "" } else { ". --kill-holder ends such a process" };
             warn!(
                 target: LOG_TARGET,
                 fence,
