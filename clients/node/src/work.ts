@@ -93,7 +93,8 @@ export async function whileLeader<T>(
 }
 
 function identityOf(work: Work<unknown> | Job[]): string {
-  return Array.isArray(work) ? JSON.stringify(work.map(({ name }) => name).sort()) : `${work.name} ${String(work)}`;
+  if (!Array.isArray(work)) return `${work.name} ${String(work)}`;
+  return JSON.stringify(work.map((job) => [job.name, job.schedule, String(job.work)]).sort());
 }
 
 /** Only one of a member's clients leads at a time, so the work of a second call would never run. */

@@ -28,6 +28,8 @@ function start(work) {
 const others = {
   "another job": [jobs("mail"), jobs("backup")],
   "a longer list": [jobs("mail"), jobs("mail", "backup")],
+  "another schedule": [jobs("mail"), [new Job("mail", mail, { schedule: "1h" })]],
+  "another function under one name": [jobs("mail"), [new Job("mail", (lead) => backup(lead))]],
   "a loop beside jobs": [jobs("mail"), mail],
   "another loop": [mail, backup],
 };

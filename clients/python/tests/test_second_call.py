@@ -28,6 +28,8 @@ def jobs(*names):
     [
         (jobs("mail"), jobs("backup")),
         (jobs("mail"), jobs("mail", "backup")),
+        (jobs("mail"), [Job("mail", mail, "1h")]),
+        (jobs("mail"), [Job("mail", backup)]),
         (jobs("mail"), mail),
         (mail, backup),
         (functools.partial(mail), functools.partial(backup)),

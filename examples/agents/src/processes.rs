@@ -61,6 +61,7 @@ impl Addresses {
             .node(name)
             .listen(&self.members[name])
             .peers(self.members.clone())
+            .expect_members(self.members.len())
             .data_dir(dir.join(name));
 
         // By default these programs take the fastest failover, because they kill leaders in quick

@@ -96,6 +96,7 @@ fn another_user_reads_the_status_and_nothing_more() {
         let refused = as_nobody(&cluster, command);
         let text = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
         assert!(!refused.status.success() && text.contains("`local_admin`"), "{command}: {text}");
+        assert!(!text.contains("--timeout"), "{command}: {text}");
     }
     assert_eq!(cluster.notes("start").len(), 1);
 }

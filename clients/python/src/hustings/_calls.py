@@ -23,7 +23,8 @@ _lock = threading.Lock()
 
 def register(call: object, member: object, work: object, jobs: Sequence[Job]) -> None:
     """Raises if another call has other work, which would keep this one's from running."""
-    identity = frozenset(job.name for job in jobs) if jobs else _code_of(work)
+    declared = frozenset((job._name, job._schedule, _code_of(job._work)) for job in jobs)
+    identity = declared or _code_of(work)
     with _lock:
         others = [other for key, other in _calls.copy().values() if key == member]
         if any(other != identity for other in others):

@@ -41,7 +41,9 @@ pub enum DownloadError {
     NoRoute,
     /// The member has no journal to serve. Holds its error message.
     NoJournal(String),
-    /// The member refused, or the download was interrupted.
+    /// The member does not let this caller read its journal. Holds its error message.
+    Refused(String),
+    /// The download was interrupted, or the member could not serve it.
     Failed(String),
 }
 
@@ -87,6 +89,7 @@ pub async fn journal(
         // A member that has the route names itself even in a 404.
         (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoRoute),
         _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(body_text())),
+        _ if head.status == StatusCode::FORBIDDEN => Err(DownloadError::Refused(body_text())),
         _ => Err(DownloadError::Failed(body_text())),
     }
 }

@@ -206,6 +206,9 @@ impl LiveJournals {
                 "set `journal` to a file, or give `hustings run` a data directory and leave its journal on",
             ),
             Err(DownloadError::Call(error)) => ("failed", reason(&error), retry),
+            Err(DownloadError::Refused(reason)) => {
+                ("failed", reason, "get that right, or copy its journal from its host")
+            }
             Err(DownloadError::Failed(reason)) => ("failed", reason, retry),
         };
         self.missing.push(member.missing(code, reason, remedy));
