@@ -78,7 +78,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      # Some gates compare with earlier releases.
+      # Some gates compare with the last release.
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0

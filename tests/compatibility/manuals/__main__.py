@@ -1,39 +1,49 @@
-"""Runs the programs in the manuals of earlier releases on their own release and on the candidate,
-and fails if one fares worse.
+"""Runs the programs of the released manual on that release and on this one, and fails if one fares
+worse without an upgrade step.
 
-Start it with .ci/clients old-programs.
+Start it with `.ci/compatibility manuals`. The arguments select scenarios.
 """
 
 from __future__ import annotations
 
-import argparse
+import os
 import shutil
 import subprocess
 import sys
 import tempfile
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 import situations
-from accepted import reason_to_accept
+from accepted import Check, accepted, upgrade_command, upgrade_files
 from database import Databases, running_databases
 from deployment import Deployment, Setup
 from harness import PROGRAM, Lab
 from judge import Outcome, baseline_faults, count_writes, differences
 from manual import Excerpt, Manual
-from scenarios import NOT_RUN, RELEASES, SCENARIOS, V0_1_2, Scenario
+from scenarios import NOT_RUN, SCENARIOS, Example, Scenario
 
 HERE = Path(__file__).resolve().parent
-BASELINE, OLD_PACKAGE, NEW_PACKAGE = "own release", "old package", "new package"
+RELEASED_TREE = Path(os.environ["RELEASED_TREE"])
+RELEASED_MEMBER = Path(os.environ["HUSTINGS_RELEASED"], "hustings")
+MANUAL = Manual(RELEASED_TREE)
+# Most of a run is waiting.
+RUNS_AT_ONCE = 64
 
 
-@dataclass(frozen=True)
-class Release:
-    commit: str
-    manual: Manual
-    member: Path
-    clients: Path
+class Variant(NamedTuple):
+    name: str
+    setup: Setup
+    # Whether the program has taken its upgrade steps.
+    is_upgraded: bool = False
+
+
+BASELINE = Variant("own release", Setup(RELEASED_MEMBER, RELEASED_MEMBER, RELEASED_TREE / "clients"))
+OLD_PACKAGE = Variant("old package", Setup(Path(PROGRAM), RELEASED_MEMBER, RELEASED_TREE / "clients"))
+NEW_PACKAGE = Variant("new package", Setup(Path(PROGRAM), RELEASED_MEMBER, HERE.parents[2] / "clients"))
 
 
 @dataclass(frozen=True)
@@ -41,91 +51,61 @@ class Run:
     folder: Path
     outcome: Outcome
 
+    def has_printed(self, text: str) -> bool:
+        return any(text in (self.folder / log).read_text() for log in ("stdout", "stderr"))
 
-def main() -> int:
-    options = parse_options()
-    releases = [load_release(commit, options.trees, options.members) for commit in RELEASES]
-    if forgotten := [name for release in releases for name in forgotten_programs(release)]:
+
+def main(chosen: list[str]) -> int:
+    names = [it.name for it in SCENARIOS]
+    if unknown := {*chosen, *(it.program for it in accepted(Check.MANUAL))} - set(names):
+        sys.exit(f"no scenario is named {min(unknown)}: choose from {', '.join(names)}")
+
+    excerpts = [excerpt for scenario in SCENARIOS for excerpt in scenario.excerpts()]
+    if forgotten := MANUAL.blocks_besides([*excerpts, *NOT_RUN]):
         print("add these programs to SCENARIOS or to NOT_RUN:", *forgotten, sep="\n    ")
         return 1
 
-    pairs = [
-        (scenario, release)
-        for scenario in SCENARIOS
-        for release in releases
-        if release.commit in scenario.releases
-        if scenario.name in options.scenarios or not options.scenarios
-    ]
-    with (
-        Lab() as lab,
-        running_databases() as databases,
-        ThreadPoolExecutor(options.parallel) as pool,
-    ):
-
-        def submit(scenario: Scenario, release: Release) -> dict[str, Future[Run]]:
-            return {
-                name: pool.submit(play, scenario, release.manual, setup, lab.directory, databases)
-                for name, setup in setups(scenario, release, options.clients).items()
-            }
-
-        started = [(*pair, submit(*pair)) for pair in pairs]
-        reasons: set[str] = set()
+    scenarios = [it for it in SCENARIOS if it.name in chosen or not chosen]
+    with Lab() as lab, running_databases() as databases, ThreadPoolExecutor(RUNS_AT_ONCE) as pool:
+        started = [
+            {it: pool.submit(play, scenario, it, lab.directory, databases) for it in variants(scenario)}
+            for scenario in scenarios
+        ]
         passed = [
-            report(scenario, release, {name: it.result() for name, it in runs.items()}, reasons)
-            for scenario, release, runs in started
+            report(scenario, {variant: run.result() for variant, run in runs.items()})
+            for scenario, runs in zip(scenarios, started)
         ]
 
-    for reason in sorted(reasons):
-        print(f"accepted: {reason}")
-    print(f"{sum(passed)} of {len(passed)} programs fare no worse")
+    print(f"{sum(passed)} of {len(passed)} programs passed")
     return 0 if all(passed) else 1
 
 
-def parse_options() -> argparse.Namespace:
-    names = [scenario.name for scenario in SCENARIOS]
-    parser = argparse.ArgumentParser(prog=".ci/clients old-programs", description=__doc__)
-    parser.add_argument("scenarios", nargs="*", help=f"of {', '.join(names)} (default: all)")
-    parser.add_argument("--parallel", type=int, default=64, help="runs at a time (default: 64)")
-    for folder in ("--trees", "--members", "--clients"):
-        parser.add_argument(folder, type=Path, required=True, help=argparse.SUPPRESS)
-
-    options = parser.parse_args()
-    if unknown := set(options.scenarios) - set(names):
-        parser.error(f"no scenario is named {min(unknown)}: choose from {', '.join(names)}")
-    return options
-
-
-def load_release(commit: str, trees: Path, members: Path) -> Release:
-    tree = trees / commit
-    return Release(commit, Manual(tree), members / commit / "bin/hustings", tree / "clients")
-
-
-def forgotten_programs(release: Release) -> list[str]:
-    """Returns the programs of the manual that are neither run nor listed with a reason."""
-    scenarios = [it for it in SCENARIOS if release.commit in it.releases]
-    excerpts = [excerpt for scenario in scenarios for excerpt in scenario.excerpts()]
-    blocks = release.manual.blocks_besides([*excerpts, *NOT_RUN[release.commit]])
-    return [f"{release.commit}, {block}" for block in blocks]
-
-
-def setups(scenario: Scenario, release: Release, new_clients: Path) -> dict[str, Setup]:
-    chosen = {BASELINE: Setup(release.member, release.member, release.clients)}
+def variants(scenario: Scenario) -> list[Variant]:
+    candidates = []
     if scenario.situation is not situations.without_member:
-        chosen[OLD_PACKAGE] = Setup(Path(PROGRAM), release.member, release.clients)
+        candidates.append(OLD_PACKAGE)
     if scenario.uses_package:
-        chosen[NEW_PACKAGE] = Setup(Path(PROGRAM), release.member, new_clients)
-    return chosen
+        candidates.append(NEW_PACKAGE)
+
+    if accepted(Check.MANUAL, scenario.name):
+        candidates += [Variant(f"{it.name} after the step", it.setup, True) for it in candidates]
+    return [BASELINE, *candidates]
 
 
-def play(scenario: Scenario, manual: Manual, setup: Setup, lab: Path, databases: Databases) -> Run:
+def play(scenario: Scenario, variant: Variant, lab: Path, databases: Databases) -> Run:
     folder = Path(tempfile.mkdtemp(prefix="run", dir=lab))
-    write_files(scenario, manual, folder)
+    write_files(scenario, folder)
     variables = {**scenario.variables, **databases.create(folder, scenario.rows)}
     command = scenario.command
     if isinstance(command, Excerpt):
-        command = manual.command(command)
+        command = MANUAL.command(command)
 
-    with Deployment(folder, setup, command, variables) as run:
+    if variant.is_upgraded:
+        rows = accepted(Check.MANUAL, scenario.name)
+        upgrade_files(rows, folder)
+        command = upgrade_command(rows, command)
+
+    with Deployment(folder, variant.setup, command, variables) as run:
         try:
             scenario.situation(run)
         except (OSError, subprocess.TimeoutExpired) as error:
@@ -135,44 +115,53 @@ def play(scenario: Scenario, manual: Manual, setup: Setup, lab: Path, databases:
     return Run(folder, run.outcome)
 
 
-def write_files(scenario: Scenario, manual: Manual, folder: Path) -> None:
+def write_files(scenario: Scenario, folder: Path) -> None:
     for name, source in scenario.files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         if isinstance(source, Excerpt):
-            path.write_text(manual.find(source).text)
+            path.write_text(MANUAL.find(source).text)
+        elif isinstance(source, Example):
+            shutil.copy(RELEASED_TREE / "examples" / source.path, path)
         else:
             shutil.copy(HERE / source, path)
 
 
-def report(scenario: Scenario, release: Release, runs: dict[str, Run], reasons: set[str]) -> bool:
-    """Prints the verdict on one program, and adds to the reasons of accepted differences."""
-    baseline = runs[BASELINE].outcome
-    failures = [f"{BASELINE}: {it}" for it in baseline_faults(baseline, scenario.expected)]
-    candidates = [] if failures else [name for name in runs if name != BASELINE]
+def report(scenario: Scenario, runs: dict[Variant, Run]) -> bool:
+    """Prints the verdict on one program."""
+    if failures := list(find_failures(scenario, runs)):
+        lines = [f"{scenario.name}: FAILED", *failures, f"logs: {save_evidence(scenario, runs)}"]
+    else:
+        steps = [f"after the step: {it.heading}" for it in accepted(Check.MANUAL, scenario.name)]
+        lines = [f"{scenario.name}: passed", *steps]
 
-    accepted = []
-    for name in candidates:
-        for difference in differences(baseline, runs[name].outcome):
-            reason = reason_to_accept(scenario.name, name == NEW_PACKAGE, difference)
-            if reason and release.commit == V0_1_2:
-                accepted.append(f"accepted with the {name}: {difference}")
-                reasons.add(reason)
-            else:
-                failures.append(f"{name}: {difference}")
-
-    lines = [f"{scenario.name} of {release.commit}: {'FAILED' if failures else 'passed'}"]
-    lines += [*failures, *accepted]
-    if failures:
-        lines.append(f"logs: {save_evidence(scenario, runs)}")
     print("\n    ".join(lines), flush=True)
     return not failures
 
 
-def save_evidence(scenario: Scenario, runs: dict[str, Run]) -> Path:
+def find_failures(scenario: Scenario, runs: dict[Variant, Run]) -> Iterator[str]:
+    baseline = runs[BASELINE].outcome
+    if faults := list(baseline_faults(baseline, scenario.expected)):
+        yield from (f"{BASELINE.name}: {it}" for it in faults)
+        return
+
+    rows = accepted(Check.MANUAL, scenario.name)
+    seen = set()
+    for variant, run in runs.items():
+        found = list(differences(baseline, run.outcome))
+        shown = {it for it in rows if run.has_printed(it.symptom)}
+        if found and shown and not variant.is_upgraded:
+            seen |= shown
+        else:
+            yield from (f"{variant.name}: {it}" for it in found)
+
+    yield from (it.is_gone() for it in rows if it not in seen)
+
+
+def save_evidence(scenario: Scenario, runs: dict[Variant, Run]) -> Path:
     saved = Path(tempfile.mkdtemp(prefix=f"hustings-releases-{scenario.name}-"))
-    for name, run in runs.items():
-        prefix = name.replace(" ", "-")
+    for variant, run in runs.items():
+        prefix = variant.name.replace(" ", "-")
         (saved / f"{prefix}.outcome").write_text(f"{run.outcome}\n")
         for log in ("stdout", "stderr"):
             shutil.copy(run.folder / log, saved / f"{prefix}.{log}")
@@ -180,4 +169,4 @@ def save_evidence(scenario: Scenario, runs: dict[str, Run]) -> Path:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

@@ -15,9 +15,6 @@ ROLE = "postgres"
 TABLES = """
     CREATE TABLE orders (number bigint);
     CREATE TABLE audit (note text);
-    CREATE TABLE reports (due timestamptz PRIMARY KEY, body text);
-    CREATE TABLE customers AS SELECT generate_series(1, 10) AS id;
-    CREATE TABLE invoices (due timestamptz, customer int);
 """
 
 

@@ -38,7 +38,7 @@ STARTS = threading.Semaphore(6)
 @dataclass(frozen=True)
 class Setup:
     member: Path
-    # The member of the program's own release, whose `status` a deploy script may still call.
+    # The released member, whose `status` a deploy script may still call.
     released_member: Path
     # Has `python/src`, and `node` with its build and its `node_modules`.
     clients: Path
@@ -100,6 +100,9 @@ class Deployment(contextlib.ExitStack):
         count = len(self.output())
         self._wait(lambda: len(self.output()) > count, "for more output")
 
+    def wait_for_work(self) -> None:
+        self._wait(lambda: health.passes(self.address, "/ready/work"), "for the application")
+
     def wait_for_exit(self) -> None:
         self._wait(lambda: bool(self._lines("exits")), "for the program to exit")
 
@@ -132,14 +135,15 @@ class Deployment(contextlib.ExitStack):
     def _environment(self) -> dict[str, str]:
         """Inherits only PATH, so no key, proxy or collector of the user is reached."""
         path = [self.folder / "bin", Path(sys.executable).parent, os.environ["PATH"]]
+        # A command for a single member is complete. One for a cluster runs alone here.
+        alone = {"HUSTINGS_SINGLE": "true", "HUSTINGS_DATA": "data"}
         return {
+            **({} if "--single" in self.command else alone),
             "PATH": os.pathsep.join(map(str, path)),
             "HOME": str(self.folder),
             "TMPDIR": str(self.folder),
             "PYTHONPATH": f"{self.folder}:{self.setup.clients / 'python/src'}",
             "PYTHONUNBUFFERED": "1",
-            "HUSTINGS_SINGLE": "true",
-            "HUSTINGS_DATA": "data",
             "HUSTINGS_LISTEN": self.address,
             "HUSTINGS_TOLERATE_PAUSES": TOLERATE_PAUSES,
             "UVICORN_PORT": "0",

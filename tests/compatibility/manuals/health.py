@@ -16,18 +16,6 @@ TIMEOUT = 30.0
 # Many runs are sampled at the same moment. Their commands must not starve this process, because a
 # member closes a connection that has sent nothing for 2 s.
 COMMANDS = threading.Semaphore(3)
-# A member of 0.1.2 does not rate its conditions. Its rules.yaml pages for these.
-UNRATED_PAGES = {
-    "leads_without_work",
-    "work_failing",
-    "command_failing",
-    "work_absent",
-    "job_gave_up",
-    "job_overdue",
-    "job_failing",
-    "job_clock",
-    "job_table",
-}
 
 
 def sample(address: str, programs: Mapping[str, Path]) -> Health:
@@ -43,7 +31,7 @@ def sample(address: str, programs: Mapping[str, Path]) -> Health:
     passing |= {name for name, program in programs.items() if works[program]}
 
     kinds = frozenset(it["kind"] for it in conditions)
-    pages = frozenset(it["kind"] for it in conditions if is_page(it))
+    pages = frozenset(it["kind"] for it in conditions if it["severity"] == "page")
     return Health(passing, kinds, pages)
 
 
@@ -60,9 +48,3 @@ def status_passes(program: Path, address: str) -> bool:
     with COMMANDS:
         done = subprocess.run(command, env={}, capture_output=True, timeout=TIMEOUT, check=False)
     return done.returncode == 0
-
-
-def is_page(condition: Mapping[str, object]) -> bool:
-    if "severity" in condition:
-        return condition["severity"] == "page"
-    return condition["kind"] in UNRATED_PAGES

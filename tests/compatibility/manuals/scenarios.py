@@ -1,4 +1,4 @@
-"""The programs of each release, and the situation that each is run in."""
+"""The programs of the released manual and examples, and the situation that each is run in."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from database import Rows
 from deployment import Deployment
 from manual import Excerpt
 
-V0_1_2 = "9e17abca"
-V0_1_4 = "37cb89e8"
-V0_1_5 = "a747d448"
-V0_1_6 = "fec13e12"
-V0_1_7 = "dec95525"
-SINCE_0_1_4 = (V0_1_4, V0_1_5, V0_1_6, V0_1_7)
-RELEASES = (V0_1_2, *SINCE_0_1_4)
+
+@dataclass(frozen=True)
+class Example:
+    """Names a file in the release's `examples`."""
+
+    path: str
 
 
 @dataclass(frozen=True)
@@ -24,12 +23,11 @@ class Scenario:
     name: str
     situation: Callable[[Deployment], None]
     command: Excerpt | str
-    # Each file is a block of the manual, or a path in this folder.
-    files: Mapping[str, Excerpt | str]
+    # A plain string is a path in this folder.
+    files: Mapping[str, Excerpt | Example | str]
     # Parts of what the program must write on its own release.
     expected: tuple[str, ...]
     rows: Rows | None = None
-    releases: tuple[str, ...] = RELEASES
     uses_package: bool = True
     variables: Mapping[str, str] = field(default_factory=dict)
 
@@ -48,7 +46,6 @@ WEB_APP = Excerpt("# app.py", "3-python-service")
 JOBS_APP = Excerpt("# app.py", "4-jobs")
 JOBS = Excerpt("# jobs.py", "4-jobs")
 FENCED_JOBS = Excerpt("# jobs.py", "5-fencing")
-POSTGRES_JOBS = Excerpt("# postgres_jobs.py")
 SCHEDULER = Excerpt("# scheduler.py")
 NODE_ORDER = Excerpt('VALUES ($1)", [1]')
 SERVE = {"serve.py": "stubs/serve.py"}
@@ -74,7 +71,6 @@ COMMANDS = [
         Excerpt("./backup.sh", "run.md"),
         files={"member.toml": "stubs/member.toml", "backup.sh": "stubs/backup.sh"},
         expected=(),
-        releases=SINCE_0_1_4,
         uses_package=False,
     ),
     Scenario(
@@ -194,15 +190,6 @@ PYTHON = [
         expected=TOKEN,
     ),
     Scenario(
-        "psycopg",
-        situations.whole_life,
-        f"{STANDBY} python serve.py postgres_jobs",
-        files={**SERVE, "postgres_jobs.py": POSTGRES_JOBS},
-        expected=("row single works",),
-        rows=Rows(REPORTS),
-        releases=(V0_1_2,),
-    ),
-    Scenario(
         "asyncpg",
         situations.writing,
         f"{STANDBY} python serve.py orders order",
@@ -247,22 +234,12 @@ PYTHON = [
         rows=Rows("SELECT DISTINCT metadata->>'step' FROM checkpoints"),
     ),
     Scenario(
-        "billing",
-        situations.slow_to_stop,
-        f"{LONG_DRAIN} python serve.py billing bill",
-        files={**SERVE, "billing.py": Excerpt("# billing.py"), "postgres_jobs.py": POSTGRES_JOBS},
-        expected=("row 10",),
-        rows=Rows("SELECT DISTINCT customer FROM invoices"),
-        releases=(V0_1_2,),
-    ),
-    Scenario(
         "review",
         situations.slow_to_stop,
         f"{LONG_DRAIN} python serve.py review review",
         files={**SERVE, "review.py": Excerpt("# review.py")},
         expected=("row 29",),
         rows=Rows("SELECT plan FROM reviews", sqlite="planner.db"),
-        releases=SINCE_0_1_4,
     ),
     Scenario(
         "python-children",
@@ -274,7 +251,6 @@ PYTHON = [
             "child_job.py": "stubs/child_job.py",
         },
         expected=("exported", "ended"),
-        releases=SINCE_0_1_4,
     ),
     Scenario(
         "schedule-test",
@@ -326,7 +302,6 @@ NODE = [
         files={**SERVE_NODE, "manual.mjs": Excerpt("INSERT INTO audit VALUES (1)")},
         expected=("row 1",),
         rows=Rows("SELECT note FROM audit UNION ALL SELECT 'order ' || number FROM orders"),
-        releases=(V0_1_7,),
     ),
     Scenario(
         "node-orms",
@@ -335,7 +310,6 @@ NODE = [
         files={**SERVE_NODE, "manual.mjs": Excerpt("export const withDrizzle")},
         expected=("row 1", "row 2"),
         rows=ORDERS,
-        releases=SINCE_0_1_4,
     ),
     Scenario(
         "node-children",
@@ -343,26 +317,13 @@ NODE = [
         f"{LONG_DRAIN} node serve.mjs child",
         files={**SERVE_NODE, "manual.mjs": Excerpt("// children.mjs")},
         expected=("exported", "ended"),
-        releases=SINCE_0_1_4,
     ),
     Scenario(
         "node-test",
         situations.without_member,
-        "node --import ./jobs.mjs test.mjs",
-        files={
-            "test.mjs": Excerpt("FakeMember.start", "clients/node"),
-            "jobs.mjs": "stubs/jobs.mjs",
-        },
-        expected=(),
-        releases=(V0_1_2, V0_1_4, V0_1_5, V0_1_6),
-    ),
-    Scenario(
-        "node-test-with-job",
-        situations.without_member,
         "node test.mjs",
         files={"test.mjs": Excerpt("FakeMember.start", "clients/node")},
         expected=(),
-        releases=(V0_1_7,),
     ),
 ]
 
@@ -372,47 +333,56 @@ def described(
     situation: Callable[[Deployment], None],
     expected: str,
     member: str = STANDBY,
-    releases: tuple[str, ...] = RELEASES,
     rows: Rows | None = None,
 ) -> Scenario:
     """Returns the scenario LANGUAGE-FUNCTION, which runs that function of programs/described.*."""
     language, function = name.split("-", 1)
     file = {"python": "described.py", "node": "described.mjs"}[language]
     command = f"{member} {language} {file} {function}"
-    return Scenario(
-        name, situation, command, {file: f"programs/{file}"}, (expected,), rows, releases
-    )
+    return Scenario(name, situation, command, {file: f"programs/{file}"}, (expected,), rows)
 
 
-# A program is listed for the releases whose manual calls it healthy.
 DESCRIBED = [
     described("python-consumer", situations.idle, "item 29"),
     described("node-consumer", situations.idle, "item 29"),
-    described("python-final-save", situations.slow_to_stop, "saved", WATCHED_DRAIN, (V0_1_2,)),
-    described("node-final-save", situations.slow_to_stop, "saved", WATCHED_DRAIN, (V0_1_2,)),
     described("python-lively-save", situations.slow_to_stop, "saved", WATCHED_DRAIN),
     described("python-blocking-call", situations.blocked_in_a_call, "blocked"),
     described("node-blocking-call", situations.blocked_in_a_call, "blocked"),
     described("python-returns", situations.finishing, "imported"),
     described("node-returns", situations.finishing, "imported"),
     described("node-aborts", situations.finishing, "imported"),
-    described("node-exits", situations.finishing, "imported", releases=(V0_1_2,)),
-    described("node-unawaited", situations.writing, "row nested", releases=(V0_1_2,), rows=AUDIT),
-    described("node-awaited", situations.writing, "row nested", releases=SINCE_0_1_4, rows=AUDIT),
+    described("node-awaited", situations.writing, "row nested", rows=AUDIT),
 ]
 
-SCENARIOS = [*PYTHON, *NODE, *COMMANDS, *DESCRIBED]
+EXAMPLES = [
+    Scenario(
+        "example-worker",
+        situations.silent,
+        "hustings run -- python3 worker.py reports.db",
+        files={"worker.py": Example("worker/worker.py")},
+        expected=("row 1",),
+        rows=Rows("SELECT count(*) > 1 FROM reports", sqlite="reports.db"),
+    ),
+    Scenario(
+        "example-fastapi",
+        situations.silent,
+        "hustings run --work-timeout 1m --kill-holder --standby -- "
+        "uvicorn app:app --workers 2 --timeout-worker-healthcheck 60",
+        files={"app.py": Example("fastapi/app.py")},
+        expected=("row 1",),
+        rows=Rows("SELECT count(*) > 1 FROM reports", sqlite="jobs.db"),
+        variables={"DATABASE": "jobs.db"},
+    ),
+]
+
+SCENARIOS = [*PYTHON, *NODE, *COMMANDS, *DESCRIBED, *EXAMPLES]
 
 # The blocks that are not run, with the reason.
-NOT_RUN_OF_ALL = {
+NOT_RUN = {
     Excerpt("start $old hustings run"): "It repeats the command of `shell-loop`.",
     Excerpt("[settings]", "python.md"): "It has placeholders, which `sidecar` fills in.",
     Excerpt("--fence-floor", "recovery.md"): "It is a step of a recovery, and has no program.",
     Excerpt("# spans.py"): "It sets up OpenTelemetry, and calls nothing of hustings.",
-}
-NOT_RUN_SINCE_0_1_4 = {
-    **NOT_RUN_OF_ALL,
     Excerpt("# env.py, of Alembic"): "It configures Alembic, and calls nothing of hustings.",
     Excerpt("// drizzle.config.js"): "It configures Drizzle, and calls nothing of hustings.",
 }
-NOT_RUN = {V0_1_2: NOT_RUN_OF_ALL, **dict.fromkeys(SINCE_0_1_4, NOT_RUN_SINCE_0_1_4)}

@@ -67,6 +67,15 @@ def between_runs(run: Deployment) -> None:
     run.stop()
 
 
+def silent(run: Deployment) -> None:
+    """The program prints nothing, and is judged by its rows."""
+    run.start()
+    run.wait_for_work()
+    time.sleep(IDLE_SECONDS)
+    run.observe("working")
+    run.stop()
+
+
 def idle(run: Deployment) -> None:
     """The program prints `idle` once it has nothing more to do."""
     run.start()

@@ -1,22 +1,15 @@
-"""Tests judge.py, and the differences that accepted.py excuses.
-
-The judge finds where a program fares worse on this build (the candidate) than on its own release
-(the baseline).
-"""
+"""The judge finds where a program fares worse on this build than on its own release."""
 
 from dataclasses import replace
 
 import pytest
-from accepted import reason_to_accept
 from judge import (
     EXIT_CODE,
     EXTRA_WRITE,
     LOST_WRITE,
     PAGES,
-    RELEASED_STATUS,
     STATUS,
     STOPPED_SHORT,
-    Difference,
     Health,
     Outcome,
     baseline_faults,
@@ -28,7 +21,6 @@ HEALTHY = Health(passing=frozenset({"/leader", STATUS}))
 SILENT = frozenset({"work_silent"})
 # The member reports a condition, but nothing pages and every probe passes.
 HARMLESS = replace(HEALTHY, conditions=SILENT)
-STALLED = Health(passing=frozenset(), conditions=frozenset({"work_stalled"}))
 BASELINE = Outcome(
     writes=count_writes(lines=["saved"], rows=["1"]),
     exit_codes={"program": {0}},
@@ -80,28 +72,3 @@ def test_a_baseline_must_do_its_work():
     assert not list(baseline_faults(BASELINE, ["saved", "row 1"]))
     assert list(baseline_faults(BASELINE, ["row 2"]))
     assert list(baseline_faults(replace(BASELINE, stopped_short="waited 120 s"), []))
-
-
-@pytest.mark.parametrize(
-    ("scenario", "has_new_package", "difference", "is_accepted"),
-    [
-        # A command that exits with 0 starts again. Only the new package can report an abort.
-        ("node-aborts", False, Difference(EXTRA_WRITE, ""), True),
-        ("node-aborts", True, Difference(EXTRA_WRITE, ""), False),
-        ("node-exits", True, Difference(EXTRA_WRITE, ""), True),
-        ("node-exits", True, Difference(LOST_WRITE, ""), False),
-        ("node-returns", False, Difference(EXTRA_WRITE, ""), False),
-        # The released `status` may fail on a condition that the new `status` passes.
-        ("node-consumer", True, Difference(RELEASED_STATUS, "", HARMLESS), True),
-        ("node-consumer", True, Difference(RELEASED_STATUS, "", STALLED), False),
-        ("node-consumer", True, Difference(RELEASED_STATUS, "", HEALTHY), False),
-        ("node-consumer", True, Difference("/leader", "", HARMLESS), False),
-        # While the client is blocked, `status` may fail, but only on `work_stalled`.
-        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", STALLED), True),
-        ("node-blocking-call", True, Difference(STATUS, "fails when blocked", HARMLESS), False),
-        ("node-blocking-call", True, Difference(STATUS, "fails when working", STALLED), False),
-        ("node-blocking-call", True, Difference("/leader", "fails when blocked", STALLED), False),
-    ],
-)
-def test_acceptance_is_narrow(scenario, has_new_package, difference, is_accepted):
-    assert bool(reason_to_accept(scenario, has_new_package, difference)) == is_accepted

@@ -1,4 +1,4 @@
-// Node work that the manuals describe only in prose, in the API of 0.1.2. The argument names it.
+// Node work that the manuals describe only in prose. The argument names it.
 import console from "node:console";
 import { existsSync } from "node:fs";
 import process from "node:process";
@@ -6,8 +6,6 @@ import { setTimeout as delay } from "node:timers/promises";
 import { whileLeader } from "hustings";
 import { enter, transaction } from "hustings/fence";
 
-// Longer than the work timeout, the tolerance, and the 12 s that a hung holder then has.
-const SAVE_MS = 25_000;
 // A busy machine must not reach the fence's limits.
 const LIMITS = { waitMax: 20_000 };
 
@@ -25,17 +23,6 @@ const programs = {
 
     console.log("idle");
     while (await lead.sleep(1000));
-  },
-
-  /** Stores its results in one long call when it is asked to stop. */
-  async "final-save"(lead) {
-    while (await lead.sleep(500)) {
-      console.log("tick");
-      lead.alive();
-    }
-
-    await delay(SAVE_MS, undefined, { signal: lead.signal });
-    console.log("saved");
   },
 
   /** Calls a synchronous client, which answers when the file `block` is gone. */
@@ -59,27 +46,7 @@ const programs = {
     shutdown.abort();
   },
 
-  async exits(lead) {
-    await importOnce(lead);
-    process.exit(0);
-  },
-
-  /** In 0.1.2, a call on the pool commits by itself, even if it began in a block that fails. */
-  unawaited: withPool(async (fenced) => {
-    const audit = (note) => fenced(insert(note)).then(() => console.log(`resolved ${note}`));
-    const audits = [];
-
-    await fenced(async (client) => {
-      await insert("declined")(client);
-      audits.push(audit("nested"), delay(0).then(() => audit("timer")));
-      await client.query("SELECT pg_sleep(0.2)");
-      throw new Error("declined");
-    }).catch((error) => console.log(error.message));
-
-    await Promise.all(audits);
-  }),
-
-  /** In 0.1.3, an awaited call on the pool joins the block around it. */
+  /** The nested calls are on the pool, and commit or roll back with the block around them. */
   awaited: withPool(async (fenced) => {
     await fenced(async (client) => {
       await insert("outer")(client);
@@ -87,8 +54,9 @@ const programs = {
       await fenced(insert("nested again"));
     });
 
-    await fenced(async () => {
-      await fenced(insert("declined"));
+    await fenced(async (client) => {
+      await insert("declined")(client);
+      await fenced(insert("declined nested"));
       throw new Error("declined");
     }).catch((error) => console.log(error.message));
   }),
@@ -104,13 +72,13 @@ async function importOnce(lead) {
   console.log("imported");
 }
 
-/** Returns work that gives `write` a function for fenced blocks on one pool. */
+/** Returns work that gives `write` a function for fenced blocks, by default on one pool. */
 function withPool(write) {
   return async (lead) => {
     const { default: pg } = await import("pg");
     const pool = new pg.Pool();
     await enter(pool, "orders", lead, LIMITS);
-    await write((block) => transaction(pool, "orders", lead, block, LIMITS));
+    await write((block, db = pool) => transaction(db, "orders", lead, block, LIMITS));
     await pool.end();
 
     console.log("ended");

@@ -1,4 +1,4 @@
-"""Python work that the manuals describe in prose, in the API of 0.1.2. The argument names it."""
+"""Python work that the manuals describe in prose. The argument names it."""
 
 import asyncio
 import sys
@@ -23,16 +23,12 @@ async def consumer(lead: hustings.Leadership) -> None:
         pass
 
 
-async def final_save(lead: hustings.Leadership) -> None:
-    """Stores its results in one long call when it is asked to stop."""
-    await work_until_stopped(lead)
-    await asyncio.sleep(SAVE_SECONDS)
-    print("saved")
-
-
 async def lively_save(lead: hustings.Leadership) -> None:
     """Shows progress while it stores its results."""
-    await work_until_stopped(lead)
+    while await lead.sleep(0.5):
+        print("tick")
+        lead.alive()
+
     for _ in range(SAVE_SECONDS):
         await asyncio.sleep(1)
         lead.alive()
@@ -51,12 +47,6 @@ async def blocking_call(lead: hustings.Leadership) -> None:
 async def returns(lead: hustings.Leadership) -> None:
     await lead.sleep(0.3)
     print("imported")
-
-
-async def work_until_stopped(lead: hustings.Leadership) -> None:
-    while await lead.sleep(0.5):
-        print("tick")
-        lead.alive()
 
 
 def wait_for_answer() -> None:

@@ -1,0 +1,135 @@
+"""The one table of differences that the gate accepts in a program of the last release.
+
+Each needs an upgrade step in the changelog. The gate runs the program unchanged, and fails unless
+it shows the symptom. It then takes the step, after which the program may not differ at all.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+
+GUIDE = "### Upgrade from 0.1.8"
+# As the file of an edit, the command that starts the program.
+COMMAND = "the command"
+
+
+class Check(Enum):
+    """Each says what names one of its programs."""
+
+    RUST_BUILD = "a source file of a Rust example"
+    RUST_RUN = "a Rust example"
+    MANUAL = "a scenario of `manuals`"
+    OLD_PACKAGES = "a released conformance test, with the released packages on this member"
+    OLD_MEMBER = "a released conformance test, with these packages on the released member"
+
+
+@dataclass(frozen=True)
+class Edit:
+    file: str
+    old: str
+    new: str
+
+    def apply(self, text: str) -> str:
+        if self.old not in text:
+            raise LookupError(f"{self.file} does not contain {self.old!r}: correct accepted.py")
+        return text.replace(self.old, self.new)
+
+
+@dataclass(frozen=True)
+class Accepted:
+    # A `####` heading under GUIDE.
+    heading: str
+    check: Check
+    program: str
+    # Part of what the unchanged program, its member or its compiler prints.
+    symptom: str
+    step: tuple[Edit, ...]
+
+    def is_gone(self) -> str:
+        return f"{self.program} no longer shows {self.symptom!r}: remove its row in accepted.py"
+
+
+SINGLE = "`single` needs `data` or `volatile`"
+SINGLE_REFUSED = "a directory is required"
+ADD_DATA = (Edit(COMMAND, "--single", "--single --data data"),)
+
+FENCE_LAYER = "`FenceLayer` needs a store, or `volatile`"
+WORKER = "examples/agents/src/worker.rs"
+A2A = "examples/neighbours/src/bin/a2a.rs"
+STORED_LAYER = """{
+        let store = worker.store.clone();
+        FenceLayer::stored(newest.unwrap_or(0).unsigned_abs(), "agents", "main", move |fence| {
+            let store = store.clone();
+            async move { store.write_fenced(fence, |_| Ok(())).await }
+        })
+    }"""
+
+ACCEPTED = [
+    Accepted(
+        FENCE_LAYER,
+        Check.RUST_BUILD,
+        WORKER,
+        "named `after` found for struct `FenceLayer`",
+        (
+            Edit(
+                WORKER,
+                'FenceLayer::after(newest.unwrap_or(0).unsigned_abs(), "agents", "main")',
+                STORED_LAYER,
+            ),
+        ),
+    ),
+    Accepted(
+        FENCE_LAYER,
+        Check.RUST_BUILD,
+        A2A,
+        "named `new` found for struct `FenceLayer`",
+        (Edit(A2A, "FenceLayer::new", "FenceLayer::volatile"),),
+    ),
+    Accepted(
+        SINGLE,
+        Check.RUST_RUN,
+        "service",
+        SINGLE_REFUSED,
+        (Edit(COMMAND, "HUSTINGS_SINGLE=true", "HUSTINGS_SINGLE=true HUSTINGS_DATA=data"),),
+    ),
+    Accepted(SINGLE, Check.MANUAL, "python-readme", SINGLE_REFUSED, ADD_DATA),
+    Accepted(SINGLE, Check.MANUAL, "command-idle", SINGLE_REFUSED, ADD_DATA),
+    Accepted(SINGLE, Check.MANUAL, "command-finishes", SINGLE_REFUSED, ADD_DATA),
+    Accepted(
+        "Node does not join nested calls of the fence",
+        Check.MANUAL,
+        "node-awaited",
+        "pass its client",
+        (
+            Edit("described.mjs", 'nested"))', 'nested"), client)'),
+            Edit("described.mjs", 'again"))', 'again"), client)'),
+        ),
+    ),
+]
+
+
+def accepted(check: Check, program: str | None = None) -> list[Accepted]:
+    return [it for it in ACCEPTED if it.check is check and program in (None, it.program)]
+
+
+def upgrade_command(rows: Iterable[Accepted], command: str) -> str:
+    for edit in (edit for row in rows for edit in row.step if edit.file == COMMAND):
+        command = edit.apply(command)
+    return command
+
+
+def upgrade_files(rows: Iterable[Accepted], folder: Path) -> None:
+    for edit in (edit for row in rows for edit in row.step if edit.file != COMMAND):
+        file = folder / edit.file
+        file.write_text(edit.apply(file.read_text()))
+
+
+def upgrade_steps(changelog: str) -> set[str]:
+    """Returns the `####` headings under GUIDE."""
+    guide = changelog.partition(f"\n{GUIDE}\n")[2]
+    guide = re.split(r"^#{1,3} ", guide, maxsplit=1, flags=re.MULTILINE)[0]
+    return set(re.findall(r"^#### (.*)$", guide, re.MULTILINE))

@@ -1,0 +1,26 @@
+"""Each accepted difference has its upgrade step in the changelog."""
+
+from pathlib import Path
+
+import pytest
+from accepted import ACCEPTED, GUIDE, Edit, upgrade_steps
+
+CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
+
+
+@pytest.mark.parametrize("heading", sorted({it.heading for it in ACCEPTED}))
+def test_the_changelog_has_the_step(heading):
+    steps = upgrade_steps(CHANGELOG.read_text())
+    assert heading in steps, f"CHANGELOG.md needs `#### {heading}` under `{GUIDE}`"
+
+
+def test_only_a_heading_of_the_upgrade_guide_is_a_step():
+    lines = ["## 2", "#### Before", GUIDE, "#### Step", "Text", "### Fixes", "#### After"]
+    assert upgrade_steps("\n".join(lines)) == {"Step"}
+    assert upgrade_steps("## 2\n#### Without a guide\n") == set()
+
+
+def test_a_step_that_changes_nothing_is_an_error():
+    assert Edit("a.rs", "new", "volatile").apply("Layer::new") == "Layer::volatile"
+    with pytest.raises(LookupError):
+        Edit("a.rs", "new", "volatile").apply("Layer::after")

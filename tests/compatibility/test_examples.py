@@ -1,0 +1,188 @@
+"""The release's Rust examples run on this library, with the commands of their headers."""
+
+import contextlib
+import os
+import re
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+import rust_examples
+from accepted import Check, accepted, upgrade_command
+from processes import fetch, poll, reserved_port, signal_all, start_logged, stop_process
+
+TREE = Path(os.environ["RELEASED_TREE"]).resolve()
+TIMEOUT = 120
+
+# These check their own results, and end by themselves.
+FINISHING = {
+    "demo": "",
+    "watch": "",
+    "failover": "",
+    "transport": "",
+    "nodes": "",
+    "mcp": "",
+    "a2a": "",
+    "blackboard": "",
+    "cascade": "",
+    "delegation": "--tasks 150 --kills 2",
+    "saga": "--tasks 150 --kills 2",
+}
+
+# The command of replica $N, and what the leader prints.
+REPLICATED = {
+    "scrape": ("scrape $N", "leading with the fencing token"),
+    "systemd": ("systemd $N", "act, and send the fencing token"),
+    "axum_transport": ("SECRET=change-me axum_transport $N", "working"),
+    "node": ("node --id n$N --listen $MEMBER $PEER_FLAGS --data n$N", "leading alone"),
+}
+TICKETS = "HUSTINGS_ID=n$N HUSTINGS_DATA=data/n$N HUSTINGS_PEERS=$PEERS LISTEN=$HTTP tickets"
+# Some examples have their ports in their source.
+FIXED_PORTS = [base + n for base in (7320, 7330, 7340, 7350) for n in range(3)]
+
+
+class Host(contextlib.ExitStack):
+    """Runs commands in one folder, with the examples on PATH and no variable of the user."""
+
+    def __init__(self, folder, programs):
+        super().__init__()
+        self.folder = folder
+        (folder / "bin").mkdir()
+        for name, program in programs.items():
+            (folder / "bin" / name).symlink_to(program)
+
+    def start(self, name, command, **variables):
+        path = f"{self.folder / 'bin'}:{os.environ['PATH']}"
+        process = start_logged(
+            ["sh", "-c", f"exec env {command}"],
+            self.folder / f"{name}.log",
+            cwd=self.folder,
+            env={"PATH": path, "TMPDIR": str(self.folder), **variables},
+            stdin=subprocess.DEVNULL,
+            process_group=0,
+        )
+        self.callback(process.wait)
+        self.callback(signal_all, [-process.pid], signal.SIGKILL)
+        return process
+
+    def start_replicas(self, command):
+        """Returns the processes of three replicas. `self.http` gets their variables $HTTP."""
+        for port in FIXED_PORTS:
+            require_free(port)
+        members = [self.free_address() for _ in range(3)]
+        peers = [f"n{n}={address}" for n, address in enumerate(members)]
+        self.http = [self.free_address() for _ in range(3)]
+
+        return [
+            self.start(
+                n,
+                command,
+                N=str(n),
+                MEMBER=members[n],
+                HTTP=self.http[n],
+                PEERS=",".join(peers),
+                PEER_FLAGS=" ".join(f"--peer {it}" for it in peers if it != peers[n]),
+            )
+            for n in range(3)
+        ]
+
+    def free_address(self):
+        return f"127.0.0.1:{self.enter_context(reserved_port())}"
+
+    def log(self, name):
+        return (self.folder / f"{name}.log").read_text()
+
+    def wait_for(self, text, names):
+        """Returns the first of these processes to print the text."""
+        return poll(lambda: [it for it in names if text in self.log(it)], f"for {text}", TIMEOUT)[0]
+
+
+def require_free(port):
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            pytest.fail(f"the examples need port {port}: stop the process that has it")
+
+
+def stop(*processes):
+    for process in processes:
+        assert stop_process(process, signal.SIGTERM, TIMEOUT) == 0
+
+
+@pytest.fixture(scope="session")
+def programs():
+    rust_examples.point_at_checkout(TREE)
+    return rust_examples.build(TREE)
+
+
+@pytest.fixture
+def host(tmp_path, programs):
+    with Host(tmp_path, programs) as host:
+        yield host
+    for log in sorted(tmp_path.glob("*.log")):
+        print(log.name, log.read_text()[-3000:], sep="\n")
+
+
+def test_every_example_compiles_and_has_a_test(programs):
+    assert set(programs) == {*FINISHING, *REPLICATED, "service", "http", "tickets"}
+    # Only the test of `service` looks for an accepted difference.
+    assert {it.program for it in accepted(Check.RUST_RUN)} <= {"service"}
+
+
+def test_the_rust_in_the_manual_compiles_and_runs(programs):
+    done = rust_examples.cargo(TREE, "test", "--doc", *rust_examples.EVERYTHING)
+    assert done.returncode == 0, done.stdout + done.stderr
+    for page in ("Readme", "guide::getting_started", "guide::library"):
+        assert re.search(f"{page} .* ok", done.stdout), done.stdout
+
+
+@pytest.mark.parametrize("name", FINISHING)
+def test_an_example_ends_with_success(host, name):
+    assert host.start(name, f"{name} {FINISHING[name]}").wait(TIMEOUT) == 0
+
+
+@pytest.mark.parametrize("name", REPLICATED)
+def test_a_replica_works_and_another_takes_over(host, name):
+    command, working = REPLICATED[name]
+    replicas = host.start_replicas(command)
+    leader = host.wait_for(working, range(3))
+    stop(replicas[leader])
+
+    others = {0, 1, 2} - {leader}
+    host.wait_for(working, others)
+    stop(*(replicas[n] for n in others))
+
+
+def test_service_works_alone(host):
+    command = "HUSTINGS_SINGLE=true service"
+    rows = accepted(Check.RUST_RUN, "service")
+    for row in rows:
+        host.start("unchanged", command)
+        shown = poll(lambda: host.log("unchanged"), "for its first line", TIMEOUT)
+        assert row.symptom in shown, row.is_gone()
+
+    service = host.start("service", upgrade_command(rows, command))
+    host.wait_for("works with fencing token", ["service"])
+    stop(service)
+
+
+def test_http_streams_an_answer_through_each_replica(host):
+    replicas = host.start_replicas("http $N")
+    for n in range(3):
+        url = f"http://127.0.0.1:733{n}/answer/2"
+        poll(lambda url=url: b"done" in (fetch(url, TIMEOUT) or b""), "for an answer", TIMEOUT)
+    stop(*replicas)
+
+
+def test_tickets_answers_a_ticket(host):
+    (host.folder / "data/tickets").mkdir(parents=True)
+    replicas = host.start_replicas(f"HUSTINGS_CLUSTER=tickets {TICKETS}")
+    first, second, _ = (f"http://{address}/tickets/t1" for address in host.http)
+
+    poll(lambda: fetch(first, TIMEOUT, "POST") is not None, "for the ticket", TIMEOUT)
+    poll(lambda: (fetch(second, TIMEOUT) or b"").count(b"\n") == 3, "for its answers", TIMEOUT)
+    stop(*replicas)
