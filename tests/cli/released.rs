@@ -1,5 +1,6 @@
 //! Every name listed in `released/*.txt` still exists. `HUSTINGS_REWRITE=1` adds the current names to
-//! the lists, and never removes one.
+//! the lists, and never removes one. To remove a name, give the changelog its upgrade step, and
+//! delete its line.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -192,7 +193,8 @@ fn assert_kept(list: &str, current: &Names) {
     let gone: Vec<_> = released.difference(current).collect();
     assert!(
         gone.is_empty(),
-        "released in {list}, so deprecate them instead of removing: {gone:#?}"
+        "released in {list}, so keep them, or delete their lines and give the changelog an \
+         upgrade step: {gone:#?}"
     );
 }
 

@@ -57,6 +57,10 @@ SINGLE = "`single` needs `data` or `volatile`"
 SINGLE_REFUSED = "a directory is required"
 ADD_DATA = (Edit(COMMAND, "--single", "--single --data data"),)
 
+RETRIES = "Retries wait longer"
+# Cron implementations disagree on its days.
+DISPUTED = '"0 0 */2 1 1 UTC"'
+
 FENCE_LAYER = "`FenceLayer` needs a store, or `volatile`"
 WORKER = "examples/agents/src/worker.rs"
 A2A = "examples/neighbours/src/bin/a2a.rs"
@@ -108,6 +112,66 @@ ACCEPTED = [
             Edit("described.mjs", 'nested"))', 'nested"), client)'),
             Edit("described.mjs", 'again"))', 'again"), client)'),
         ),
+    ),
+    Accepted(
+        SINGLE,
+        Check.OLD_PACKAGES,
+        "test_who_leads.py::test_the_command_of_a_plain_run_is_the_leader[python]",
+        SINGLE_REFUSED,
+        (Edit("test_who_leads.py", '"--single"', '"--single", "--volatile"'),),
+    ),
+    Accepted(
+        SINGLE,
+        Check.OLD_PACKAGES,
+        "test_socket_files.py::test_a_removed_directory_comes_back_with_its_mode_lock_and_lease",
+        SINGLE_REFUSED,
+        (
+            Edit(
+                "test_socket_files.py",
+                '"--single", "--socket"',
+                '"--single", "--volatile", "--socket"',
+            ),
+        ),
+    ),
+    # With `data`, a single member's fence has a stamp.
+    Accepted(
+        SINGLE,
+        Check.OLD_PACKAGES,
+        "test_member.py::test_the_answers_have_the_documented_fields",
+        "== '0000000000000000'",
+        (Edit("test_member.py", '("bootstrap") == "0" * 16', '("bootstrap") != "0" * 16'),),
+    ),
+    # A rare job no longer gets a warning about its retries. These tests need any other warning.
+    Accepted(
+        RETRIES,
+        Check.OLD_PACKAGES,
+        "test_member_jobs.py::test_every_client_gets_a_warning_and_the_member_logs_it_once",
+        "KeyError: 'warnings'",
+        (
+            Edit("test_member_jobs.py", '"@daily")["warnings"]', f'{DISPUTED})["warnings"]'),
+            Edit("test_member_jobs.py", '"retry_for" in warning', '"disagree" in warning'),
+        ),
+    ),
+    Accepted(
+        RETRIES,
+        Check.OLD_PACKAGES,
+        "test_jobs.py::test_the_members_warnings_and_an_ignored_zone_are_logged_once[python-UTC]",
+        "not enough values to unpack",
+        (
+            Edit(
+                "test_jobs.py",
+                '"bare", "schedule": "@yearly UTC"',
+                f'"bare", "schedule": {DISPUTED}',
+            ),
+            Edit("test_jobs.py", '"retry_for|retryFor", retries', '"disagree", retries'),
+        ),
+    ),
+    Accepted(
+        "Errors show only the origin of an HTTP URL",
+        Check.OLD_PACKAGES,
+        "test_passwords.py::test_no_record_of_a_failure_has_the_api_key[fail_job]",
+        "until the error is in the status",
+        (Edit("test_passwords.py", 'b"&region=north" in', 'b"https://m.example/***" in'),),
     ),
 ]
 

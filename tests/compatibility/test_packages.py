@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from accepted import Check, accepted, upgrade_files
@@ -41,9 +42,12 @@ def copy_suite(folder, packages):
 
 def check_suite(check, suite, member, chosen):
     rows = accepted(check)
-    for row in rows:
-        done = run_suite(suite, member, row.program)
-        assert done.returncode == 1 and row.symptom in done.stdout, row.is_gone() + done.stdout
+    with ThreadPoolExecutor() as pool:
+        unchanged = list(pool.map(lambda row: run_suite(suite, member, row.program), rows))
+    for row, done in zip(rows, unchanged):
+        assert done.returncode == 1 and row.symptom in done.stdout, (
+            f"{row.is_gone()}\n{done.stdout}"
+        )
 
     upgrade_files(rows, suite)
     # The tests mostly wait, so there are more workers than cores.

@@ -41,9 +41,15 @@ class Variant(NamedTuple):
     is_upgraded: bool = False
 
 
-BASELINE = Variant("own release", Setup(RELEASED_MEMBER, RELEASED_MEMBER, RELEASED_TREE / "clients"))
-OLD_PACKAGE = Variant("old package", Setup(Path(PROGRAM), RELEASED_MEMBER, RELEASED_TREE / "clients"))
-NEW_PACKAGE = Variant("new package", Setup(Path(PROGRAM), RELEASED_MEMBER, HERE.parents[2] / "clients"))
+BASELINE = Variant(
+    "own release", Setup(RELEASED_MEMBER, RELEASED_MEMBER, RELEASED_TREE / "clients")
+)
+OLD_PACKAGE = Variant(
+    "old package", Setup(Path(PROGRAM), RELEASED_MEMBER, RELEASED_TREE / "clients")
+)
+NEW_PACKAGE = Variant(
+    "new package", Setup(Path(PROGRAM), RELEASED_MEMBER, HERE.parents[2] / "clients")
+)
 
 
 @dataclass(frozen=True)
@@ -68,7 +74,10 @@ def main(chosen: list[str]) -> int:
     scenarios = [it for it in SCENARIOS if it.name in chosen or not chosen]
     with Lab() as lab, running_databases() as databases, ThreadPoolExecutor(RUNS_AT_ONCE) as pool:
         started = [
-            {it: pool.submit(play, scenario, it, lab.directory, databases) for it in variants(scenario)}
+            {
+                it: pool.submit(play, scenario, it, lab.directory, databases)
+                for it in variants(scenario)
+            }
             for scenario in scenarios
         ]
         passed = [
