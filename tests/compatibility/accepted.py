@@ -57,6 +57,13 @@ SINGLE = "`single` needs `data` or `volatile`"
 SINGLE_REFUSED = "a directory is required"
 ADD_DATA = (Edit(COMMAND, "--single", "--single --data data"),)
 
+ONLY_MEMBER = "A member that lists only itself does not start"
+STATE_SIZE = (
+    Edit(
+        "examples/agents/src/processes.rs", ".peers(", ".expect_members(self.members.len()).peers("
+    ),
+)
+
 RETRIES = "Retries wait longer"
 # Cron implementations disagree on its days.
 DISPUTED = '"0 0 */2 1 1 UTC"'
@@ -100,6 +107,8 @@ ACCEPTED = [
         SINGLE_REFUSED,
         (Edit(COMMAND, "HUSTINGS_SINGLE=true", "HUSTINGS_SINGLE=true HUSTINGS_DATA=data"),),
     ),
+    Accepted(ONLY_MEMBER, Check.RUST_RUN, "mcp", "names only this member", STATE_SIZE),
+    Accepted(ONLY_MEMBER, Check.RUST_RUN, "a2a", "names only this member", STATE_SIZE),
     Accepted(SINGLE, Check.MANUAL, "python-readme", SINGLE_REFUSED, ADD_DATA),
     Accepted(SINGLE, Check.MANUAL, "command-idle", SINGLE_REFUSED, ADD_DATA),
     Accepted(SINGLE, Check.MANUAL, "command-finishes", SINGLE_REFUSED, ADD_DATA),
@@ -181,15 +190,22 @@ def accepted(check: Check, program: str | None = None) -> list[Accepted]:
 
 
 def upgrade_command(rows: Iterable[Accepted], command: str) -> str:
-    for edit in (edit for row in rows for edit in row.step if edit.file == COMMAND):
-        command = edit.apply(command)
+    for edit in edits(rows):
+        if edit.file == COMMAND:
+            command = edit.apply(command)
     return command
 
 
 def upgrade_files(rows: Iterable[Accepted], folder: Path) -> None:
-    for edit in (edit for row in rows for edit in row.step if edit.file != COMMAND):
-        file = folder / edit.file
-        file.write_text(edit.apply(file.read_text()))
+    for edit in edits(rows):
+        if edit.file != COMMAND:
+            file = folder / edit.file
+            file.write_text(edit.apply(file.read_text()))
+
+
+def edits(rows: Iterable[Accepted]) -> list[Edit]:
+    """Returns each edit once, because programs may share a file."""
+    return list(dict.fromkeys(edit for row in rows for edit in row.step))
 
 
 def upgrade_steps(changelog: str) -> set[str]:

@@ -10,6 +10,7 @@ import json
 import re
 import shutil
 import subprocess
+from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -54,7 +55,7 @@ features = {json.dumps(features)}
 
 def build(tree: Path) -> dict[str, Path]:
     """Returns each example's program. It takes a step only after the error that calls for it."""
-    targets = example_targets(tree)
+    targets = list(example_targets(tree).values())
     unseen = accepted(Check.RUST_BUILD)
 
     # An error in a library hides those of its users, so this takes several rounds.
@@ -76,17 +77,24 @@ def build(tree: Path) -> dict[str, Path]:
     return programs
 
 
-def example_targets(tree: Path) -> list[str]:
+def rebuild(tree: Path, names: Iterable[str]) -> None:
+    """Builds these examples again. The programs of the others stay as they are."""
+    targets = example_targets(tree)
+    _, errors = compile_targets(tree, [targets[name] for name in names])
+    assert not errors, errors[0].text
+
+
+def example_targets(tree: Path) -> dict[str, str]:
     """Returns cargo's flag for each program in `examples`."""
     metadata = cargo(tree, "metadata", "--no-deps", "--format-version=1")
     assert metadata.returncode == 0, metadata.stderr
-    return [
-        f"--{target['kind'][0]}={target['name']}"
+    return {
+        target["name"]: f"--{target['kind'][0]}={target['name']}"
         for package in json.loads(metadata.stdout)["packages"]
         for target in package["targets"]
         if target["kind"] in (["bin"], ["example"])
         if Path(target["src_path"]).is_relative_to(tree / "examples")
-    ]
+    }
 
 
 def compile_targets(tree: Path, targets: list[str]) -> tuple[dict[str, Path], list[Error]]:

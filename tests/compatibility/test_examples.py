@@ -10,25 +10,31 @@ from pathlib import Path
 
 import pytest
 import rust_examples
-from accepted import Check, accepted, upgrade_command
+from accepted import Check, accepted, upgrade_command, upgrade_files
 from processes import fetch, poll, reserved_port, signal_all, start_logged, stop_process
 
 TREE = Path(os.environ["RELEASED_TREE"]).resolve()
 TIMEOUT = 120
 
 # These check their own results, and end by themselves.
-FINISHING = {
-    "demo": "",
-    "watch": "",
-    "failover": "",
-    "transport": "",
-    "nodes": "",
-    "mcp": "",
-    "a2a": "",
-    "blackboard": "",
-    "cascade": "",
-    "delegation": "--tasks 150 --kills 2",
-    "saga": "--tasks 150 --kills 2",
+FINISHING = [
+    "demo",
+    "watch",
+    "failover",
+    "transport",
+    "nodes",
+    "mcp",
+    "a2a",
+    "blackboard",
+    "cascade",
+    "delegation",
+    "saga",
+]
+# The command of each example that runs as one process.
+COMMANDS = {name: name for name in FINISHING} | {
+    "delegation": "delegation --tasks 150 --kills 2",
+    "saga": "saga --tasks 150 --kills 2",
+    "service": "HUSTINGS_SINGLE=true service",
 }
 
 # The command of replica $N, and what the leader prints.
@@ -66,6 +72,9 @@ class Host(contextlib.ExitStack):
         self.callback(process.wait)
         self.callback(signal_all, [-process.pid], signal.SIGKILL)
         return process
+
+    def start_alone(self, name):
+        return self.start(name, upgrade_command(accepted(Check.RUST_RUN, name), COMMANDS[name]))
 
     def start_replicas(self, command):
         """Returns the processes of three replicas. `self.http` gets their variables $HTTP."""
@@ -114,9 +123,22 @@ def stop(*processes):
 
 
 @pytest.fixture(scope="session")
-def programs():
+def programs(tmp_path_factory):
+    """Builds the examples. One that has an accepted difference must show it, and takes its step."""
     rust_examples.point_at_checkout(TREE)
-    return rust_examples.build(TREE)
+    programs = rust_examples.build(TREE)
+
+    rows = accepted(Check.RUST_RUN)
+    for row in rows:
+        with Host(tmp_path_factory.mktemp("unchanged"), programs) as host:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                host.start(row.program, COMMANDS[row.program]).wait(TIMEOUT)
+            assert row.symptom in host.log(row.program), row.is_gone()
+
+    if rows:
+        upgrade_files(rows, TREE)
+        rust_examples.rebuild(TREE, [row.program for row in rows])
+    return programs
 
 
 @pytest.fixture
@@ -128,9 +150,7 @@ def host(tmp_path, programs):
 
 
 def test_every_example_compiles_and_has_a_test(programs):
-    assert set(programs) == {*FINISHING, *REPLICATED, "service", "http", "tickets"}
-    # Only the test of `service` looks for an accepted difference.
-    assert {it.program for it in accepted(Check.RUST_RUN)} <= {"service"}
+    assert set(programs) == {*COMMANDS, *REPLICATED, "http", "tickets"}
 
 
 def test_the_rust_in_the_manual_compiles_and_runs(programs):
@@ -142,7 +162,7 @@ def test_the_rust_in_the_manual_compiles_and_runs(programs):
 
 @pytest.mark.parametrize("name", FINISHING)
 def test_an_example_ends_with_success(host, name):
-    assert host.start(name, f"{name} {FINISHING[name]}").wait(TIMEOUT) == 0
+    assert host.start_alone(name).wait(TIMEOUT) == 0
 
 
 @pytest.mark.parametrize("name", REPLICATED)
@@ -158,14 +178,7 @@ def test_a_replica_works_and_another_takes_over(host, name):
 
 
 def test_service_works_alone(host):
-    command = "HUSTINGS_SINGLE=true service"
-    rows = accepted(Check.RUST_RUN, "service")
-    for row in rows:
-        host.start("unchanged", command)
-        shown = poll(lambda: host.log("unchanged"), "for its first line", TIMEOUT)
-        assert row.symptom in shown, row.is_gone()
-
-    service = host.start("service", upgrade_command(rows, command))
+    service = host.start_alone("service")
     host.wait_for("works with fencing token", ["service"])
     stop(service)
 
