@@ -150,6 +150,14 @@ ACCEPTED = [
         "== '0000000000000000'",
         (Edit("test_member.py", '("bootstrap") == "0" * 16', '("bootstrap") != "0" * 16'),),
     ),
+    # The log names the setting, and no longer the flag.
+    Accepted(
+        "`--standby` kills a holder that ignores a lost lease",
+        Check.OLD_PACKAGES,
+        "test_kill_holder.py::test_without_the_setting_the_log_recommends_it",
+        "With kill_holder, such a process is killed",
+        (Edit("test_kill_holder.py", '"--kill-holder" in lab', '"kill_holder" in lab'),),
+    ),
     # A rare job no longer gets a warning about its retries. These tests need any other warning.
     Accepted(
         RETRIES,
