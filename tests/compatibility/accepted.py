@@ -142,21 +142,12 @@ ACCEPTED = [
             ),
         ),
     ),
-    # With `data`, a single member's fence has a stamp.
     Accepted(
-        SINGLE,
+        "A single member's fence has a stamp",
         Check.OLD_PACKAGES,
         "test_member.py::test_the_answers_have_the_documented_fields",
         "== '0000000000000000'",
         (Edit("test_member.py", '("bootstrap") == "0" * 16', '("bootstrap") != "0" * 16'),),
-    ),
-    # The log names the setting, and no longer the flag.
-    Accepted(
-        "`--standby` kills a holder that ignores a lost lease",
-        Check.OLD_PACKAGES,
-        "test_kill_holder.py::test_without_the_setting_the_log_recommends_it",
-        "With kill_holder, such a process is killed",
-        (Edit("test_kill_holder.py", '"--kill-holder" in lab', '"kill_holder" in lab'),),
     ),
     # A rare job no longer gets a warning about its retries. These tests need any other warning.
     Accepted(

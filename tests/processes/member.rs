@@ -53,7 +53,7 @@ impl NodeCluster {
     }
 
     /// Replaces the tolerance with a heartbeat of 150 ms and a lease of 450 ms. Use it only if the
-    /// expected figures depend on that timing, or for a release that has no tolerance.
+    /// expected figures depend on that timing.
     pub(crate) fn with_short_lease(self) -> NodeCluster {
         NodeCluster { timing: &["--heartbeat", "150"], ..self }
     }

@@ -61,6 +61,7 @@ impl Addresses {
             .node(name)
             .listen(&self.members[name])
             .peers(self.members.clone())
+            // The list is fixed, and some of these programs run one member on purpose.
             .expect_members(self.members.len())
             .data_dir(dir.join(name));
 
