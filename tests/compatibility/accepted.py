@@ -113,7 +113,7 @@ ACCEPTED = [
     Accepted(SINGLE, Check.MANUAL, "command-idle", SINGLE_REFUSED, ADD_DATA),
     Accepted(SINGLE, Check.MANUAL, "command-finishes", SINGLE_REFUSED, ADD_DATA),
     Accepted(
-        "Node does not join nested calls of the fence",
+        "Node's fence refuses calls that could split a transaction",
         Check.MANUAL,
         "node-awaited",
         "pass its client",
