@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::command::{Command, DiskChange, Inject, LinkChange, Setting};
+use crate::raft::config::Timing;
 use crate::raft::message::{Identity, Request, RequestBody, RequestId};
 use crate::raft::node::Input;
 use crate::raft::record::{HardState, Member, Record, RecordId};
@@ -107,7 +108,9 @@ impl Engine {
             Command::Return(host) => cluster.return_disk(*host),
             Command::Retime(timing) => {
                 for host in 0..cluster.len() {
-                    cluster.config(host).timing = timing.clone();
+                    // A story has no word for the tolerance, which a bare node does not use.
+                    let own = &mut cluster.config(host).timing;
+                    *own = Timing { tolerance: own.tolerance, ..timing.clone() };
                 }
             }
             Command::Pause(host, duration) => cluster.pause(*host, *duration),
