@@ -138,7 +138,7 @@ async fn pause_members(
     let journals = tempfile::tempdir().expect("a directory");
     let cluster = start(tolerance, journals.path()).await;
     let leader = cluster.leader().await;
-    // By then the default timing has shortened its heartbeat interval.
+    // By then a member without a tolerance has shortened its heartbeat interval.
     sleep(10_500 * MS).await;
     let logged_before = log::all().len();
 
@@ -164,7 +164,7 @@ async fn start(tolerance: Option<Duration>, journals: &Path) -> TestCluster {
         let builder = builder.journal(journals.join(node.as_str()));
         match tolerance {
             Some(tolerance) => builder.tolerate_pauses(tolerance),
-            None => builder,
+            None => builder.fastest_heartbeat(10 * MS),
         }
     });
     jobs::start(cluster, SECOND).await.0

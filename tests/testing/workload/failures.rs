@@ -45,13 +45,13 @@ async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended
         let jobs = [
             nightly,
             relay(),
-            healthy.job("long", "1 0 * * *", MINUTE + SECOND * 20),
+            healthy.job("long", "1 0 * * *", MINUTE * 11),
             healthy.frequent(),
         ];
         let cluster = start(slow_builder(), jobs).await;
 
         work.cut_database_from([cluster.leader().await]);
-        sleep(NIGHT + SECOND * 90).await;
+        sleep(NIGHT + MINUTE * 11 + SECOND * 10).await;
 
         assert_eq!(work.done("nightly"), [NIGHT]);
         assert_eq!((healthy.attempts("long").len(), healthy.done("long").len()), (1, 1));
@@ -66,11 +66,12 @@ async fn a_run_that_never_ends_delays_the_last_attempt_of_a_rare_run_by_an_hour(
     let jobs = [work.nightly(SECOND), relay(), hung.job("hung", "1 0 * * *", HOUR * 100)];
     let cluster = start(slow_builder(), jobs).await;
     work.cut_database_from([cluster.leader().await]);
-    sleep(NIGHT + HOUR - MINUTE).await;
+    // The second attempt fails after five minutes.
+    sleep(NIGHT + MINUTE * 5 + HOUR - MINUTE).await;
     assert_eq!(work.attempts("nightly").len(), 2);
 
     work.cut_database_from([]);
-    sleep(MINUTE * 3).await;
+    sleep(MINUTE * 8).await;
 
     assert_eq!(work.done("nightly"), [NIGHT]);
     assert_eq!(hung.attempts("hung").len(), 1);
