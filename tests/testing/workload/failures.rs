@@ -42,12 +42,8 @@ async fn a_rare_run_gets_its_last_attempt_elsewhere_once_a_healthy_run_has_ended
     for attempts in [None, Some(2)] {
         let (work, healthy) = (Workload::default(), Workload::default());
         let nightly = attempts.into_iter().fold(work.nightly(SECOND), Job::attempts);
-        let jobs = [
-            nightly,
-            relay(),
-            healthy.job("long", "1 0 * * *", MINUTE * 11),
-            healthy.frequent(),
-        ];
+        let jobs =
+            [nightly, relay(), healthy.job("long", "1 0 * * *", MINUTE * 11), healthy.frequent()];
         let cluster = start(slow_builder(), jobs).await;
 
         work.cut_database_from([cluster.leader().await]);

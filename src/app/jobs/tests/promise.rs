@@ -336,7 +336,18 @@ impl World {
             let newest = WallTime(now.0 - now.0 % (period.as_secs() * 1000));
             let reach = if self.clocks == Clocks::Wrong { MINUTE } else { Duration::ZERO };
             let has_resumed = self.runs.range((job, newest)..=(job, newest + reach)).count() > 0;
-            assert!(has_resumed, "seed {seed}, promise 1: {name} has not run for {newest}");
+
+            // So many wrong clocks can fill the job's ranges that the present gap is closed too.
+            let ran = &self.leaders.committed.jobs[*name].ran;
+            let is_closed =
+                ran.len() == 16 && ran.iter().any(|it| (it.first..=it.last).contains(&newest));
+            let waits_with_alert = self.clocks == Clocks::Wrong
+                && is_closed
+                && self.leaders.machine.has_run_far_ahead(job, self.leaders.now);
+            assert!(
+                has_resumed || waits_with_alert,
+                "seed {seed}, promise 1: {name} has not run for {newest}"
+            );
 
             if self.clocks == Clocks::Right {
                 let is_scheduled = |run: &&(usize, WallTime)| !self.ordered.contains(run);
