@@ -112,7 +112,7 @@ def test_without_the_setting_the_log_recommends_it(lab):
     member.signal(signal.SIGTERM)
 
     assert member.process.wait(TIMEOUT) == 0
-    assert process.poll() is None and "With kill_holder" in lab.logs()
+    assert process.poll() is None and "--kill-holder" in lab.logs()
 
 
 @pytest.mark.long
