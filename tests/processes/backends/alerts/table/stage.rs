@@ -82,6 +82,7 @@ impl Stage {
             .cluster("table")
             .node(name)
             .members(members.iter().copied())
+            .expect_members(members.len())
             .timing(Timing::of(HEARTBEAT))
             // If member `a` loses its lease on a busy host, leadership returns to it.
             .priority(if name == "a" { 200 } else { 100 })
