@@ -291,7 +291,9 @@ fn jobs(row: &str, stage: &mut Stage) {
             Job::scheduled("report", format!("{}s", period.expect("a period")), |_, _| fail())
                 .attempts(1)
         }
-        "job_retrying" => Job::scheduled("report", "@yearly", |_, _| fail()).attempts(100),
+        "job_retrying" => {
+            Job::scheduled("report", "@yearly", |_, _| fail()).retry_for(SECOND * 3600)
+        }
         "job_failing" => Job::continuous("report", |_| fail()),
         "job_overdue" => Job::scheduled("report", "1s", |_, _| pending()),
         "job_missed" => Job::scheduled("report", "1s", |_, _| async {
