@@ -75,6 +75,8 @@ pub(crate) use lease::fences::FenceEntry;
 pub(crate) use lease::guard::{Delivery, Guard};
 #[cfg(feature = "jobs")]
 pub(crate) use lease::lease_cell::OnHandover;
+#[cfg(feature = "jobs")]
+pub(crate) use lease::session::requests::RequestsState;
 pub(crate) use lease::session::{OwnedSession, Session};
 #[cfg(feature = "agent")]
 pub(crate) use lease::takeover;

@@ -16,6 +16,8 @@
 mod attempts;
 mod hang;
 mod progress;
+#[cfg(feature = "jobs")]
+pub(crate) mod requests;
 mod stuck;
 
 use std::future::poll_fn;
