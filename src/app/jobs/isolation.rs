@@ -25,8 +25,8 @@ enum Suspicion {
     Continuous,
     /// A scheduled run was interrupted.
     Once,
-    /// A scheduled run was interrupted, and the job's attempt before that was unsuccessful too.
-    /// This also applies to the next run, if the interrupted one has given up.
+    /// A scheduled run was interrupted, and an earlier crash has interrupted it too, or the job's
+    /// attempt before. This also applies to the next run, if the interrupted one has given up.
     Repeated,
 }
 
@@ -43,12 +43,14 @@ impl Risk {
             None => matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted)),
         };
 
-        // `failures` counts the unsuccessful attempts in a row.
+        // An ordinary failure is no sign that a run kills its process. `victims` spans runs.
+        let has_crashed_before =
+            entry.run_details().is_some_and(|run| run.crashes > 1 || run.victims.len() > 1);
         let suspicion = if !has_crashed {
             Suspicion::None
         } else if !is_scheduled {
             Suspicion::Continuous
-        } else if entry.failures > 1 {
+        } else if has_crashed_before {
             Suspicion::Repeated
         } else if is_retry {
             Suspicion::Once

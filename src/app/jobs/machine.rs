@@ -79,7 +79,7 @@ struct Slot {
 
 #[derive(Debug, Clone, Copy)]
 struct FailureStreak {
-    /// The start of the first attempt that failed.
+    /// When the failures began. For a scheduled job, that is the start of the first failed attempt.
     since: Time,
     /// The failures of the latest run.
     in_run: u32,

@@ -22,6 +22,20 @@ async fn idle_jobs_do_not_keep_the_others_on_a_broken_host() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_earlier_run_does_not_keep_a_failing_consumer_on_a_broken_host() {
+    let work = Workload::default();
+    let cluster = start(slow_builder(), [work.consumer(SECOND), work.nightly(SECOND)]).await;
+    sleep(NIGHT + MINUTE).await;
+    assert_eq!(work.done("nightly"), [NIGHT]);
+
+    let broken = cluster.leader().await;
+    work.cut_database_from([broken.clone()]);
+    sleep(SECOND * 5).await;
+
+    assert_ne!(cluster.leader().await, broken);
+}
+
+#[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/simulate runs it"]
 async fn a_job_that_is_broken_for_good_does_not_hide_a_broken_host() {
     let work = Workload::default();

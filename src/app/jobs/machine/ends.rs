@@ -35,8 +35,13 @@ impl Machine {
         let duration = now.monotonic.since(started.at);
         self.is_dirty = true;
 
+        // A continuous attempt may have worked for days. It has failed just now, or when it hung.
+        let since = match slot.spec.schedule {
+            Some(_) => started.at,
+            None => now.monotonic.before(end.silent_for.unwrap_or_default()),
+        };
         let has_failed = matches!(end.reason, Reason::Failed | Reason::TimedOut);
-        let streak = slot.streak.unwrap_or(FailureStreak { since: started.at, in_run: 0 });
+        let streak = slot.streak.unwrap_or(FailureStreak { since, in_run: 0 });
         slot.streak = has_failed.then_some(FailureStreak { in_run: streak.in_run + 1, ..streak });
         slot.last_end = Some((now.monotonic, duration));
 

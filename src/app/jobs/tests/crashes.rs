@@ -88,3 +88,37 @@ fn overlapping_last_attempts_hold_up_a_suspect_for_only_half_a_minute() {
         assert_eq!(Vec::from_iter(leaders.start().iter().map(|it| &plan.jobs[it.job].name)), [job]);
     }
 }
+
+#[test]
+fn continuous_jobs_wait_only_for_a_run_that_an_earlier_crash_has_interrupted_too() {
+    for (first_end, starts) in [(Outcome::Failed, 2), (Outcome::TimedOut, 2), (Outcome::Unknown, 1)]
+    {
+        let mut plan = Plan::default();
+        plan.add("digest", Some("1h"), None, Some(5)).unwrap();
+        plan.add("relay", None, None, None).unwrap();
+        let mut leaders = Leaders::new(&plan);
+        leaders.advance(HOUR);
+        let first = leaders.start().remove(0);
+        leaders.end(&first, first_end);
+        leaders.advance(MINUTE * 5);
+        assert_eq!(leaders.start()[0].attempt, 2);
+
+        leaders.elect(&plan);
+
+        assert_eq!(leaders.start().len(), starts, "after {first_end:?}");
+    }
+}
+
+#[test]
+fn continuous_jobs_wait_for_a_job_whose_single_attempts_keep_crashing() {
+    let mut plan = Plan::default();
+    plan.add("deadly", Some("1m"), None, Some(1)).unwrap();
+    plan.add("relay", None, None, None).unwrap();
+    let mut leaders = Leaders::new(&plan);
+
+    for starts in [2, 2, 1] {
+        leaders.advance(MINUTE);
+        leaders.elect(&plan);
+        assert_eq!(leaders.start().len(), starts);
+    }
+}
