@@ -52,7 +52,7 @@
 //! |---|---|
 //! | start a member | [`Service`](struct.Service.html), with [`Settings`] from the environment or a file |
 //! | run work on the leader | [`Job`](jobs/struct.Job.html), scheduled or continuous, or [another call](guide::library#choose-a-call). Each gets a [`Leadership`]. |
-//! | answer requests on the leader | [`Elector::leadership`] and [`Leadership::link`] in the handler |
+//! | answer requests on the leader | `jobs::Requests` |
 //! | keep former leaders out of your database | [`FencedResource`] |
 //! | trace with your own provider | [`telemetry::tracer_provider`](telemetry/fn.tracer_provider.html) |
 //! | ask who leads, and whether all is well | [`Elector::leader`] and [`Elector::status`] |

@@ -5,15 +5,18 @@
 pub(in crate::app) mod attempt;
 mod capacity;
 mod due_times;
+mod health;
 mod history;
 mod isolation;
 mod log;
 mod machine;
 mod plan;
 mod policy;
+mod requests;
 pub(super) mod runtime;
 mod schedule;
 mod scheduler;
+mod serve;
 mod span;
 mod store;
 mod tasks;
@@ -31,6 +34,7 @@ pub use crate::member::elector::job_orders::JobOrderError;
 #[doc(no_inline)]
 pub use crate::observe::status::JobOrder;
 pub use plan::JobError;
+pub use requests::{Admission, RequestGuard, Requests};
 
 use crate::member::elector::{BoxError, Elector, Leadership};
 use plan::Plan;
@@ -63,6 +67,8 @@ pub struct Job {
     attempts: Option<u32>,
     retry_for: Option<Duration>,
     work: Work,
+    /// Set for the job that serves them.
+    requests: Option<Requests>,
 }
 
 /// The due time and the attempt for which a scheduled job is called.
@@ -102,8 +108,15 @@ impl Job {
     {
         let work =
             Work { call: Arc::new(move |lead, run| Box::pin(work(lead, run))), is_blocking: false };
-        let schedule = Some(schedule.into());
-        Job { name: name.into(), schedule, timeout: None, attempts: None, retry_for: None, work }
+        Job {
+            name: name.into(),
+            schedule: Some(schedule.into()),
+            timeout: None,
+            attempts: None,
+            retry_for: None,
+            work,
+            requests: None,
+        }
     }
 
     /// Returns a job that runs `work` for as long as this member leads.
@@ -186,6 +199,9 @@ impl Jobs {
                 crate::host::logging::warn_at_start(&warning);
             }
             plan.jobs[work.len()].is_blocking = job.work.is_blocking;
+            if let Some(requests) = &job.requests {
+                requests.complete(&mut plan)?;
+            }
             work.push(job.work);
         }
 

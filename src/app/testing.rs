@@ -21,7 +21,7 @@ use crate::net::transport::memory::MemoryNetwork;
 use crate::raft::types::{NodeId, Time};
 use disk::Disk;
 use process::{Host, Process};
-use service::{Service, Work};
+use service::{Service, SetUp, Work, WorkFn};
 
 /// An in-process cluster for tests. Its members, named `node-0`, `node-1` and so on, each run the
 /// same async function (the work) while they lead, under [`Elector::while_leader_until`].
@@ -116,6 +116,39 @@ impl TestClusterBuilder {
         F: Fn(Leadership) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
+        let work: WorkFn = Arc::new(move |lead| Box::pin(work(lead)));
+        self.start_members(Arc::new(move |_| work.clone())).await
+    }
+
+    /// Like [`start`](Self::start), for members that run jobs as under `Service::run_jobs`.
+    ///
+    /// Each start of a member calls `jobs` with its name and its new elector. So each process can
+    /// have state of its own, such as a [`Requests`](crate::jobs::Requests).
+    ///
+    /// # Errors
+    /// Those of [`start`](Self::start).
+    ///
+    /// # Panics
+    /// If a list of jobs is invalid.
+    ///
+    /// # Cancel safety
+    /// Not cancel safe: await it to its end.
+    #[cfg(feature = "jobs")]
+    pub async fn start_jobs<F, J>(self, jobs: F) -> Result<TestCluster, StartError>
+    where
+        F: Fn(&NodeId, &Elector) -> J + Send + Sync + 'static,
+        J: IntoIterator<Item = crate::app::jobs::Job>,
+    {
+        let set_up = move |elector: &Elector| -> WorkFn {
+            let jobs = crate::app::jobs::Jobs::new(jobs(&elector.driver().0.node, elector))
+                .expect("a valid list of jobs");
+            jobs.declare(elector);
+            Arc::new(move |lead| Box::pin(jobs.run(lead)))
+        };
+        self.start_members(Arc::new(set_up)).await
+    }
+
+    async fn start_members(self, set_up: SetUp) -> Result<TestCluster, StartError> {
         let host = Host::new(self.seed);
         let network_process = Process::new("the network".to_owned(), &host);
         let ambient: Arc<dyn Simulated> = Process::new("a gate".to_owned(), &host);
@@ -131,7 +164,7 @@ impl TestClusterBuilder {
             network_process,
             _ambient: ambient,
             members: (0..self.size).map(member).collect(),
-            work: Work::new(Arc::new(move |lead| Box::pin(work(lead)))),
+            work: Work::new(set_up),
             configure: self.configure,
             leader_timeout: self.leader_timeout,
         };

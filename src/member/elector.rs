@@ -68,6 +68,8 @@ mod groups;
 pub(crate) mod job_orders;
 mod membership;
 mod panicked;
+#[cfg(feature = "jobs")]
+pub(crate) mod request_gate;
 #[cfg(feature = "service")]
 mod service;
 mod sessions;
@@ -173,6 +175,9 @@ struct Shared {
     is_witness: bool,
     drain_limit: Duration,
     sessions: sessions::Sessions,
+    /// Set once the application has made a `Requests` for this member.
+    #[cfg(feature = "jobs")]
+    request_gate: OnceLock<Arc<request_gate::RequestGate>>,
     /// Set if a panic has ended the group. The member's port keeps it beyond the last handle.
     panicked: Arc<OnceLock<panicked::Panicked>>,
     #[cfg(feature = "service")]

@@ -145,7 +145,9 @@ impl Running {
         claim: Claim,
         endings: UnboundedSender<(usize, Ending)>,
     ) -> Option<(Running, Attempt)> {
-        let work_timeout = if plan.ignores_work_timeout { None } else { lead.session.timeout };
+        let serving = plan.jobs[start.job].serving;
+        let is_exempt = plan.ignores_work_timeout || serving.is_some();
+        let work_timeout = if is_exempt { None } else { lead.session.timeout };
         let limit = match (plan.jobs[start.job].timeout, work_timeout) {
             (Some(timeout), _) if start.due.is_some() => Some(Limit::Duration(timeout)),
             (Some(timeout), _) | (None, Some((timeout, OnStall::HandOver))) => {
@@ -171,8 +173,11 @@ impl Running {
             None => work_timeout.map(|(limit, _)| limit),
         };
 
-        let on_handover =
-            if start.due.is_some() { OnHandover::Finish } else { OnHandover::StopAfterRuns };
+        let on_handover = match (start.due, serving) {
+            (Some(_), _) => OnHandover::Finish,
+            (None, Some(_)) => OnHandover::StopLast,
+            (None, None) => OnHandover::StopAfterRuns,
+        };
         let job = &plan.jobs[start.job].name;
         let name = log::describe(job, start.due, start.attempt);
         let owner = OwnedSession::of_attempt(
@@ -253,6 +258,10 @@ impl Running {
     /// Whether it is an attempt of a scheduled run that can still end.
     pub(super) fn is_live_run(&self) -> bool {
         self.start.due.is_some() && self.stuck_since().is_none()
+    }
+
+    pub(super) fn serves_requests(&self) -> bool {
+        self.session.on_handover == OnHandover::StopLast
     }
 
     /// Asks a continuous job to stop, and cancels it unless it has done so by `deadline`.

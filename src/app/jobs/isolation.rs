@@ -1,5 +1,6 @@
 //! Keeps a job that kills its process from using up the attempts of the others. Nobody knows which
-//! job caused a crash, so every job that it interrupted is a *suspect*, and suspects take turns.
+//! job caused a crash, so every job that it interrupted is a *suspect*, and suspects take turns. The
+//! job that serves requests is none, because its wait would be an outage.
 
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ impl Risk {
         // An ordinary failure is no sign that a run kills its process. `victims` spans runs.
         let has_crashed_before =
             entry.run_details().is_some_and(|run| run.crashes > 1 || run.victims.len() > 1);
-        let suspicion = if !has_crashed {
+        let suspicion = if !has_crashed || spec.serving.is_some() {
             Suspicion::None
         } else if !is_scheduled {
             Suspicion::Continuous

@@ -50,6 +50,8 @@ pub(super) struct Machine {
     pub(super) should_hand_over: bool,
     /// The other members that could run the jobs. The caller updates it while `needs_members`.
     pub(super) able_members: Vec<NodeId>,
+    /// One of them has had no failure recently.
+    pub(super) has_willing_member: bool,
     /// Decided outcomes, which the caller takes.
     pub(super) reports: Vec<Report>,
     /// New losses with their jobs, which the caller takes.

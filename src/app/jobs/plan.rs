@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::health::HealthWatch;
 use super::schedule::{Schedule, TEXT_LEN_MAX};
 use crate::observe::job_table::WallTime;
 use crate::raft::types::passwords::without_passwords;
@@ -30,6 +31,8 @@ pub struct Plan {
     pub(super) ignores_work_timeout: bool,
     /// The last part of the member's drain limit, which runs cannot use.
     pub(super) cleanup: Duration,
+    /// The results of the health check, if a job serves requests.
+    pub(super) health: Option<HealthWatch>,
 }
 
 #[derive(Debug, Clone)]
@@ -42,6 +45,16 @@ pub(super) struct Spec {
     pub(super) retry_for: Option<Duration>,
     /// Its code is synchronous, and so needs no tokio runtime.
     pub(super) is_blocking: bool,
+    /// Set for the job of a `Requests`.
+    pub(super) serving: Option<Serving>,
+}
+
+/// The declaration of the continuous job that serves requests.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Serving {
+    pub(super) has_check: bool,
+    /// The time that open requests get once the job is asked to stop.
+    pub(super) finish_limit: Duration,
 }
 
 impl Plan {
@@ -114,6 +127,7 @@ impl Plan {
         };
         self.jobs.push(Spec {
             is_blocking: false,
+            serving: None,
             name: name.to_owned(),
             schedule: schedule.map(parse).transpose()?,
             timeout,

@@ -44,8 +44,12 @@ pub(in crate::app) async fn while_runtime_lasts<T>(
 
 /// Whether this is the work of a `Service`, and the current runtime has begun to shut down.
 pub(in crate::app) fn has_lost_runtime(lead: &Leadership) -> bool {
-    let is_service = lead.session.handle.gauges.running_work().is_service();
-    let (true, Ok(runtime)) = (is_service, Handle::try_current()) else { return false };
+    lead.session.handle.gauges.running_work().is_service() && is_runtime_gone()
+}
+
+/// Whether the current runtime has begun to shut down.
+pub(super) fn is_runtime_gone() -> bool {
+    let Ok(runtime) = Handle::try_current() else { return false };
 
     // Such a runtime cancels a new task at once, and tokio reveals its state in no other way.
     let task = runtime.spawn(pending::<()>());

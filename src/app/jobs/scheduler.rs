@@ -3,6 +3,7 @@
 
 mod handover;
 mod orders;
+mod requests;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 pub use handover::defers_stop;
 
 use super::attempt::{Attempt, Ending, Running, Stage};
+use super::health::HealthWatch;
 use super::log;
 use super::machine::{Admission, End, Machine, Now, Start, short_error};
 use super::plan::Plan;
@@ -55,6 +57,7 @@ struct Scheduler<'a> {
     admitted: (Admission, bool),
     waits: Vec<waits::Tracked>,
     has_seen_handover: bool,
+    health: Option<HealthWatch>,
     /// The reason to move leadership, once that is decided.
     failure: Option<WorkFailure>,
 }
@@ -115,6 +118,7 @@ pub async fn schedule(
             () = attempts.closed(), if was_open => {}
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.session.handle.orders.arrival() => {}
+            () = requests::health_changed(&mut scheduler.health) => {}
             () = driver::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
@@ -170,6 +174,7 @@ impl<'a> Scheduler<'a> {
             admitted: (Admission::All, false),
             waits: vec![waits::Tracked::default(); plan.jobs.len()],
             has_seen_handover: false,
+            health: plan.health.clone(),
             failure: None,
         })
     }
@@ -188,6 +193,7 @@ impl<'a> Scheduler<'a> {
         }
 
         self.accept_orders(now);
+        self.record_health();
 
         for start in self.admit(now) {
             let span = AttemptSpan::begin(self.lead, &self.plan.jobs[start.job].name, &start);
@@ -394,6 +400,8 @@ impl<'a> Scheduler<'a> {
         let wait = self.machine.next_ready_in(now).map_or(interval, |wait| wait.min(interval));
         let stop_at = lease.defers_stop().then(|| self.continuous_stop_at());
         let deadlines = self.running.values().map(Running::deadline).chain(stop_at);
+        let deadlines =
+            deadlines.chain(Some(self.requests_stop_at()).filter(|at| *at > now.monotonic));
         deadlines.fold(now.monotonic + wait, Time::min)
     }
 }

@@ -16,16 +16,19 @@ use crate::member::elector::{BoxError, Elector, LeadError, Leadership};
 pub(super) type Job = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 pub(super) type WorkFn = Arc<dyn Fn(Leadership) -> Job + Send + Sync>;
 
+/// Returns a member's work, at each of its starts.
+pub(super) type SetUp = Arc<dyn Fn(&Elector) -> WorkFn + Send + Sync>;
+
 pub(super) struct Work {
     /// Dropped after a panic, which closes the channels that the test may be waiting on.
-    function: Mutex<Option<WorkFn>>,
+    set_up: Mutex<Option<SetUp>>,
     /// Notified when the work begins on any member.
     pub(super) begun: Notify,
 }
 
 impl Work {
-    pub(super) fn new(function: WorkFn) -> Arc<Work> {
-        Arc::new(Work { function: Mutex::new(Some(function)), begun: Notify::new() })
+    pub(super) fn new(set_up: SetUp) -> Arc<Work> {
+        Arc::new(Work { set_up: Mutex::new(Some(set_up)), begun: Notify::new() })
     }
 }
 
@@ -47,6 +50,9 @@ impl Service {
         work: Arc<Work>,
         host: Arc<Host>,
     ) -> Arc<Service> {
+        let set_up = work.set_up.lock().clone();
+        let function = set_up.map(|set_up| set_up(&elector));
+
         let (signal, ended, result) = Default::default();
         let service = Arc::new(Service { process, elector, signal, ended, result });
         let (this, end) = (service.clone(), service.ended.clone().drop_guard());
@@ -57,9 +63,9 @@ impl Service {
                 biased;
                 _ = host.panic.wait() => {
                     this.kill();
-                    work.function.lock().take();
+                    work.set_up.lock().take();
                 }
-                result = this.elector.while_leader_until(signal, |lead| this.work(&work, lead)) => {
+                result = this.elector.while_leader_until(signal, |lead| this.work(&work, function.clone(), lead)) => {
                     *this.result.lock() = Some(result);
                 }
             }
@@ -69,8 +75,13 @@ impl Service {
 
     /// Runs the work, and records a panic at once: `while_leader_until` holds it back while the
     /// member shuts down, and the test may end meanwhile.
-    async fn work(&self, work: &Work, lead: Leadership) -> Result<(), BoxError> {
-        let Some(function) = work.function.lock().clone() else { return pending().await };
+    async fn work(
+        &self,
+        work: &Work,
+        function: Option<WorkFn>,
+        lead: Leadership,
+    ) -> Result<(), BoxError> {
+        let Some(function) = function else { return pending().await };
         work.begun.notify_waiters();
         match self.process.catch(async move { function(lead).await }).await {
             Some(result) => result,

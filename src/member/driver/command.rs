@@ -242,6 +242,9 @@ pub(crate) enum Command {
         fit: bool,
         why: String,
     },
+    /// Set why the health check of a `Requests` makes this member unfit, if it does.
+    #[cfg(feature = "jobs")]
+    SetCheckFailure(Option<String>),
     /// Store whether this member is drained, and then apply that to all of its groups.
     SetDrained(DrainChange),
     SetStatus {

@@ -464,6 +464,11 @@ impl Group {
         self.willingness.set_fit(fit, why);
     }
 
+    #[cfg(feature = "jobs")]
+    pub(super) fn set_check_failure(&mut self, why: Option<String>) {
+        self.willingness.check_failure = why;
+    }
+
     /// Sets whether an operator has barred this member from work. A witness runs none either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;

@@ -98,14 +98,14 @@ impl ServedGroup {
 impl AdminService for AdminHandler {
     fn leads(&self, group: Option<&str>) -> Option<bool> {
         let elector = self.find_group(group)?.elector();
-        Some(elector.is_some_and(|elector| elector.leadership().is_some()))
+        Some(elector.is_some_and(|elector| elector.serving_leadership().is_some()))
     }
 
     fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
         let elector = self.find_group(group)?.elector()?;
         let Shared { handle, group, clock, .. } = &*elector.shared;
         let view = elector.view();
-        let lead = elector.leadership();
+        let lead = elector.serving_leadership();
 
         // `lead` is this member's own valid leadership, if any. It takes precedence over `view`,
         // the state that the driver last published, which may be one step behind.

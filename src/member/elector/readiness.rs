@@ -47,7 +47,8 @@ pub struct Readiness {
     pub term: u64,
     /// The leader, as far as this member knows.
     pub leader: Option<NodeId>,
-    /// Whether work may act as leader here: [`Elector::leadership`].
+    /// Whether work may act as leader here: [`Elector::leadership`]. In a service with
+    /// [`Requests`](crate::guide::service#answer-requests-on-the-leader), whether it admits them.
     pub leads: bool,
     /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has reported
     /// no progress for too long
@@ -101,7 +102,7 @@ impl Elector {
     fn readiness_with(&self, reason: Option<Unready>) -> Readiness {
         let Shared { handle, group, clock, .. } = &*self.shared;
         let view = self.view();
-        let leads = self.leadership().is_some();
+        let leads = self.serving_leadership().is_some();
         let health = handle.health.current();
         let work = handle.gauges.running_work();
         let now = clock.now();

@@ -9,8 +9,8 @@ impl Elector {
     /// already has the handle checks [`Leadership::holds_lease`] to commit.
     ///
     /// Under `Service::run_jobs`, this is `None` from the start of a handover, although the jobs go
-    /// on until the scheduled runs have ended. To serve requests meanwhile, let a continuous job
-    /// [lend its own handle](crate::guide::service#answer-requests-on-the-leader) to the handlers.
+    /// on until the scheduled runs have ended. To serve requests meanwhile, use
+    /// [`Requests`](crate::guide::service#answer-requests-on-the-leader).
     ///
     /// The returned handle does not keep the leadership alive. If several calls work at once, it
     /// ends with the work of the `Service`, or else with the newest of them.
@@ -19,6 +19,15 @@ impl Elector {
         let session = self.shared.sessions.find(|session| session.holds(session.lease.now()))?;
         let leadership = Leadership::non_owning(session, self.shared.start_when);
         leadership.is_valid().then_some(leadership)
+    }
+
+    /// Returns the leadership under which this member takes the requests of a load balancer.
+    pub(super) fn serving_leadership(&self) -> Option<Leadership> {
+        #[cfg(feature = "jobs")]
+        if let Some(gate) = self.shared.request_gate.get() {
+            return gate.enter().map(|pass| pass.lead.clone());
+        }
+        self.leadership()
     }
 
     /// Returns the known leader and its advertised value, for example to redirect clients.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use humantime::format_duration;
 
-use super::{End, FailureStreak, Lane, Machine, Now, Phase, Report, entry_of};
+use super::{End, FailureStreak, Lane, Machine, Now, Phase, Report, Slot, entry_of};
 use crate::app::jobs::policy::{Budget, restart_backoff};
 use crate::observe::job_table::{Entry, Loss, Outcome, Reason, Success, WallTime};
 use crate::raft::message::STATUS_LEN_MAX;
@@ -12,6 +12,8 @@ use crate::raft::types::{error_text, millis};
 
 /// Every commit writes the whole history, so its errors are shorter than the latest one.
 const HISTORY_ERROR_LEN_MAX: usize = 160;
+/// The failures that the table shows for a failing health check. That many raise `job_failing`.
+const FAILING_CHECKS: u32 = 2;
 
 impl Machine {
     /// Records that a planned stop has begun, so that the runs which it cuts off count as no crash.
@@ -70,6 +72,21 @@ impl Machine {
         let missed = started.missed.iter().map(|loss| loss.count).sum();
         self.reports.push(Report { missed, duration: Some(duration), ..report });
         gave_up
+    }
+
+    /// Records that the health check keeps failing with this error, or passes. The attempt that
+    /// serves requests goes on, so that its open requests do.
+    pub(in crate::app::jobs) fn record_check(&mut self, error: Option<String>) {
+        let is_serving = |slot: &&Slot| slot.spec.serving.is_some() && slot.started().is_some();
+        let Some(slot) = self.slots.iter().find(is_serving) else { return };
+
+        let entry = entry_of(&mut self.table, slot);
+        let failures = if error.is_some() { FAILING_CHECKS } else { 0 };
+        if (entry.failures, &entry.error) != (failures, &error) {
+            entry.failures = failures;
+            entry.error = error;
+            self.is_dirty = true;
+        }
     }
 
     /// Schedules the retry of a run, or closes the run. Call it after `count_end`.

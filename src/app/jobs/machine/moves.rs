@@ -36,7 +36,10 @@ impl Machine {
         }
 
         let rare = || self.slots.iter().position(|slot| self.wants_other_member(slot, now));
-        self.all_failing(now).map(Move::AllFailing).or_else(|| rare().map(Move::RareRun))
+        // Each move interrupts the requests, so then each member gets only one try.
+        let has_target = self.has_willing_member || !self.serves_requests();
+        let all_failing = self.all_failing(now).filter(|_| has_target);
+        all_failing.map(Move::AllFailing).or_else(|| rare().map(Move::RareRun))
     }
 
     /// Records that this member hands over because of its failing jobs.
@@ -59,8 +62,12 @@ impl Machine {
         }
     }
 
-    /// Whether a decision depends on `able_members`.
+    /// Whether a decision depends on `able_members` or `has_willing_member`.
     pub(in crate::app::jobs) fn needs_members(&self, now: Now) -> bool {
+        if self.serves_requests() && self.all_failing(now).is_some() {
+            return true;
+        }
+
         self.jobs().any(|(slot, entry)| {
             let is_suspect = |lane: Lane| is_crash_looping(lane.of(entry));
             failing_rare_run(slot, entry).is_some()
@@ -94,7 +101,8 @@ impl Machine {
         let may_be_healthy = self.jobs().any(|(slot, entry)| match (slot.started(), slot.streak) {
             // A retry that lasts much longer than the attempt before has got past its fault.
             (Some(retry), Some(_)) => now.monotonic.since(retry.at) > slot.last_duration() * 2,
-            (Some(_), None) => true,
+            // Requests without a check prove nothing. With one, the member's fitness decides.
+            (Some(_), None) => slot.spec.serving.is_none_or(|serving| serving.has_check),
             (None, Some(_)) => false,
             (None, None) => {
                 let has_run = slot.last_end.is_some_and(|(at, _)| at >= failing_since);
@@ -110,6 +118,10 @@ impl Machine {
         let failed = self.slots.iter().enumerate().filter(|(_, slot)| slot.streak.is_some());
         let idle = failed.filter(|(_, slot)| slot.started().is_none());
         idle.max_by_key(|(_, slot)| slot.last_end).map(|(job, _)| job)
+    }
+
+    fn serves_requests(&self) -> bool {
+        self.slots.iter().any(|slot| slot.spec.serving.is_some())
     }
 
     fn wants_other_member(&self, slot: &Slot, now: Now) -> bool {

@@ -138,8 +138,9 @@ impl Machine {
     }
 
     fn record_recoveries(&mut self, now: Now) {
+        // For the job that serves requests, `record_check` decides.
         for slot in self.slots.iter_mut().filter(|slot| slot.spec.schedule.is_none()) {
-            let Some(started) = slot.started() else { continue };
+            let (Some(started), None) = (slot.started(), slot.spec.serving) else { continue };
             let recovery = (slot.last_duration() * 2).clamp(RECOVERY_MIN, RECOVERY_MAX);
 
             // Count only until the last progress, so that a hung attempt is no recovery.

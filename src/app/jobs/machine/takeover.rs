@@ -36,6 +36,7 @@ impl Machine {
             is_moving: false,
             should_hand_over: false,
             able_members: Vec::new(),
+            has_willing_member: false,
             reports: Vec::new(),
             losses: Vec::new(),
         };

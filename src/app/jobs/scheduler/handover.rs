@@ -29,6 +29,7 @@ pub fn defers_stop(lead: &Leadership) -> bool {
 impl Scheduler<'_> {
     /// Tells the state machine which other members could run the jobs, if it needs to know.
     pub(super) async fn survey_members(&mut self) {
+        self.machine.has_willing_member = false;
         if self.is_stopping() || !self.machine.needs_members(read_clocks(self.lead)) {
             return;
         }
@@ -37,6 +38,8 @@ impl Scheduler<'_> {
         let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await else {
             return;
         };
+        self.machine.has_willing_member =
+            target::candidates(&state, None).any(|member| Obstacle::to_work(member).is_none());
         self.machine.able_members = target::candidates(&state, None)
             .filter(|member| matches!(Obstacle::to_work(member), None | Some(Obstacle::Failed)))
             .map(|member| member.node.clone())
@@ -140,13 +143,16 @@ impl Scheduler<'_> {
         let has_time = now.monotonic < self.continuous_stop_at();
         lease.set_awaits_runs(has_time && self.running.values().any(Running::is_live_run));
 
+        self.stop_requests_last(now);
+
         // In a handover, the drain limit ends a job that does not stop.
         let stop_by = match self.failure {
             Some(_) => now.monotonic + self.stop_limit(),
             None if !is_valid && !lease.defers_stop() => Time::NEVER,
             None => return,
         };
-        self.running.values_mut().for_each(|running| running.ask_to_stop(stop_by));
+        let others = self.running.values_mut().filter(|running| !running.serves_requests());
+        others.for_each(|running| running.ask_to_stop(stop_by));
     }
 
     /// Cancels the attempts that have lost their tokio runtime. Returns whether it is blocked or gone.
@@ -196,7 +202,7 @@ impl Scheduler<'_> {
         STOP_TIME.min(drain_limit).max(drain_limit / 10)
     }
 
-    fn drained_at(&self) -> Time {
+    pub(super) fn drained_at(&self) -> Time {
         self.lead.session.lease.drained_at(Duration::ZERO).before(self.plan.cleanup)
     }
 }

@@ -48,12 +48,13 @@ impl Scheduler<'_> {
             return;
         }
 
-        let stop_by = now.monotonic + self.stop_limit();
+        let stop_limit = self.stop_limit();
         for (job, running) in &mut self.running {
             if self.machine.is_cancelled(*job) {
                 running.cancel(Reason::Cancelled, now.monotonic);
             } else if self.machine.is_paused(*job) {
-                running.ask_to_stop(stop_by);
+                let limit = self.plan.jobs[*job].serving.map_or(stop_limit, |it| it.finish_limit);
+                running.ask_to_stop(now.monotonic + limit);
             }
         }
 

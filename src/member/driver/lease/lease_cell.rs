@@ -56,6 +56,10 @@ pub(crate) enum OnHandover {
     /// It is asked to stop once the handover no longer waits for scheduled runs.
     #[cfg_attr(not(feature = "jobs"), allow(dead_code))]
     StopAfterRuns,
+    /// It stays valid while the lease is held, until the scheduler asks it to stop. That is the job
+    /// which serves requests: it goes on until all other jobs have ended.
+    #[cfg_attr(not(feature = "jobs"), allow(dead_code))]
+    StopLast,
 }
 
 /// Only the driver extends the lease. A reader, the watchdog or the driver may latch its end.
@@ -226,7 +230,7 @@ impl LeaseCell {
         match on_handover {
             OnHandover::StopAfterRuns if self.defers_stop() => self.loss(),
             OnHandover::Stop | OnHandover::StopAfterRuns => self.stop_cause(),
-            OnHandover::Finish => self.loss(),
+            OnHandover::Finish | OnHandover::StopLast => self.loss(),
         }
     }
 

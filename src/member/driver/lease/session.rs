@@ -232,6 +232,7 @@ impl Session {
         match self.on_handover {
             OnHandover::Stop => !self.over.load(Ordering::Acquire) && self.lease.holds(now),
             OnHandover::Finish => self.holds_lease(),
+            OnHandover::StopLast => !self.was_asked_to_stop() && self.holds_lease(),
             OnHandover::StopAfterRuns => {
                 if !self.lease.holds(now) && !self.lease.defers_stop() {
                     self.ask_to_stop(LossCause::LeaseLapsed);
@@ -244,7 +245,7 @@ impl Session {
     /// Asks an attempt of a continuous job to stop, for `cause` unless the lease has one. Other
     /// work follows its lease alone.
     pub(crate) fn ask_to_stop(&self, cause: LossCause) {
-        if self.on_handover == OnHandover::StopAfterRuns {
+        if matches!(self.on_handover, OnHandover::StopAfterRuns | OnHandover::StopLast) {
             let _ = self.stop_cause.set(self.lease.stop_cause().unwrap_or(cause));
             self.was_asked_to_stop.store(true, Ordering::Release);
             self.stop_token.cancel();
@@ -278,7 +279,8 @@ impl Session {
         let end = self.lease.end();
         match self.on_handover {
             OnHandover::Stop if !self.over.load(Ordering::Acquire) => self.lease.valid_until(),
-            OnHandover::Finish | OnHandover::StopAfterRuns if self.holds(self.lease.now()) => end,
+            OnHandover::Stop => Time::ZERO,
+            _ if self.holds(self.lease.now()) => end,
             _ => Time::ZERO,
         }
     }
@@ -318,7 +320,9 @@ impl Session {
         self.lease.tick(self.lease.now());
 
         self.lease.resign();
-        self.ask_to_stop(LossCause::Resigning);
+        if self.on_handover != OnHandover::StopLast {
+            self.ask_to_stop(LossCause::Resigning);
+        }
         self.send(Command::Resign { reason, term: Some(self.lease.term), caller: None });
     }
 

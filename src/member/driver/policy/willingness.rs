@@ -15,6 +15,8 @@ pub(crate) struct WillingnessTracker {
     reported: Willingness,
     /// The reason, while the application is unfit.
     unfit: Option<String>,
+    /// The reason, while the health check of a `Requests` makes the member unfit.
+    pub(crate) check_failure: Option<String>,
     /// Set on a drained member or a witness. It overrides whatever the application wants.
     standby: Option<Standby>,
     /// This member's work has failed recently.
@@ -41,6 +43,7 @@ impl WillingnessTracker {
         WillingnessTracker {
             reported: Willingness::Willing,
             unfit: None,
+            check_failure: None,
             standby: None,
             has_failed: false,
             has_given_up: false,
@@ -100,18 +103,22 @@ impl WillingnessTracker {
 
         let why = match willingness {
             Willingness::Unfit if self.is_runtime_blocked => Some(RUNTIME_BLOCKED.to_owned()),
-            Willingness::Unfit if self.unfit.is_none() => Some("its work gave up".to_owned()),
-            Willingness::Unfit => self.unfit.clone().filter(|why| !why.is_empty()),
+            Willingness::Unfit if self.unfit().is_none() => Some("its work gave up".to_owned()),
+            Willingness::Unfit => self.unfit().filter(|why| !why.is_empty()).cloned(),
             _ => None,
         };
         Some(Input::SetWillingness(willingness, why))
+    }
+
+    fn unfit(&self) -> Option<&String> {
+        self.unfit.as_ref().or(self.check_failure.as_ref())
     }
 
     fn current(&self, wanted: bool) -> Willingness {
         if let Some(standby) = self.standby {
             return standby.willingness();
         }
-        match (&self.unfit, wanted) {
+        match (self.unfit(), wanted) {
             _ if self.is_runtime_blocked => Willingness::Unfit,
             (Some(_), _) => Willingness::Unfit,
             // Only a side task wants to lead. Unlike an idle leader, an unfit one hands over even

@@ -65,6 +65,11 @@ impl GroupMut<'_> {
                 self.group.set_fit(fit, why);
                 self.drive_willingness()
             }
+            #[cfg(feature = "jobs")]
+            Command::SetCheckFailure(why) => {
+                self.group.set_check_failure(why);
+                self.drive_willingness()
+            }
             Command::SetDrained(change) => {
                 self.io.writer.write_drained(change);
                 Ok(())

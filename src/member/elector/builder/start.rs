@@ -164,6 +164,8 @@ impl ElectorBuilder {
                 is_witness: self.maintenance.is_witness,
                 drain_limit: self.drain_limit,
                 sessions: Default::default(),
+                #[cfg(feature = "jobs")]
+                request_gate: Default::default(),
                 panicked: Arc::default(),
                 #[cfg(feature = "service")]
                 journal: self.served_journal.clone(),

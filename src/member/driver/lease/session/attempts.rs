@@ -57,6 +57,11 @@ impl OwnedSession {
         purpose.is_run = on_handover == OnHandover::Finish;
         drop(purpose);
 
+        // Waiting for requests is no silence, however long it lasts.
+        if on_handover == OnHandover::StopLast {
+            session.liveness.renew(Time::NEVER);
+        }
+
         // The parent logs a slow drain for all attempts.
         session.slow_drain_logged.store(true, Ordering::Relaxed);
         // The watchdog thread checks its lease and its progress from now on.

@@ -1,0 +1,58 @@
+//! The scheduler's rules for the job that serves requests: it stops last, and its health check
+//! counts as its outcome.
+
+use std::future::pending;
+use std::time::Duration;
+
+use super::Scheduler;
+use crate::app::jobs::health::{Health, HealthWatch};
+use crate::app::jobs::machine::Now;
+use crate::raft::types::Time;
+
+/// If other jobs use up the drain limit, no request is admitted in its last part, so that short
+/// requests can end. A longer time would be an outage if a job ends just within the limit.
+const LAST_REQUESTS_TIME: Duration = Duration::from_millis(250);
+
+impl Scheduler<'_> {
+    /// In a stop, asks the job to stop once all others have ended, or the drain limit is at hand.
+    pub(super) fn stop_requests_last(&mut self, now: Now) {
+        if !self.is_stopping() || !self.lead.holds_lease() {
+            return;
+        }
+
+        let mut others = self.running.values().filter(|running| !running.serves_requests());
+        let awaits_others = others.any(|running| running.stuck_since().is_none());
+        if awaits_others && now.monotonic < self.requests_stop_at() {
+            return;
+        }
+
+        for (job, running) in &mut self.running {
+            if let Some(serving) = self.plan.jobs[*job].serving {
+                running.ask_to_stop(now.monotonic + serving.finish_limit);
+            }
+        }
+    }
+
+    /// When a handover stops admitting requests at the latest.
+    pub(super) fn requests_stop_at(&self) -> Time {
+        self.drained_at().before(LAST_REQUESTS_TIME)
+    }
+
+    /// Stores a lasting failure of the check in the table, or the check's recovery.
+    pub(super) fn record_health(&mut self) {
+        match self.health.as_mut().map(HealthWatch::current) {
+            Some(Health::Passing) => self.machine.record_check(None),
+            Some(Health::Failing { error, is_lasting: true }) => {
+                self.machine.record_check(Some(error));
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(super) async fn health_changed(health: &mut Option<HealthWatch>) {
+    match health {
+        Some(health) => health.changed().await,
+        None => pending().await,
+    }
+}

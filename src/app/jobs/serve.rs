@@ -1,0 +1,114 @@
+//! The job of a `Requests`. It has one attempt for each leadership, which a failing check does not
+//! end: the open requests share that attempt's `Leadership`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::health::{Health, HealthWatch};
+use super::log;
+use crate::member::driver::RequestsState;
+use crate::member::elector::request_gate::{Pass, RequestGate};
+use crate::member::elector::{BoxError, Elector, GiveUp, Leadership};
+
+/// With `StartWhen::Elected`, the job checks this often whether the lease is exclusive yet.
+const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Closes the gate when the attempt ends, also if the scheduler drops it.
+struct Server<'a> {
+    lead: &'a Leadership,
+    gate: &'a RequestGate,
+    /// `None` once the job was asked to stop.
+    pass: Option<Arc<Pass>>,
+    state: RequestsState,
+}
+
+/// Admits requests until the scheduler asks the job to stop, and then waits for the open ones.
+pub(super) async fn run(
+    lead: Leadership,
+    elector: Elector,
+    health: HealthWatch,
+) -> Result<(), BoxError> {
+    if !lead.session.is_of(elector.driver().0) {
+        let cause = "job \"requests\" was made for another elector: make a `Requests` for each";
+        return Err(GiveUp::new(cause).into());
+    }
+
+    let (pass, all_ended) = Pass::new(lead.clone());
+    let requests = Arc::downgrade(&pass);
+    let mut server = Server::new(&lead, elector.request_gate(), pass);
+    tokio::select! {
+        biased;
+        _ = lead.lost() => {}
+        () = server.follow(health) => {}
+    }
+
+    server.pass = None;
+    if lead.holds_lease() {
+        server.set(RequestsState::Stopping);
+        let _cut_off = OnDrop(|| warn_of_open_requests(&lead, requests.strong_count()));
+        tokio::select! {
+            biased;
+            _ = all_ended => {}
+            _ = lead.lease_lost() => {}
+        }
+    }
+    Ok(())
+}
+
+impl<'a> Server<'a> {
+    fn new(lead: &'a Leadership, gate: &'a RequestGate, pass: Arc<Pass>) -> Server<'a> {
+        lead.session.report_requests(&RequestsState::Starting);
+        Server { lead, gate, pass: Some(pass), state: RequestsState::Starting }
+    }
+
+    /// Opens and closes the gate as the health check says. Never returns.
+    async fn follow(&mut self, mut health: HealthWatch) {
+        let clock = self.lead.session.lease.clock();
+        while !self.lead.is_exclusive() {
+            crate::member::driver::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock).await;
+        }
+
+        loop {
+            self.set(match health.current() {
+                Health::Unknown => RequestsState::Starting,
+                Health::Passing => RequestsState::Admitted,
+                Health::Failing { error, .. } => RequestsState::CheckFailing(error),
+            });
+            health.changed().await;
+        }
+    }
+
+    fn set(&mut self, state: RequestsState) {
+        let is_open = state == RequestsState::Admitted;
+        self.gate.set(self.pass.clone().filter(|_| is_open));
+
+        if state != self.state {
+            self.lead.session.report_requests(&state);
+            self.state = state;
+        }
+    }
+}
+
+impl Drop for Server<'_> {
+    fn drop(&mut self) {
+        self.set(RequestsState::Ended);
+    }
+}
+
+struct OnDrop<F: FnMut()>(F);
+
+impl<F: FnMut()> Drop for OnDrop<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}
+
+fn warn_of_open_requests(lead: &Leadership, count: usize) {
+    if count > 0 {
+        let text = format!(
+            "open requests were cut off in a handover: {count}. Raise the drain_limit or \
+             `Requests::finish_within`, and end an endless stream when `lost` returns"
+        );
+        log::warn(&lead.session, text);
+    }
+}
