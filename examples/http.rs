@@ -17,7 +17,7 @@
 //!   cannot open it hands over.
 //! - Set `OTEL_EXPORTER_OTLP_ENDPOINT`, and the span of each answer links to its leader's election.
 //!
-//! In your own crate, also depend on `tokio-stream`, and on `tokio-util` with its feature `rt`.
+//! In your own crate, also depend on `tokio-stream`.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -30,36 +30,15 @@ use axum::http::{StatusCode, Uri};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
-use hustings::event::Role;
-use hustings::jobs::Job;
+use hustings::jobs::{Admission, Job, RequestGuard, Requests};
 use hustings::{BoxError, Elector, Leadership, Service, Settings};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{self, Sender};
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
-use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// The state that the handlers and the jobs share.
-#[derive(Clone)]
-pub(crate) struct App {
-    elector: Elector,
-    database: Database,
-    /// The leadership of the job `requests`. It is invalid once that job was asked to stop.
-    lent: watch::Sender<Option<Leadership>>,
-    /// The open requests, for which a handover waits.
-    pub(crate) requests: TaskTracker,
-}
-
-impl App {
-    pub(crate) fn new(elector: Elector, database: PathBuf) -> App {
-        let lent = watch::Sender::new(None);
-        App { elector, database: Database(database), lent, requests: TaskTracker::new() }
-    }
-}
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
@@ -72,14 +51,16 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     // This also installs the subscriber that logs, and that exports the handlers' spans.
     let service = Service::start(settings(&replica)?).await?;
     let elector = service.elector().clone();
-    let app = App::new(elector.clone(), database.into());
+    let database = Database(database.into());
+    let checked = database.clone();
+    let requests = Requests::with_check(&elector, move || checked.clone().check());
 
     // The server stops after the member, so that it keeps answering during the handover.
-    let server = axum::serve(listener, routes(app.clone()));
+    let server = axum::serve(listener, routes(&elector, &requests));
     let server = server.with_graceful_shutdown(async move { elector.stopped().await });
     let server = tokio::spawn(server.into_future());
 
-    service.run_jobs([requests_job(app.clone()), digest_job(app, length)]).await?;
+    service.run_jobs([requests.job(), digest_job(database, length)]).await?;
 
     // The last events may be unsent. A client that does not read must not keep the process alive.
     if let Ok(served) = timeout(5 * SECOND, server).await {
@@ -102,42 +83,14 @@ fn settings(replica: &str) -> Result<Settings, BoxError> {
     Ok(settings)
 }
 
-pub(crate) fn routes(app: App) -> Router {
+pub(crate) fn routes(elector: &Elector, requests: &Requests) -> Router {
     Router::new()
-        .route("/answer/{words}", get(answer))
-        .route("/readyz", get(readyz))
-        .with_state(app)
+        .route("/answer/{words}", get(answer).with_state(requests.clone()))
+        .route("/readyz", get(readyz).with_state(elector.clone()))
 }
 
-pub(crate) fn requests_job(app: App) -> Job {
-    // The timeout ends a check of the database that hangs.
-    Job::continuous("requests", move |lead| lend(lead, app.clone())).timeout(5 * SECOND)
-}
-
-/// Lends its leadership to the handlers while the database works, and then waits for them.
-async fn lend(lead: Leadership, app: App) -> Result<(), BoxError> {
-    app.database.check().await?;
-    app.lent.send_replace(Some(lead.clone()));
-    lead.alive();
-    while lead.sleep(SECOND).await.is_ok() {
-        app.database.check().await?;
-        lead.alive();
-    }
-
-    // A closed tracker still tracks new tasks, so it serves the next leadership too.
-    app.requests.close();
-    // Wait at most 30 s: a `drain_limit` that fits a long run is too long to refuse requests.
-    for _ in 0..30 {
-        lead.alive();
-        if timeout(SECOND, app.requests.wait()).await.is_ok() {
-            break;
-        }
-    }
-    Ok(())
-}
-
-fn digest_job(app: App, length: Duration) -> Job {
-    let run = move |lead, _| digest(lead, app.database.clone(), length);
+fn digest_job(database: Database, length: Duration) -> Job {
+    let run = move |lead, _| digest(lead, database.clone(), length);
     Job::scheduled("digest", "30 2 * * *", run)
         .timeout(length + 60 * SECOND)
         .retry_for(3600 * SECOND)
@@ -150,33 +103,38 @@ async fn digest(lead: Leadership, database: Database, length: Duration) -> Resul
 }
 
 /// Handles `GET /answer/{words}`: streams that many words if this replica leads.
-async fn answer(State(app): State<App>, Path(words): Path<u32>, uri: Uri) -> Response {
-    // Count the request before the check, or a handover could begin in between and miss it.
-    let _counted = app.requests.token();
-    let Some(lead) = app.lent.borrow().clone().filter(Leadership::is_valid) else {
-        return redirect(&app.elector, &uri);
+async fn answer(State(requests): State<Requests>, Path(words): Path<u32>, uri: Uri) -> Response {
+    let guard = match requests.admit() {
+        Admission::Here(guard) => guard,
+        Admission::Elsewhere(leader) => {
+            let path = uri.path_and_query().map_or("/", |path| path.as_str());
+            return Redirect::temporary(&format!("{leader}{path}")).into_response();
+        }
+        Admission::Unavailable => {
+            return (StatusCode::SERVICE_UNAVAILABLE, "no leader is ready: ask again\n")
+                .into_response();
+        }
     };
 
     let span = tracing::info_span!("GET /answer/{words}", otel.kind = "server");
-    lead.link(&span);
+    guard.link(&span);
 
     // A task of its own notices a lost lease even while the client does not read.
     let (events, body) = mpsc::channel(16);
-    app.requests.spawn(stream(lead, words, events).instrument(span));
+    tokio::spawn(stream(guard, words, events).instrument(span));
     Sse::new(ReceiverStream::new(body).map(Ok::<_, Infallible>)).into_response()
 }
 
 /// Sends the answer until it is complete, its client has left, or the lease is lost.
-async fn stream(lead: Leadership, words: u32, events: Sender<Event>) {
+async fn stream(guard: RequestGuard, words: u32, events: Sender<Event>) {
     tokio::select! {
         biased;
-        // `lost` would also return when a handover begins.
-        cause = lead.lease_lost() => {
+        cause = guard.lease_lost() => {
             tracing::error!(%cause, "the answer was cut off");
             // Do not wait for a slow client. It sees that `done` is missing.
             let _ = events.try_send(Event::default().event("error").data(cause.to_string()));
         }
-        _ = generate(&lead, words, &events) => {}
+        _ = generate(&guard, words, &events) => {}
     }
 }
 
@@ -192,22 +150,9 @@ async fn generate(lead: &Leadership, words: u32, events: &Sender<Event>) -> Resu
     Ok(events.send(Event::default().event("done").data(summary)).await?)
 }
 
-/// Redirects to the leader, or returns 503 if no other replica is known to lead.
-fn redirect(elector: &Elector, uri: &Uri) -> Response {
-    // A leader whose job is starting, failing or stopping must not redirect to itself.
-    let is_follower = elector.view().role != Role::Leader;
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    match elector.leader().filter(|_| is_follower).and_then(|leader| leader.advertised) {
-        Some(address) => Redirect::temporary(&format!("{address}{path}")).into_response(),
-        None => {
-            (StatusCode::SERVICE_UNAVAILABLE, "no leader is ready: ask again\n").into_response()
-        }
-    }
-}
-
 /// Handles `GET /readyz`: 200 on a ready leader or follower, otherwise 503 with the reason.
-async fn readyz(State(app): State<App>) -> (StatusCode, String) {
-    let readiness = app.elector.readiness();
+async fn readyz(State(elector): State<Elector>) -> (StatusCode, String) {
+    let readiness = elector.readiness();
     let status = StatusCode::from_u16(readiness.http_status());
     (status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), readiness.to_json())
 }
@@ -217,7 +162,7 @@ async fn readyz(State(app): State<App>) -> (StatusCode, String) {
 struct Database(PathBuf);
 
 impl Database {
-    async fn check(&self) -> Result<(), BoxError> {
+    async fn check(self) -> Result<(), BoxError> {
         self.append(String::new()).await
     }
 

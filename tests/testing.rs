@@ -21,6 +21,8 @@ mod testing {
     mod losses;
     #[cfg(feature = "jobs")]
     mod order_api;
+    #[cfg(all(feature = "agent", feature = "jobs"))]
+    mod requests;
     #[cfg(feature = "jobs")]
     mod schedules;
     #[cfg(feature = "jobs")]

@@ -32,7 +32,7 @@ mod examples {
 const MEMBER_PORT: usize = 7320;
 const WEB_PORT: usize = 7330;
 const DATABASE: &str = "digests.txt";
-/// The number of words in an answer of 8 s, which outlasts the timeout of the job `requests`.
+/// The number of words in an answer of 8 s.
 const WORDS: usize = 40;
 
 /// Three processes of the example. Each reaches the shared database through a link of its own.
@@ -142,8 +142,11 @@ impl Site {
     /// Sends SIGTERM to the leader, and waits until its handover has begun.
     fn begin_deploy(&self, leader: usize) {
         self.service.terminate(leader);
-        let probe = || get(self.address(MEMBER_PORT, leader), "/leader");
-        wait_for("the handover to begin", || probe().is_none_or(|(code, _)| code == 503));
+        wait_for("the handover to begin", || self.probe(leader, "/ready") != Some(200));
+    }
+
+    fn probe(&self, replica: usize, path: &str) -> Option<u16> {
+        Some(get(self.address(MEMBER_PORT, replica), path)?.0)
     }
 }
 
@@ -173,6 +176,7 @@ fn a_deploy_during_a_long_run_keeps_answering() {
     site.begin_deploy(leader);
     let next = wait_for("the next answer", || site.ask(follower));
     let wait = began.elapsed();
+    assert_eq!(site.probe(leader, "/leader"), Some(200));
 
     let (mut answered, mut longest_gap) = (Instant::now(), wait);
     wait_for("a successor", || {
@@ -184,7 +188,7 @@ fn a_deploy_during_a_long_run_keeps_answering() {
     println!("the next answer after SIGTERM: {wait:.2?}; the longest gap: {longest_gap:.2?}");
 
     assert_eq!(next, first);
-    assert!(longest_gap < Duration::from_secs(9), "no answer for half of the run");
+    assert!(longest_gap < Duration::from_secs(3), "no answer for {longest_gap:?}");
     assert!(site.service.replicas[leader].wait_for_exit().success());
     let digests = std::fs::read_to_string(site.path("shared").join(DATABASE)).unwrap();
     assert!(digests.starts_with(&format!("a digest under fence {}\n", first.fence)), "{digests}");
@@ -198,7 +202,7 @@ fn an_answer_that_begins_in_a_handover_finishes_although_the_drain_limit_ends_th
 
     site.begin_deploy(first.replica);
 
-    // With the default drain limit, the job `requests` is asked to stop after 5 s.
+    // The answer takes 6 s, and the default drain limit is 10 s.
     let rest = std::io::read_to_string(site.begin_answer(first.replica, 30)).unwrap();
     assert!(rest.contains(&format!("30 words under fence {}\n", first.fence)), "{rest}");
     assert!(site.service.replicas[first.replica].wait_for_exit().success());
@@ -237,16 +241,19 @@ fn a_leader_whose_database_hangs_hands_over() {
 #[test]
 #[ignore = "slow: .ci/faults runs it"]
 fn an_outage_of_the_database_pages_and_the_answers_resume_after_it() {
-    let Some((site, _)) = Site::start(&[]) else { return };
+    let Some((site, first)) = Site::start(&[]) else { return };
 
     std::fs::rename(site.path("shared"), site.path("away")).unwrap();
 
     let is_paging = |n| site.status(n)["conditions"].to_string().contains("job_failing");
     wait_for("a page", || (0..3).any(is_paging));
     assert_eq!([0, 1, 2].map(|replica| site.ask(replica)), [None, None, None]);
+    assert_eq!([0, 1, 2].map(|replica| site.probe(replica, "/leader")), [Some(503); 3]);
 
     std::fs::rename(site.path("away"), site.path("shared")).unwrap();
     let answer = wait_for("the answers to resume", || site.ask(0));
+    assert_eq!(answer, first, "leadership has moved");
+    assert_eq!(site.probe(answer.replica, "/leader"), Some(200));
     assert_complete(site.begin_answer(answer.replica, WORDS));
 }
 

@@ -174,6 +174,9 @@ impl Machine {
             run.details_mut().last = AttemptDetails { term: self.term, node, ..Default::default() };
             run.attempt = run.attempt.saturating_add(1);
             run.charge(&slot.spec);
+        } else if slot.spec.serving.is_some() {
+            // Its `failures` are those of checks, and not of attempts.
+            run.attempt = 1;
         } else {
             run.attempt = run.failures.saturating_add(1);
         }

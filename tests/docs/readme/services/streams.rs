@@ -53,8 +53,7 @@ impl Site {
         wait_for("a leader", || (0..3).find(|replica| self.leads(*replica)))
     }
 
-    /// Asks for an answer, and returns what follows its first word. A new leader refuses requests
-    /// until it has checked its database.
+    /// Asks for an answer, and returns what follows its first word.
     fn begin_answer(&self, replica: usize, words: u32) -> BufReader<TcpStream> {
         wait_for("the answer to begin", || {
             let mut stream =
@@ -126,7 +125,7 @@ fn the_manual_shows_the_functions_of_the_example() {
     let example = include_str!("../../../../examples/http.rs");
     let manual = include_str!("../../../../docs/embedding.md");
 
-    for start in ["fn requests_job(", "async fn lend(", "async fn answer(", "async fn stream("] {
+    for start in ["async fn answer(", "async fn stream("] {
         let (_, rest) = example.split_once(start).expect("the function");
         let (function, _) = rest.split_once("\n}\n").expect("its end");
         assert!(manual.contains(function), "docs/embedding.md should show `{start}`");

@@ -1,0 +1,195 @@
+//! The health check: what its failures do to requests, to leadership and to the conditions.
+
+use super::*;
+
+fn working_job(_: &World) -> Vec<Job> {
+    vec![Job::scheduled("tick", "2s", |_, _| async { Ok(()) })]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_its_database_hands_over_although_another_job_works() {
+    for (database, limit) in [(Database::Down, 5), (Database::Hung, 10)] {
+        let site = Site::start(builder(MINUTE), working_job).await;
+        let leader = site.server().await;
+        let [broken, healthy] = &site.others(&leader)[..] else { unreachable!() };
+        let term = site.term();
+
+        site.set_database([leader.clone(), broken.clone()], database);
+        let gap = site.wait(30 * SECOND).await;
+
+        assert!(gap <= limit * SECOND, "{database:?}: {gap:?}");
+        assert_eq!((&site.server().await, site.term()), (healthy, term + 1));
+        assert_eq!(site.conditions(healthy), [""; 0]);
+        assert!(
+            matches!(site.admit(&leader), Admission::Elsewhere(it) if it.ends_with(healthy.as_str()))
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_failed_check_refuses_new_requests_briefly_and_does_nothing_else() {
+    for database in [Database::Down, Database::Hung] {
+        let site = Site::start(builder(10 * SECOND), no_jobs).await;
+        let (guard, term) = (site.guard().await, site.term());
+        let leader = guard.node().clone();
+
+        // Only the next check finds the database so.
+        site.set_database([leader.clone()], database);
+        sleep(SECOND).await;
+        site.set_database([leader.clone()], Database::Up);
+        let gap = site.wait(MINUTE).await;
+
+        assert!(gap <= HANDOVER_MAX, "{database:?}: {gap:?}");
+        assert!(guard.is_valid() && site.term() == term);
+        assert_eq!(site.conditions(&leader), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_check_that_passes_refuses_nothing() {
+    let slow = |_: &World, _: &NodeId, elector: &hustings::Elector| {
+        Requests::with_check(elector, || async {
+            sleep(3 * SECOND).await;
+            Ok(())
+        })
+    };
+    let site = Site::start_with(builder(MINUTE), no_jobs, slow).await;
+    let leader = site.server().await;
+
+    assert!(site.wait(20 * SECOND).await <= SECOND / 50);
+    assert!(site.longest_gap(site.deploy(&leader)).await <= HANDOVER_MAX);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_all_databases_pages_and_moves_nothing() {
+    for (seed, database) in (0..4).zip([Database::Down, Database::Hung].into_iter().cycle()) {
+        let jobs = |world: &World| vec![world.planner(), world.short("frequent", "2s")];
+        let site = Site::start(builder(MINUTE).seed(seed), jobs).await;
+        let leader = site.server().await;
+
+        // The members' checks are then out of step.
+        for follower in site.others(&leader) {
+            sleep(SECOND * 4 + SECOND * 3 / 10).await;
+            site.deploy(&follower).await;
+        }
+        sleep(SECOND * 4 + SECOND / 4 * u32::try_from(seed).unwrap()).await;
+        let (guard, term) = (site.guard().await, site.term());
+
+        site.set_database(site.cluster.members(), database);
+        sleep(30 * SECOND).await;
+
+        let elector = site.cluster.elector(&leader);
+        assert!(site.ask().is_none() && !elector.readiness().leads);
+        assert!(site.conditions(&leader).contains(&"job_failing"));
+        let status = elector.status().await;
+        let job = status.jobs.iter().find(|job| job.name == "requests").unwrap();
+        assert!(job.error.as_ref().is_some_and(|it| !it.contains("secret")), "{job:?}");
+
+        site.set_database(site.cluster.members(), Database::Up);
+        site.wait(20 * SECOND).await;
+        assert!(guard.is_valid() && site.term() == term, "{database:?}");
+        assert!(!site.conditions(&leader).contains(&"job_failing"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_member_that_recovers_from_an_outage_takes_over() {
+    let site = Site::start(builder(MINUTE), no_jobs).await;
+    let follower = site.others(&site.server().await).remove(0);
+    site.set_database(site.cluster.members(), Database::Down);
+    sleep(10 * SECOND).await;
+
+    site.set_database([follower.clone()], Database::Up);
+
+    assert!(site.wait(Duration::ZERO).await <= 5 * SECOND);
+    assert_eq!(site.server().await, follower);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_check_and_set_fit_do_not_undo_each_other() {
+    let site = Site::start(builder(MINUTE), no_jobs).await;
+    let leader = site.server().await;
+    let [unfit, broken] = &site.others(&leader)[..] else { unreachable!() };
+
+    site.set_database([unfit.clone(), broken.clone()], Database::Down);
+    sleep(2 * SECOND).await;
+    site.cluster.elector(unfit).set_fit(false, "warming up").unwrap();
+    site.cluster.elector(broken).set_fit(true, "").unwrap();
+    site.set_database([unfit.clone()], Database::Up);
+    sleep(5 * SECOND).await;
+
+    for node in [unfit, broken] {
+        assert_eq!(site.cluster.elector(node).view().willingness.code(), "unfit");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_hangs_on_the_database_delays_the_handover_until_the_drain_limit() {
+    let hanging = |world: &World| {
+        let world = world.clone();
+        vec![Job::continuous("consumer", move |lead| {
+            let world = world.clone();
+            async move {
+                loop {
+                    lead.sleep(SECOND).await?;
+                    world.clone().check(lead.node().clone()).await?;
+                }
+            }
+        })]
+    };
+    let site = Site::start(builder(20 * SECOND), hanging).await;
+
+    site.set_database([site.server().await], Database::Hung);
+
+    let gap = site.wait(Duration::ZERO).await;
+    assert!((20 * SECOND..30 * SECOND).contains(&gap), "{gap:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_check_failing_jobs_try_each_member_once_and_requests_go_on() {
+    let jobs = |world: &World| vec![world.planner()];
+    let site = Site::start_with(builder(MINUTE), jobs, |_, _, it| Requests::new(it)).await;
+    let (leader, term) = (site.server().await, site.term());
+
+    site.set_database([leader.clone()], Database::Down);
+    assert!(site.wait(SECOND).await <= SECOND);
+    assert_eq!(site.term(), term + 1);
+
+    site.set_database(site.cluster.members(), Database::Down);
+    sleep(5 * SECOND).await;
+    let guard = site.guard().await;
+    sleep(MINUTE).await;
+    assert!(guard.is_valid());
+    assert_eq!(site.term(), term + 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_passing_check_a_broken_job_does_not_interrupt_the_requests() {
+    let jobs = |_: &World| vec![Job::continuous("broken", |_| async { Err("a bug".into()) })];
+    let site = Site::start(builder(MINUTE), jobs).await;
+    let guard = site.guard().await;
+
+    sleep(30 * SECOND).await;
+
+    assert!(guard.is_valid());
+    assert!(site.conditions(guard.node()).contains(&"job_failing"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_idle_nor_busy_requests_count_as_hung_or_silent() {
+    let builder = builder(MINUTE)
+        .configure(|_, builder| builder.work_timeout(SECOND, hustings::elector::OnStall::HandOver));
+    let site = Site::start(builder, no_jobs).await;
+    let guard = site.guard().await;
+
+    for _ in 0..50 {
+        sleep(SECOND / 10).await;
+        guard.alive();
+    }
+    sleep(3 * MINUTE).await;
+
+    assert!(guard.is_valid());
+    assert_eq!(site.conditions(guard.node()), [""; 0]);
+    let age = site.cluster.elector(guard.node()).readiness().work_age_ms;
+    assert!(age.is_some_and(|age| age < 5000), "{age:?}");
+}
