@@ -23,6 +23,7 @@ pub(super) mod span {
     pub(in crate::telemetry) const TRANSITION: &str = "raft.transition";
     pub(in crate::telemetry) const SNAPSHOT: &str = "raft.snapshot";
     pub(in crate::telemetry) const LINKS: &str = "raft.links";
+    pub(in crate::telemetry) const LATE_ANSWERS: &str = "raft.late_answers";
     pub(in crate::telemetry) const HEARTBEAT: &str = "raft.heartbeat";
     pub(in crate::telemetry) const HEARTBEAT_REQUEST: &str = "raft.heartbeat.request";
 }

@@ -106,7 +106,7 @@ const TABLE: &[Attribute] = &[
     ),
     text("service.peer.name", "the peer's `service.name`, so that viewers also show dead peers"),
     text("peer.service", "the same as `service.peer.name`, for older viewers"),
-    text("server.address", "the peer's configured host; absent if unknown"),
+    text("server.address", "the peer's host; absent if unknown"),
     int("server.port", "", "the peer's port"),
     text("rpc.system.name", "`grpc`, or the name set on the builder"),
     int("raft.fence", "", "the fencing token under which the application acted"),
@@ -259,6 +259,11 @@ const TABLE: &[Attribute] = &[
         "the number of retries of a failed request within its round",
     ),
     seconds("raft.rpc.peer_duration", "the peer's processing time, by its own clock"),
+    seconds(
+        "raft.rpc.age",
+        "the time from the sending of the first late request to its reading, by the two members' \
+         wall clocks",
+    ),
     one_of(
         "raft.trace.context",
         &["absent"],
