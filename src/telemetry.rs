@@ -45,7 +45,7 @@
 //! use opentelemetry_sdk::trace::SdkTracerProvider;
 //!
 //! let resource = Resource::builder()
-//!     .with_service_name("planner")
+//!     .with_service_name("planner/planner-0") // a viewer labels the rows with this name
 //!     .with_attributes([
 //!         KeyValue::new("service.instance.id", "planner-0/3"),
 //!         KeyValue::new("gen_ai.agent.id", "agent-7"),

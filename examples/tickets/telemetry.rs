@@ -15,7 +15,9 @@ pub(crate) fn install() -> Result<Option<SdkTracerProvider>, BoxError> {
 
     let exporter = SpanExporter::builder().with_tonic().build()?;
     let sampler = Sampler::ParentBased(Box::new(Sampler::AlwaysOn));
-    let resource = Resource::builder().with_service_name("tickets").build();
+    // Jaeger labels each row with its service name, so that must name the member.
+    let name = format!("tickets/{}", std::env::var("HUSTINGS_ID")?);
+    let resource = Resource::builder().with_service_name(name).build();
     let provider = tracer_provider(exporter, sampler).with_resource(resource).build();
 
     // Elections and jobs use the global provider. Tasks and agents use the layer.

@@ -43,12 +43,15 @@ pub(super) use priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 /// a resource, limits or further processors to the builder, but no other sampler or id generator.
 /// Shut the provider down after the elector, to export the last spans.
 ///
+/// Put the member's name in the service name. A viewer labels each row with it, and so shows who
+/// voted.
+///
 /// ```
 /// # fn example(exporter: impl opentelemetry_sdk::trace::SpanExporter + 'static) {
 /// use opentelemetry_sdk::{Resource, trace::Sampler};
 ///
 /// let provider = hustings::telemetry::tracer_provider(exporter, Sampler::AlwaysOn)
-///     .with_resource(Resource::builder().with_service_name("planner").build())
+///     .with_resource(Resource::builder().with_service_name("planner/n1").build())
 ///     .build();
 /// opentelemetry::global::set_tracer_provider(provider.clone());
 /// # }

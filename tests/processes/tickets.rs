@@ -126,6 +126,7 @@ fn run(signal: Signal) -> Option<Run> {
 
     let mut spans = collector.spans();
     assert_steps_have_an_election_and_a_model_call(&spans);
+    assert_services_name_their_members(&spans);
     spans.retain(|span| span.name.starts_with("task."));
     spans.sort_by_key(|span| span.start);
     assert!(
@@ -138,6 +139,13 @@ fn run(signal: Signal) -> Option<Run> {
         ["task.step", "task.wait", "task.resume", "task.report"].map(|name| run.named(name).len());
     assert_eq!((counts, run.answers.len()), ([3, 1, 1, 1], 3), "{:#?}", run.spans);
     Some(run)
+}
+
+/// A viewer labels each row with its service, and so shows who voted.
+fn assert_services_name_their_members(spans: &[ReceivedSpan]) {
+    for span in spans.iter().filter(|span| span.name.starts_with("raft.")) {
+        assert_eq!(span.service.strip_prefix("tickets/"), span.text("raft.node.id"), "{span:#?}");
+    }
 }
 
 fn assert_steps_have_an_election_and_a_model_call(spans: &[ReceivedSpan]) {
