@@ -20,6 +20,7 @@ mod telemetry {
     mod heartbeats;
     mod incidents;
     mod jobs;
+    mod late;
     mod leaderships;
     mod linking;
     mod live;

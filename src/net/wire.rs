@@ -19,7 +19,7 @@ mod limits;
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub(crate) mod proto;
 
-pub(crate) use envelope::{ADDRESSES_LEN_MAX, Envelope, parse_addresses};
+pub(crate) use envelope::{ADDRESSES_LEN_MAX, Envelope, SentAt, parse_addresses};
 
 /// The maximum encoded length of a membership record, in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;

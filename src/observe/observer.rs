@@ -4,9 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::host::debug::debug_in_one_line;
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
-use crate::raft::types::{GroupId, Term, Time, TraceContext};
+use crate::raft::types::{GroupId, NodeId, Term, Time, TraceContext};
 
 mod collective;
 mod command;
@@ -87,7 +88,9 @@ pub trait Observer: Send + 'static {
             | Notice::Report(_)
             | Notice::Routine(_)
             | Notice::Timing(_)
-            | Notice::ElectionTrace(_) => {}
+            | Notice::ElectionTrace(_)
+            | Notice::LateRequest(_)
+            | Notice::Addresses(_) => {}
         }
     }
 
@@ -140,7 +143,33 @@ pub enum Notice {
     Timing(CampaignTiming),
     #[doc(hidden)]
     ElectionTrace(ElectionTrace),
+    #[doc(hidden)]
+    LateRequest(LateRequest),
+    #[doc(hidden)]
+    Addresses(UnlistedAddresses),
 }
+
+/// Announces a traced request that waited while this process was paused, ahead of its events.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
+pub struct LateRequest {
+    pub(crate) group: GroupId,
+    pub(crate) id: RequestId,
+    pub(crate) context: TraceContext,
+    /// The time since the request was sent, by the two members' wall clocks.
+    pub(crate) age: Duration,
+}
+
+/// Announces the members' addresses that are not, or no longer, those of the configured list.
+#[doc(hidden)]
+#[derive(Clone)]
+#[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
+pub struct UnlistedAddresses(pub(crate) Arc<AddressLookup>);
+
+type AddressLookup = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
+
+debug_in_one_line!(UnlistedAddresses);
 
 /// Announces the exported trace of a leader's election, ahead of `Established` or `LeaderChanged`.
 #[doc(hidden)]

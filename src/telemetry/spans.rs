@@ -13,7 +13,9 @@ use crate::host::clock::Anchor;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::log::Log;
-use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
+use crate::observe::observer::{
+    Notice, Observer, Propagator, ReportKind, Reservation, Reserver, UnlistedAddresses,
+};
 use crate::raft::event::{Event, EventKind};
 use crate::raft::message::RequestId;
 use crate::raft::types::{GroupId, NodeId, Time, TraceContext};
@@ -28,6 +30,7 @@ mod elections;
 mod group;
 mod handover;
 mod heartbeats;
+mod late;
 mod leaderless;
 mod recorder;
 mod records;
@@ -113,10 +116,12 @@ struct Shared {
     log: Mutex<Log>,
 }
 
-/// The builder's settings that every group reads.
+/// The settings that every group reads.
 #[derive(Debug)]
 struct Setup {
     addresses: BTreeMap<String, Address>,
+    /// The driver's newest announcement, which overrides `addresses`.
+    unlisted: Mutex<Option<UnlistedAddresses>>,
     service_prefix: String,
     rpc_system: String,
     elections_per_minute: u32,
@@ -129,8 +134,12 @@ struct Address {
 }
 
 impl Setup {
-    fn address(&self, node: &NodeId) -> Option<&Address> {
-        self.addresses.get(node.as_str())
+    fn address(&self, node: &NodeId) -> Option<Address> {
+        let unlisted = self.unlisted.lock().as_ref().and_then(|lookup| (lookup.0)(node));
+        match unlisted {
+            Some(text) => Some(Address::parse(&text)),
+            None => self.addresses.get(node.as_str()).cloned(),
+        }
     }
 
     /// The `service.name` of another member.
@@ -168,6 +177,7 @@ impl Spans {
             clocks: Arc::new(Anchor::now),
             setup: Setup {
                 addresses: BTreeMap::new(),
+                unlisted: Mutex::default(),
                 service_prefix: String::new(),
                 rpc_system: "hustings".to_owned(),
                 elections_per_minute: ELECTIONS_PER_MINUTE,
@@ -321,6 +331,12 @@ impl Observer for Spans {
             Notice::Timing(timing) => {
                 self.with_group(&timing.group, |group| group.announce_timing(timing));
             }
+            Notice::LateRequest(request) => {
+                self.with_group(&request.group, |group| group.announce_late(request));
+            }
+            Notice::Addresses(addresses) => {
+                *self.shared.setup.unlisted.lock() = Some(addresses.clone());
+            }
             Notice::Condition(change) if self.shared.writes_log => {
                 self.shared.log.lock().write_condition(change);
             }
@@ -396,6 +412,7 @@ impl SpansBuilder {
     }
 
     /// Adds the members' addresses (`host:port` or a URL), for `server.address` and `server.port`.
+    /// An elector supplies those of the members that were added or moved.
     pub fn peers<N: Into<String>, A: AsRef<str>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -500,6 +517,7 @@ impl Address {
     fn parse(text: &str) -> Address {
         let authority = text.split_once("://").map_or(text, |(_, rest)| rest);
         let authority = authority.split(['/', '?']).next().unwrap_or(authority);
+        let authority = authority.rsplit_once('@').map_or(authority, |(_credentials, rest)| rest);
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !host.ends_with(':') => (host, port.parse().ok()),
             _ => (authority, None),
@@ -522,6 +540,7 @@ mod tests {
         assert_eq!(parsed("https://planner-0:7300"), ("planner-0".to_owned(), Some(7300)));
         assert_eq!(parsed("10.0.0.1:7300/x"), ("10.0.0.1".to_owned(), Some(7300)));
         assert_eq!(parsed("http://[::1]:7300"), ("::1".to_owned(), Some(7300)));
+        assert_eq!(parsed("https://me:secret@planner-0"), ("planner-0".to_owned(), None));
         assert_eq!(parsed("planner-0"), ("planner-0".to_owned(), None));
     }
 }

@@ -42,9 +42,9 @@ impl Brake {
 
 /// A transport that stalls the driver while the brake is set, by blocking a task on the driver's
 /// thread.
-pub struct Braked(pub MemoryTransport, pub Brake);
+pub struct Braked<T = MemoryTransport>(pub T, pub Brake);
 
-impl Transport for Braked {
+impl<T: Transport> Transport for Braked<T> {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
         let brake = self.1.clone();
         tokio::spawn(async move {

@@ -234,6 +234,8 @@ struct Index<'a> {
     links: BTreeSet<(u64, u128)>,
     /// The traces whose root span was exported.
     rooted: BTreeSet<u128>,
+    /// The traces of late answers.
+    late: BTreeSet<u128>,
     /// The `ElectionStarted` of each term's winner.
     winners: BTreeMap<Term, &'a Event>,
     no_ops: BTreeSet<RecordId>,
@@ -271,6 +273,7 @@ impl<'a> Index<'a> {
         self.spans.entry(id).or_insert(span);
         self.links.extend(span.links.iter().flat_map(|to| [(span.id, *to), (span.parent, *to)]));
         self.rooted.extend((span.parent == 0).then_some(span.trace));
+        self.late.extend((span.name == "raft.late_answers").then_some(span.trace));
 
         let own = span.text("raft.event.sequence").parse().ok().map(|sequence| (name, sequence));
         let events = span.events.iter().map(|(name, sequence)| (name.as_str(), *sequence));
@@ -388,7 +391,8 @@ impl<'a> Index<'a> {
         span.trace == trace || self.links.contains(&(span.id, trace))
     }
 
-    /// Checks that the receiver's span is a child of the sender's span for this request.
+    /// Checks that the receiver's span is a child of the sender's span for this request, or a late
+    /// answer that links to it.
     fn check_request(&self, event: &'a Event) -> Verdict {
         let E::RequestReceived { kind, context, last, .. } = event.kind else { unreachable!() };
         if kind == AppendEntries && self.find(event).is_err() {
@@ -400,7 +404,8 @@ impl<'a> Index<'a> {
         let span = self.find(event)?;
         let is_child = span.trace == context.trace_id
             && (span.parent == context.span_id || span.is_snapshot());
-        require(is_child || !context.is_valid(), "misplaced")?;
+        let is_late = self.late.contains(&span.trace) && span.links.contains(&context.trace_id);
+        require(is_child || is_late || !context.is_valid(), "misplaced")?;
         let request = self.spans.get(&context.span_id);
         if let Some(request) = request.filter(|_| matches!(kind, PreVote | RequestVote)) {
             answers::check_position(request, last)?;

@@ -15,8 +15,8 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, dropped, elections, evidence, jobs, leaderships, linking,
-    live, outcomes, plays, provider, rollout, sampling, stops, traps, waits,
+    application, budget, collective, dropped, elections, evidence, jobs, late, leaderships,
+    linking, live, outcomes, plays, provider, rollout, sampling, stops, traps, waits,
 };
 
 /// The tests whose spans are audited. Together they must emit every entry of the registry.
@@ -32,6 +32,8 @@ const PLAYS: &[fn()] = &[
     elections::a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_once,
     elections::the_leaderless_span_records_why_it_lasted,
     elections::the_span_of_a_slow_write_covers_the_whole_write,
+    late::a_frozen_leaders_answers_get_a_trace_that_links_to_the_election,
+    late::old_heartbeats_do_not_stretch_their_rounds,
     leaderships::a_leadership_span_is_exported_at_its_end,
     leaderships::a_resignation_is_a_transition_with_a_request_span_for_each_peer,
     leaderships::a_leader_that_stops_records_that_in_its_own_trace,

@@ -9,6 +9,7 @@ use hustings::message::{CallError, Willingness};
 use hustings::transport::{ByteTransport, Transport, contract};
 use hustings::types::TraceContext;
 use hustings::{NodeId, Timing};
+use opentelemetry::trace::SpanKind;
 use opentelemetry_sdk::trace::SpanData;
 
 use self::cluster::{Kind, TransportCluster, serve_example};
@@ -108,8 +109,31 @@ async fn followers_learn_the_address_of_an_added_member(kind: Kind) {
     cluster.cli(leader, &format!("transfer --to-member n{follower}")).await.unwrap();
     cluster.wait_until_known(3, Willingness::Willing).await;
 
+    let port = address.rsplit_once(':').expect("a port").1;
+    for sender in [leader, follower] {
+        for request in until("its requests are exported", || requests(&cluster, sender, 3)).await {
+            assert_eq!(text(&request, "server.address").as_deref(), Some("127.0.0.1"));
+            assert_eq!(text(&request, "server.port").as_deref(), Some(port));
+        }
+    }
+
     cluster.cli(3, &format!("remove-member n{leader}")).await.unwrap();
     assert!(cluster.elector(follower).members().iter().all(|it| it.node != node(leader)));
+}
+
+/// Returns the exported spans of the requests from one member to another, if there are any.
+fn requests(cluster: &TransportCluster, from: usize, to: usize) -> Option<Vec<SpanData>> {
+    let mut spans = cluster.spans.get_finished_spans().unwrap();
+    spans.retain(|span| {
+        span.span_kind == SpanKind::Client
+            && text(span, "raft.node.id") == Some(node(from).to_string())
+            && text(span, "raft.peer.id") == Some(node(to).to_string())
+    });
+    (!spans.is_empty()).then_some(spans)
+}
+
+fn text(span: &SpanData, key: &str) -> Option<String> {
+    span.attributes.iter().find(|it| it.key.as_str() == key).map(|it| it.value.to_string())
 }
 
 async fn a_job_runs_once_for_each_due_time_through_handovers(kind: Kind) {

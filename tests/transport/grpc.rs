@@ -6,6 +6,8 @@
 //! 8-byte id.
 #![cfg(feature = "grpc")]
 
+#[cfg(feature = "otel-sdk")]
+mod late_answers;
 mod slow_replies;
 
 use std::collections::BTreeMap;

@@ -9,6 +9,7 @@ use super::calls::Calls;
 use super::connections::Connections;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
+use super::monitor::backlog::Backlog;
 use super::monitor::lost_followers::LostFollowers;
 use super::monitor::observers::Observers;
 use super::policy::addresses::{AddressStore, Addresses, Update};
@@ -16,6 +17,7 @@ use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
 use crate::host::clock::Clock;
 use crate::net::transport::{Health, Inbox, Responder};
+use crate::net::wire::SentAt;
 use crate::observe::observer::DriverGauges;
 use crate::raft::event::CallId;
 use crate::raft::node::Output;
@@ -50,6 +52,7 @@ pub(super) struct Io {
     storage_failed: BTreeSet<usize>,
     /// This process was paused, and the messages that arrived meanwhile have not been read yet.
     pub(super) has_paused: bool,
+    pub(super) backlog: Backlog,
     /// The core's output buffer, reused for each step.
     pub(super) out: Output,
 }
@@ -61,6 +64,7 @@ pub(super) struct OpenRequest {
     pub(super) reply: Responder,
     /// The sender traces the request, and so wants this node's wall clock.
     pub(super) is_traced: bool,
+    pub(super) sent_at: Option<SentAt>,
 }
 
 pub(super) struct IoParts {
@@ -98,6 +102,7 @@ impl Io {
             stop_requests: None,
             storage_failed: BTreeSet::new(),
             has_paused: false,
+            backlog: Backlog::default(),
             out: Output::default(),
         }
     }
@@ -188,6 +193,7 @@ impl Io {
                 self.warn_of_address(node, error);
             }
         }
+        self.observers.push_addresses(self.addresses.unlisted());
     }
 
     fn warn_of_address(&mut self, node: NodeId, error: String) {
@@ -196,12 +202,13 @@ impl Io {
         });
     }
 
-    /// Stores the addresses, and attaches them to future requests.
+    /// Stores the addresses, tells the observers, and attaches them to future requests.
     pub(super) fn publish_addresses(&mut self) {
         self.address_store.save(&self.addresses);
         // The writer thread saves new addresses before each check of the storage, so request one.
         self.writer.verify_now();
         self.addresses_are_new = true;
+        self.observers.push_addresses(self.addresses.unlisted());
         self.attach_addresses();
     }
 

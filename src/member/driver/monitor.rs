@@ -1,5 +1,6 @@
 //! Readiness, conditions, status and telemetry. Monitors only read the core and the peer table.
 
+pub(super) mod backlog;
 pub(super) mod diagnosis;
 pub(super) mod handovers;
 pub(super) mod heartbeats;

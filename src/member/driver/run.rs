@@ -287,7 +287,7 @@ impl Driver {
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { envelope, peer, reply } = inbound;
-        let Envelope { request, context, addresses, handover } = envelope;
+        let Envelope { request, context, addresses, handover, sent_at } = envelope;
         self.with_steady_group(at, |group| {
             // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
@@ -305,7 +305,8 @@ impl Driver {
 
             let group_index = group.group.index;
             let is_traced = context.is_valid();
-            let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
+            let open = OpenRequest { group: group_index, reply, is_traced, sent_at };
+            let call = group.io.open_request(open);
             group.receive_any(Input::Request { call, request, context, peer })
         });
     }

@@ -82,6 +82,8 @@ const TRACEPARENT: &str = "traceparent";
 const ADDED_PEERS: &str = "hustings-peers";
 /// The metadata key of the reason for a handover, a planned change of leader.
 const HANDOVER: &str = "hustings-handover";
+/// The metadata key of the time at which a traced request was sent.
+const SENT_AT: &str = "hustings-sent-at";
 
 /// The configuration of a [`GrpcTransport`].
 #[derive(Debug, Clone)]

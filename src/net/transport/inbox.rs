@@ -15,7 +15,7 @@ use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWa
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, OnceLock};
-use crate::net::wire::Envelope;
+use crate::net::wire::{Envelope, SentAt};
 use crate::observe::observer::{DriverGauges, HandoverNote, Traffic};
 use crate::raft::message::{Reply, Request};
 use crate::raft::node::Input;
@@ -235,12 +235,15 @@ impl Inbox {
 
     /// Puts a request of this member in its envelope.
     pub(super) fn seal(&self, request: Request, context: TraceContext) -> Envelope {
+        let is_sampled = context.is_valid() && context.is_sampled();
+        let sent_at = if is_sampled { SentAt::of(self.admission.clock().date()) } else { None };
+
         let outgoing = self.outgoing.lock();
         let handover = request.ended_leadership().and_then(|(_, ended)| {
             let (term, note) = outgoing.handovers.get(&request.from.group)?;
             (*term == ended).then_some(*note)
         });
-        Envelope { request, context, addresses: outgoing.addresses.clone(), handover }
+        Envelope { request, context, addresses: outgoing.addresses.clone(), handover, sent_at }
     }
 
     pub(crate) fn set_addresses(&self, text: String) {

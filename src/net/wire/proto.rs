@@ -140,6 +140,9 @@ pub struct Envelope {
     /// The reason for the change of leader that the request announces.
     #[prost(string, tag = "66")]
     pub handover: ::prost::alloc::string::String,
+    /// The sender's wall clock when it sent the request, if the request's trace is sampled.
+    #[prost(uint64, optional, tag = "67")]
+    pub sent_at_unix_us: ::core::option::Option<u64>,
 }
 /// Tells a node that a later start of its disk exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

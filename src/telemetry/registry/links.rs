@@ -26,7 +26,8 @@ pub const LINKS: &[Link] = &[
         when: "from an election or a handover to its trigger: a handover request, the \
                application's calling span, or the transition in which the leader was lost or \
                appeared to crash; from a transition or a leadership to the message that \
-               revealed a later term; from an order about a job to the calling span",
+               revealed a later term; from an order about a job to the calling span; from a \
+               late answer to its request",
     },
     Link {
         name: "elected_by",

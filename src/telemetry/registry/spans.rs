@@ -35,8 +35,8 @@ pub const ANY_SPAN_ATTRIBUTES: &[&str] = &[
 /// The attributes of a span of the application that was given to `Leadership::link`.
 pub const LINKED_SPAN_ATTRIBUTES: &[&str] = &["raft.node.id", "raft.fence", "raft.election.id"];
 
-const CALLER: &str =
-    "the caller's request span on another node; root if the request had no trace context";
+const CALLER: &str = "the caller's request span on another node, or raft.late_answers; root if the request had no \
+     trace context";
 
 const fn span(
     name: &'static str,
@@ -372,6 +372,15 @@ const TABLE: &[Span] = {
             "a zero-length span for events that belong to no other operation",
             &["raft.election.id", "raft.role"],
             &["elected_by", "previous_election", "triggered_by"],
+        ),
+        span(
+            "raft.late_answers",
+            Internal,
+            "",
+            "a member's answers to the requests of one trace that waited while it was paused; each \
+             answer links to its request",
+            &["raft.election.id", "raft.term.asked", "raft.peer.id", "raft.rpc.age"],
+            &["triggered_by"],
         ),
         span(
             "raft.links",

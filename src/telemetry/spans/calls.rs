@@ -101,7 +101,7 @@ impl Calls {
         // An untraced vote request gets a placeholder span, under which nothing is exported.
         let key = match is_vote_request && !is_traced(trace, request, event.at) {
             true => trace.tree.suppress(event.at),
-            false => trace.tree.serve(context, plan),
+            false => trace.late.serve(&mut trace.tree, id, context, plan),
         };
         self.open.insert(call, Call { key, from: from.node.clone(), id, kind });
         // The other events of this instant attach to this span.

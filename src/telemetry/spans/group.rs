@@ -25,8 +25,8 @@ use super::tree::{Key, Tree};
 use super::waits::Waits;
 use super::writes::Writes;
 use crate::observe::observer::{
-    CampaignTiming, CollectiveState, HeartbeatSample, MemberReport, ReportKind, UserCommand,
-    UserCommandKind,
+    CampaignTiming, CollectiveState, HeartbeatSample, LateRequest, MemberReport, ReportKind,
+    UserCommand, UserCommandKind,
 };
 use crate::raft::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::raft::message::{RequestId, RequestKind};
@@ -107,6 +107,10 @@ impl Group {
 
     pub(super) fn announce_timing(&mut self, timing: &CampaignTiming) {
         self.waits.announced = Some(timing.clone());
+    }
+
+    pub(super) fn announce_late(&mut self, request: &LateRequest) {
+        self.trace.late.announce(request);
     }
 
     pub(super) fn newest_election(&self) -> TraceContext {
@@ -428,7 +432,7 @@ impl Group {
     }
 
     pub(super) fn export_due(&self) -> Time {
-        self.trace.tree.export_due()
+        self.trace.tree.export_due().min(self.trace.late.export_due())
     }
 
     /// Ends the spans of past instants, and exports the content of those that stay open.
@@ -461,6 +465,7 @@ impl Group {
         self.elections.settle(trace, now);
         self.transfer.settle(trace, now);
         self.resignation.settle(trace, now);
+        trace.late.settle(&mut trace.tree, now);
         trace.settle(now);
     }
 

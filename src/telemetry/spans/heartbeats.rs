@@ -104,7 +104,7 @@ impl Heartbeats {
 
 /// Records a received heartbeat as a child of the leader's request span.
 fn record_received(trace: &mut Trace, sample: &HeartbeatSample) {
-    let SampleKind::Received { from, context, verdict, interval, ends_gap, .. } = &sample.kind
+    let SampleKind::Received { from, id, context, verdict, interval, ends_gap } = &sample.kind
     else {
         return;
     };
@@ -114,7 +114,7 @@ fn record_received(trace: &mut Trace, sample: &HeartbeatSample) {
     plan.attributes.extend(verdict_of(APPEND, verdict));
     plan.attributes.extend(interval.filter(|_| *ends_gap).map(gap_attribute));
     plan.links.extend(trace.leader_elected_by());
-    let key = trace.tree.serve(*context, plan);
+    let key = trace.late.serve(&mut trace.tree, *id, *context, plan);
     trace.tree.end(key, sample.at);
 }
 

@@ -1,7 +1,7 @@
 //! Records a span in the tracer provider, or in memory until it is known whether to export it.
 //!
 //! Memory is for elections beyond the rate limit, which are exported only if they turn out to
-//! matter (`elections.rs`).
+//! matter (`elections.rs`), and for answers whose trace is not chosen yet (`late.rs`).
 
 use std::time::SystemTime;
 
@@ -18,6 +18,8 @@ pub(super) enum Recorder {
     Noop,
     Provider(BoxedSpan),
     Memory(Draft),
+    /// The span will be exported, once its trace is chosen (`tree/deferred.rs`).
+    Deferred(Draft),
     /// The span was exported ahead of its children (`tree/snapshots.rs`).
     Released,
 }
@@ -42,15 +44,21 @@ impl Draft {
         self
     }
 
-    /// Replays the span into the provider, with its original times, below a `parent` on this node.
+    pub(super) fn link(&mut self, to: TraceContext, attributes: Vec<KeyValue>) {
+        let link = Link::new(span_context(to, true), attributes, 0);
+        self.builder.links.get_or_insert_default().push(link);
+    }
+
+    /// Replays the span into the provider, with its original times, below `parent`.
     /// Returns the recorder for its further data, which is `Noop` if the span has ended.
     pub(super) fn export(
         self,
         tracer: &BoxedTracer,
         parent: TraceContext,
+        is_remote: bool,
     ) -> (Recorder, TraceContext) {
         let (mut recorder, context) =
-            ids::with(self.ids, || start(tracer, self.builder, parent, false));
+            ids::with(self.ids, || start(tracer, self.builder, parent, is_remote));
         if let Some(failure) = self.failure {
             recorder.fail(failure);
         }
@@ -88,8 +96,8 @@ impl Recorder {
         match self {
             Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.set_attribute(attribute),
-            Recorder::Memory(Draft { builder, .. }) => {
-                builder.attributes.get_or_insert_default().push(attribute);
+            Recorder::Memory(draft) | Recorder::Deferred(draft) => {
+                draft.builder.attributes.get_or_insert_default().push(attribute);
             }
         }
     }
@@ -98,7 +106,7 @@ impl Recorder {
         match self {
             Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.update_name(name),
-            Recorder::Memory(draft) => draft.builder.name = name.into(),
+            Recorder::Memory(draft) | Recorder::Deferred(draft) => draft.builder.name = name.into(),
         }
     }
 
@@ -106,20 +114,21 @@ impl Recorder {
         match self {
             Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.add_event_with_timestamp(name, at, attributes),
-            Recorder::Memory(Draft { builder, .. }) => {
-                builder.events.get_or_insert_default().push(Event::new(name, at, attributes, 0));
+            Recorder::Memory(draft) | Recorder::Deferred(draft) => {
+                draft
+                    .builder
+                    .events
+                    .get_or_insert_default()
+                    .push(Event::new(name, at, attributes, 0));
             }
         }
     }
 
     pub(super) fn link(&mut self, to: TraceContext, attributes: Vec<KeyValue>) {
-        let to = span_context(to, true);
         match self {
             Recorder::Noop | Recorder::Released => {}
-            Recorder::Provider(span) => span.add_link(to, attributes),
-            Recorder::Memory(Draft { builder, .. }) => {
-                builder.links.get_or_insert_default().push(Link::new(to, attributes, 0));
-            }
+            Recorder::Provider(span) => span.add_link(span_context(to, true), attributes),
+            Recorder::Memory(draft) | Recorder::Deferred(draft) => draft.link(to, attributes),
         }
     }
 
@@ -127,7 +136,9 @@ impl Recorder {
         match self {
             Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.set_status(Status::error(description)),
-            Recorder::Memory(draft) => draft.failure = Some(description),
+            Recorder::Memory(draft) | Recorder::Deferred(draft) => {
+                draft.failure = Some(description)
+            }
         }
     }
 

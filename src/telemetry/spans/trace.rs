@@ -10,6 +10,7 @@ use opentelemetry::trace::SpanKind;
 
 use super::Setup;
 use super::budget::Budgets;
+use super::late::LateAnswers;
 use super::tree::{Key, Plan, Tree};
 use crate::observe::observer::Reservation;
 use crate::raft::event::{Event, EventKind};
@@ -22,6 +23,7 @@ pub(super) struct Trace {
     pub(super) tree: Tree,
     pub(super) budgets: Budgets,
     pub(super) open: Operations,
+    pub(super) late: LateAnswers,
     pub(super) newest_election: TraceContext,
     /// The election of the most recently known leader.
     pub(super) leaders_election: TraceContext,
@@ -98,6 +100,7 @@ impl Trace {
             tree,
             budgets: Budgets::new(setup.elections_per_minute),
             open: Operations::default(),
+            late: LateAnswers::default(),
             newest_election: TraceContext::NONE,
             leaders_election: TraceContext::NONE,
             leadership: None,

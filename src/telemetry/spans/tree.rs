@@ -1,6 +1,7 @@
 //! Tracks a group's open spans with their parents, and starts and ends them. The trace of an
 //! election beyond the rate limit is *held* in memory until it proves worth exporting.
 
+mod deferred;
 mod links;
 mod snapshots;
 
@@ -22,8 +23,10 @@ use crate::raft::types::{Time, TraceContext};
 use crate::telemetry::context::span_context;
 use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
+use deferred::Deferred;
 use links::mirror_links;
 use snapshots::Content;
+pub(super) use snapshots::UNEXPORTED_MAX;
 
 /// The most events per span; further ones are counted. The SDK would silently drop those past 128.
 const EVENTS_MAX: usize = 60;
@@ -97,6 +100,8 @@ pub(super) struct Tree {
     anchors: VecDeque<(u128, Anchor)>,
     /// The ended spans of the one trace that is held in memory, each with its parent.
     held: Vec<(Key, Option<Key>, Draft)>,
+    /// The ended spans whose trace is not chosen yet.
+    deferred: Vec<Deferred>,
     /// Whether the newest span that was started got a context. Without a provider none does.
     has_contexts: bool,
     /// The context of the newest root span other than a heartbeat, for `SetupCheck`.
@@ -159,6 +164,7 @@ impl Tree {
             next: 0,
             anchors: VecDeque::new(),
             held: Vec::new(),
+            deferred: Vec::new(),
             has_contexts: true,
             newest_root: None,
         }
@@ -226,12 +232,7 @@ impl Tree {
             return self.root(plan);
         }
         mirror_links(&mut plan);
-        let known = self
-            .anchors
-            .iter()
-            .find(|(trace, _)| *trace == remote.trace_id)
-            .map(|(_, anchor)| *anchor);
-        let anchor = known.unwrap_or_else(|| (self.clocks)());
+        let anchor = self.anchor_of(remote.trace_id);
         let tracer = self.source.tracer();
         self.start(plan, None, remote, tracer, anchor)
     }
@@ -292,7 +293,7 @@ impl Tree {
         let mut contexts: BTreeMap<Key, TraceContext> = BTreeMap::new();
         for (key, parent, draft) in held {
             let parent_span = parent.and_then(|parent| contexts.get(&parent).copied());
-            let (recorder, context) = draft.export(&tracer, parent_span.unwrap_or_default());
+            let (recorder, context) = draft.export(&tracer, parent_span.unwrap_or_default(), false);
             contexts.insert(key, context);
             let Some(open) = self.open.get_mut(&key) else { continue };
             (open.recorder, open.context, open.log_context) = (recorder, context, context);
@@ -333,6 +334,7 @@ impl Tree {
                 self.start(plan, Some(parent), context, tracer, anchor)
             }
             Recorder::Memory(_) => self.draft(plan, Some(parent), context.trace_id, tracer, anchor),
+            Recorder::Deferred(_) => self.open_deferred(plan, Some(parent), context, anchor),
             Recorder::Noop => self.insert(OpenSpan::unrecorded(
                 plan.at,
                 Some(parent),
@@ -376,6 +378,12 @@ impl Tree {
         let key = Key(self.next);
         self.open.insert(key, open);
         key
+    }
+
+    /// Returns the anchor of a recent trace, or else a new one.
+    fn anchor_of(&self, trace: u128) -> Anchor {
+        let known = self.anchors.iter().find(|(known, _)| *known == trace);
+        known.map_or_else(|| (self.clocks)(), |(_, anchor)| *anchor)
     }
 
     fn remember_anchor(&mut self, trace: u128, anchor: Anchor) {
@@ -477,6 +485,10 @@ impl Tree {
         if open.content.has_snapshot {
             open.recorder.set(keys::flag("raft.span.has_snapshot", true));
         }
+        if let Some(deferred) = Deferred::take(key, &mut open) {
+            return self.deferred.push(deferred.ended(at));
+        }
+
         let at = open.anchor.wall(at);
         match open.recorder {
             Recorder::Memory(_) if open.parent.is_none() => self.forget_held(),

@@ -27,8 +27,9 @@ use crate::host::clock::Clock;
 use crate::member::driver::lease::lease_cell::LeaseCell;
 use crate::member::driver::peers::Peers;
 use crate::observe::observer::{
-    CampaignTiming, CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice,
-    Observer, Propagator, Reservation, Reserver, UserCommand,
+    CampaignTiming, CollectiveState, ConditionNews, DriverGauges, Gauges, LateRequest,
+    MemberReport, Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
+    UserCommand,
 };
 use crate::raft::config::Timing;
 use crate::raft::event::{Ballot, Event, EventKind};
@@ -320,6 +321,14 @@ impl Observers {
 
     pub(crate) fn push_report(&mut self, report: MemberReport) {
         self.push(|| Item::Notice(Notice::Report(Box::new(report))));
+    }
+
+    pub(crate) fn push_late_request(&mut self, request: LateRequest) {
+        self.push(|| Item::Notice(Notice::LateRequest(request)));
+    }
+
+    pub(crate) fn push_addresses(&mut self, addresses: UnlistedAddresses) {
+        self.push(|| Item::Notice(Notice::Addresses(addresses)));
     }
 
     /// Writes a log line that belongs to no event.

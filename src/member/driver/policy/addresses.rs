@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::member::driver::by_node::ByNode;
 use crate::net::transport::AddressRule;
 use crate::net::wire::ADDRESSES_LEN_MAX;
+use crate::observe::observer::UnlistedAddresses;
 use crate::raft::record::MEMBERS_MAX;
 use crate::raft::types::NodeId;
 
@@ -75,6 +76,19 @@ impl Addresses {
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Arc<str>> {
         let known = |node: &NodeId| Some((node.clone(), self.of(node)?.into()));
         self.listed.keys().chain(self.learned.keys()).filter_map(known).collect()
+    }
+
+    /// Returns a copy of the addresses that are in force and do not come from the list.
+    pub(crate) fn unlisted(&self) -> UnlistedAddresses {
+        let listed = self.listed.clone();
+        let known = self.all();
+        let rule = self.rule.clone();
+
+        UnlistedAddresses(Arc::new(move |node| match known.get(node) {
+            Some(address) if listed.get(node) == Some(address) => None,
+            Some(address) => Some(address.to_string()),
+            None => rule.as_ref()?.address_of(node),
+        }))
     }
 
     /// The nodes whose address was learned, also where the list wins.
@@ -321,6 +335,18 @@ mod tests {
         gossip(&a, &mut d);
         let known = ["a", "b", "c", "d"].map(|node| d.of(&name(node)).expect("known"));
         assert_eq!(known, ["a:1", "proxy:1", "c:1", "d:1"]);
+    }
+
+    #[test]
+    fn added_moved_and_derived_addresses_are_unlisted() {
+        let mut a = member("a", LIST);
+        a.rule = Some(AddressRule::new(|node| Some(format!("{node}.pods:1"))));
+        set(&mut a, "c", "c:2", 1);
+        set(&mut a, "d", "d:1", 2);
+
+        let unlisted = ["b", "c", "d", "e"].map(|node| (a.unlisted().0)(&name(node)));
+        let expected = [None, Some("c:2"), Some("d:1"), Some("e.pods:1")];
+        assert_eq!(unlisted.each_ref().map(Option::as_deref), expected);
     }
 
     #[test]

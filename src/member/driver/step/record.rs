@@ -8,6 +8,7 @@ use crate::member::driver::group::Group;
 use crate::member::driver::monitor::diagnosis::report;
 use crate::member::driver::monitor::heartbeats::{ClockReading, gap_min};
 use crate::member::driver::peers::is_member;
+use crate::observe::observer::LateRequest;
 use crate::observe::observer::condition::{ConditionNews, PeerCause};
 use crate::raft::event::EventKind;
 use crate::raft::message::{Identity, Reply, RequestBody};
@@ -17,6 +18,8 @@ use crate::raft::types::{ClusterHash, NodeId, Time};
 impl GroupMut<'_> {
     /// Call before the step, which consumes the input.
     pub(super) fn record_input(&mut self, now: Time, input: &Input) {
+        self.announce_if_late(now, input);
+
         let Group { node, peers, heartbeats, diagnosis, .. } = &mut *self.group;
         let clock = heartbeats.record_input(now, &self.io.clock, node, input);
         peers.record_sender(now, node, input);
@@ -52,6 +55,26 @@ impl GroupMut<'_> {
         lifecycle.short_terms.record_input(node, input);
         if let Some(pace) = pace {
             pace.record_input(now, input);
+        }
+    }
+
+    /// Tells the observers if the input is a traced request that waited during a pause.
+    fn announce_if_late(&mut self, now: Time, input: &Input) {
+        let GroupMut { group, io } = self;
+        let Input::Request { call, request, context, .. } = input else { return };
+        let Some(sent_at) = io.open_requests.get(call).and_then(|open| open.sent_at) else {
+            return;
+        };
+
+        // This may be the first step after the pause, in any group.
+        let timing = group.node.timing();
+        io.backlog.record_lag(now, now.since(io.deadlines.first()), timing);
+
+        let age = sent_at.age_at(io.clock.date());
+        if io.backlog.is_late(now, age, timing) {
+            let late =
+                LateRequest { group: group.id.clone(), id: request.id, context: *context, age };
+            io.observers.push_late_request(late);
         }
     }
 
@@ -190,6 +213,7 @@ impl GroupMut<'_> {
         let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
         let lag = now.since(self.io.deadlines.get(*index));
         diagnosis.reports.record_lag(lag);
+        self.io.backlog.record_lag(now, lag, node.timing());
         if lag > node.timing().heartbeat {
             peers.record_stall(now);
         }

@@ -20,7 +20,7 @@ use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::net::transport::PendingHeartbeat;
-use crate::net::wire::Envelope;
+use crate::net::wire::{Envelope, SentAt};
 use crate::observe::observer::HandoverNote;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::TraceContext;
@@ -84,12 +84,12 @@ impl FrameClient {
     /// Sends a request and waits for the reply, without a timeout.
     pub(super) async fn call(&self, envelope: &Envelope) -> Outcome {
         // `send` writes each field as a separate frame, which is how earlier releases read them.
-        let Envelope { request, context, addresses, handover } = envelope;
+        let Envelope { request, context, addresses, handover, sent_at } = envelope;
 
         let (sender, outcome) = oneshot::channel();
         let _guard = {
             let mut calls = self.lock();
-            let call = calls.send(request, *context, addresses.as_ref(), *handover)?;
+            let call = calls.send(request, *context, addresses.as_ref(), *handover, *sent_at)?;
             calls.waiters.insert(call, sender);
             CallGuard { client: self, call }
         };
@@ -127,7 +127,7 @@ impl FrameClient {
     ) {
         let mut calls = self.lock();
         calls.expire_heartbeats(now);
-        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers, None) {
+        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers, None, None) {
             Ok(call) => {
                 let expires_at = now + deadline;
                 calls.heartbeats.push_back(SentHeartbeat { call, expires_at, heartbeat });
@@ -155,6 +155,7 @@ impl Calls {
         context: TraceContext,
         added_peers: Option<&Arc<str>>,
         handover: Option<HandoverNote>,
+        sent_at: Option<SentAt>,
     ) -> Result<u64, CallError> {
         if self.is_closed {
             return Err(CallError::Closed);
@@ -177,6 +178,9 @@ impl Calls {
         }
         if let Some(note) = handover {
             Header::of(Kind::HANDOVER).write(note.code().as_bytes(), &mut self.send_buffer);
+        }
+        if let Some(SentAt(micros)) = sent_at {
+            Header::of(Kind::SENT_AT).write(micros.to_string().as_bytes(), &mut self.send_buffer);
         }
 
         self.last_call += 1;

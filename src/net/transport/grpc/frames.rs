@@ -57,6 +57,8 @@ impl Kind {
     pub(super) const PING: Kind = Kind(7);
     /// The reason for the handover that the next request completes.
     pub(super) const HANDOVER: Kind = Kind(8);
+    /// The time at which the next request was sent: Unix microseconds, as a decimal number.
+    pub(super) const SENT_AT: Kind = Kind(9);
 }
 
 /// A frame header without the length field.

@@ -31,7 +31,7 @@ use super::net::Net;
 use super::security::Security;
 use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
-use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
+use super::{ADDED_PEERS, HANDOVER, SENT_AT, TRACEPARENT};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::grpc_details::{CleanBody, without_malformed_details};
 use crate::net::wire::{Envelope, FRAME_LEN_MAX};
@@ -114,16 +114,20 @@ async fn ping_by_grpc(mut client: Grpc<Channel>) {
 
 async fn call_by_grpc(mut client: Grpc<Channel>, envelope: Envelope) -> Result<Reply, CallError> {
     // Earlier releases read these fields as metadata.
-    let Envelope { request, context, addresses, handover } = envelope;
+    let Envelope { request, context, addresses, handover, sent_at } = envelope;
     let path = http::uri::PathAndQuery::from_static(path_of(request.body.kind()));
     let mut request = tonic::Request::new(request);
 
     let added_peers = addresses.and_then(|text| text.parse().ok());
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
     let handover = handover.map(|note| MetadataValue::from_static(note.code()));
-    for (key, value) in
-        [(ADDED_PEERS, added_peers), (TRACEPARENT, traceparent), (HANDOVER, handover)]
-    {
+    let sent_at = sent_at.map(|at| MetadataValue::from(at.0));
+    for (key, value) in [
+        (ADDED_PEERS, added_peers),
+        (TRACEPARENT, traceparent),
+        (HANDOVER, handover),
+        (SENT_AT, sent_at),
+    ] {
         if let Some(value) = value {
             request.metadata_mut().insert(key, value);
         }

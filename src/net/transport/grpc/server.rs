@@ -48,12 +48,12 @@ use super::security::{Caller, Rights};
 use super::service::kind_at;
 use super::status::ORDER;
 use super::tasks::{ConnectionTasks, Spawner};
-use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
+use super::{ADDED_PEERS, HANDOVER, SENT_AT, TRACEPARENT};
 use super::{health, response, routes};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::inbox::RateLimit;
 use crate::net::transport::{HandleError, Inbox};
-use crate::net::wire::{Envelope, FRAME_LEN_MAX, parse_addresses};
+use crate::net::wire::{Envelope, FRAME_LEN_MAX, SentAt, parse_addresses};
 use crate::observe::observer::HandoverNote;
 use crate::raft::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::raft::types::{NodeId, TraceContext};
@@ -374,6 +374,7 @@ impl Session {
         let metadata = |key| request.metadata().get(key).map(MetadataValue::as_bytes);
         let addresses = metadata(ADDED_PEERS).and_then(parse_addresses);
         let handover = metadata(HANDOVER).and_then(HandoverNote::parse);
+        let sent_at = metadata(SENT_AT).and_then(SentAt::parse);
 
         let request = request.into_inner();
         if request.body.kind() != kind {
@@ -384,8 +385,8 @@ impl Session {
         }
 
         let sender = self.authenticate(&request)?;
-        let reply =
-            self.inbox.deliver(Envelope { request, context, addresses, handover }, sender).await;
+        let envelope = Envelope { request, context, addresses, handover, sent_at };
+        let reply = self.inbox.deliver(envelope, sender).await;
         if !self.may_reply_now(reply.as_ref()) {
             tokio::time::sleep(REFUSAL_DELAY).await;
         }

@@ -17,7 +17,7 @@ use crate::telemetry::spans::recorder::{self, Recorder};
 
 /// The longest time that content stays in an open span only. With the exporter's delay of 100 ms,
 /// a killed process loses less than its last 300 ms.
-const UNEXPORTED_MAX: Duration = Duration::from_millis(100);
+pub(in crate::telemetry::spans) const UNEXPORTED_MAX: Duration = Duration::from_millis(100);
 
 /// A copy of an open span's content, because the OpenTelemetry API cannot read a span.
 #[derive(Debug, Default)]
@@ -108,7 +108,8 @@ impl Tree {
 
 impl OpenSpan {
     fn export_due(&self) -> Time {
-        let changed = self.content.changed.filter(|_| self.context.is_sampled());
+        let is_deferred = matches!(self.recorder, Recorder::Deferred(_));
+        let changed = self.content.changed.filter(|_| self.context.is_sampled() && !is_deferred);
         changed.map_or(Time::NEVER, |changed| changed + UNEXPORTED_MAX)
     }
 

@@ -21,7 +21,7 @@ use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS
 use super::client::{BytePermit, Client, RequestPermit};
 use super::{KEEPALIVE, REFUSAL_DELAY, Session};
 use crate::net::transport::inbox::{NumberedReply, Responder, UnheardCaller};
-use crate::net::wire::{Envelope, WireError, parse_addresses};
+use crate::net::wire::{Envelope, SentAt, WireError, parse_addresses};
 use crate::observe::observer::HandoverNote;
 use crate::raft::message::{Reply, Request};
 use crate::raft::types::TraceContext;
@@ -54,6 +54,7 @@ pub(super) async fn serve(
         context: TraceContext::NONE,
         added_peers: None,
         handover: None,
+        sent_at: None,
         responder,
         answers,
         permits: Vec::new(),
@@ -80,6 +81,8 @@ struct FrameServer {
     added_peers: Option<Arc<str>>,
     /// The reason for the change of leader that the next request announces.
     handover: Option<HandoverNote>,
+    /// The time at which the next request was sent.
+    sent_at: Option<SentAt>,
     /// The channel on which the election loop returns its replies, and its receiving end.
     responder: mpsc::UnboundedSender<NumberedReply>,
     answers: mpsc::UnboundedReceiver<NumberedReply>,
@@ -162,6 +165,7 @@ impl FrameServer {
                 }
                 Kind::ADDED => self.added_peers = parse_addresses(content),
                 Kind::HANDOVER => self.handover = HandoverNote::parse(content),
+                Kind::SENT_AT => self.sent_at = SentAt::parse(content),
                 _ => {}
             }
         }
@@ -185,12 +189,14 @@ impl FrameServer {
         // Take these before anything can fail, so that they never apply to a later request.
         let context = std::mem::take(&mut self.context);
         let handover = self.handover.take();
+        let sent_at = self.sent_at.take();
         let request = request.map_err(|error| status_of_wire(&error))?;
         let sender = self.session.authenticate(&request)?;
 
         self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
-        let envelope = Envelope { request, context, addresses: self.added_peers.clone(), handover };
+        let addresses = self.added_peers.clone();
+        let envelope = Envelope { request, context, addresses, handover, sent_at };
         self.session.inbox.enqueue(envelope, sender, responder);
         Ok(())
     }
