@@ -72,6 +72,45 @@ async fn membership_commands_name_their_groups_and_work_through_an_added_member(
     assert_eq!((status, err.trim()), (1, "error: not changed: main, job"));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_hands_over_before_its_removal() {
+    let site = Site::new();
+    let all = site.three().await;
+    lead_once(&all[2]).await;
+    let remove = ["remove-member", &site.addresses[2], "n2"];
+
+    let (status, _, err) = run(&[&remove[..], &["--alone"]].concat());
+    assert!(status == 1 && err.contains("cannot remove itself"), "{err}");
+
+    let (status, out, err) = run(&remove);
+    assert_eq!((status, out.lines().last()), (0, Some("n2 is no longer a member")), "{out}{err}");
+    assert!(out.starts_with("handed over, n"), "{out}");
+    until("it is gone", || voters(&all[0]) == ["n0", "n1"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_successor_is_not_removed() {
+    let site = Site::new();
+    let only = start_one(site.member(0, &[0])).await;
+    let fences = lead(&only).await;
+
+    let (status, out, err) = run(&["remove-member", &site.addresses[0], "n0"]);
+    assert!(status == 1 && out.is_empty() && err.contains("take over"), "{out}{err}");
+    assert!(only.leadership().is_some() && fences.lock().expect("unpoisoned").len() == 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_volatile_leader_refuses_its_removal_without_a_handover() {
+    let site = Site::new();
+    let all = site.three_changed(&["main"], |_, member| member.volatile()).await.concat();
+    lead(&all[0]).await;
+    let held = all[0].leadership().expect("it leads");
+
+    let (status, out, err) = run(&["remove-member", &site.addresses[0], "n0"]);
+    assert!(status == 1 && out.is_empty() && err.contains("volatile"), "{out}{err}");
+    assert!(held.is_valid());
+}
+
 #[cfg(feature = "telemetry")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_says_for_each_member_why_its_elections_are_not_exported() {

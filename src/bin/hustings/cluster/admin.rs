@@ -2,10 +2,12 @@
 //!
 //! Each becomes an `Order`, which a member executes in `member/elector/admin_commands.rs`. Any member's
 //! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
-//! `--all-groups`, and `admin/handover.rs` the wait for the leader's work.
+//! `--all-groups`, `admin/removal.rs` the removal of a leader, and `admin/handover.rs` the wait for
+//! the leader's work.
 
 mod groups;
 pub(crate) mod handover;
+mod removal;
 pub(crate) mod runs;
 
 use std::io::{self, Write};
@@ -58,6 +60,10 @@ pub(crate) async fn carry_out(
             .send(&address, order, group.as_ref())
             .await
             .map_err(|failure| failure.to_string()),
+        false if matches!(order, Order::RemoveMember { .. }) => {
+            let done = removal::change_group(&client, order, group.as_ref(), "", out).await?;
+            done.map_err(|failure| failure.to_string())
+        }
         false => client.execute(order, group.as_ref()).await.map_err(|failure| failure.to_string()),
     };
 

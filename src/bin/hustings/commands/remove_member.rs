@@ -1,4 +1,4 @@
-//! `hustings remove-member`: removes a member.
+//! `hustings remove-member`: removes a member, after a handover if it leads.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,7 @@ use crate::verdict::Verdict;
 pub(crate) struct Arguments {
     #[command(flatten)]
     to: Target,
-    /// Remove it from every group at ADDRESS, after a handover where it leads.
+    /// Remove it from every group at ADDRESS.
     #[arg(long, conflicts_with_all = ["group", "alone"])]
     all_groups: bool,
     /// The name of the member to remove.
