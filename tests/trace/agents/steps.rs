@@ -73,6 +73,20 @@ fn a_killed_step_is_lost_work_and_no_part_of_the_outage() {
     assert!(remote.contains("Repeated: write was assigned to writer") && !remote.contains("Lost"));
 }
 
+/// A provider from `tracer_provider` names the leader on every span of its work.
+#[test]
+fn a_wait_that_names_the_new_leader_is_time_without_a_leader() {
+    let (name, from, _, attributes) = of(2, "task.wait", 700, &[("agent.wait.for", "leader")]);
+    let with = |wait| {
+        request(&[award(1, 0, "w"), wait, resume(2, 3340, "n1/fence 1"), award(2, 3341, "w")])
+    };
+
+    let stamped = with((name, from, 3340, attributes));
+    assert_eq!(stamped.shares().no_leader, Duration::from_millis(2640));
+    assert_eq!(stamped.unknown_gaps(), 0);
+    assert_eq!(stamped.to_string(), with(wait(700, 3340)).to_string());
+}
+
 #[test]
 fn a_dropped_step_ran_as_long_as_its_span() {
     let (_, _, _, mut attributes) = award(1, 0, "n1");

@@ -156,6 +156,8 @@ fn act_of_kind(kind: Kind, span: &Span<'_>, fields: &Fields<'_>, names: &mut Nam
         Kind::Asked if operation == "task.step" => text(&["raft.node.id"]),
         // Unknown from this span: it is the agent of an ancestor span, or else the leader.
         Kind::Asked => None,
+        // The task waited as a whole. A leader's name on the span only says who recorded that.
+        Kind::Waited if operation == "task.wait" => text(&["gen_ai.agent.name"]),
         Kind::Model | Kind::Tool => text(&["gen_ai.agent.name"]),
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
