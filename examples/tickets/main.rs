@@ -91,6 +91,7 @@ async fn answer_tickets(lead: Leadership) -> Result<(), BoxError> {
         for (task, done) in open_tickets()? {
             answer(&lead, &from_str(&task)?, &STEPS[done.into()..]).await?;
         }
+        lead.alive(); // for a `work_timeout`, while there is no ticket
     }
     Ok(())
 }

@@ -10,6 +10,8 @@ mod month;
 mod orders;
 #[cfg(feature = "trace")]
 mod past;
+#[cfg(feature = "agent")]
+mod steps;
 mod waits;
 
 use std::collections::BTreeSet;

@@ -11,6 +11,8 @@ const REGULAR_SPAN: Duration = Duration::from_secs(2);
 /// Work is silent after this many of its longest gaps, and at least [`SILENCE_MIN`].
 const SILENT_GAPS: u32 = 10;
 const SILENCE_MIN: Duration = Duration::from_secs(20);
+/// The shortest silence while a step of a task runs. A step cannot be expected to report.
+const STEP_SILENCE_MIN: Duration = Duration::from_secs(600);
 
 /// The timing of progress reports, in nanoseconds. Lock-free: concurrent ones may be undercounted.
 #[derive(Debug, Default)]
@@ -23,11 +25,16 @@ pub(crate) struct Pace {
     /// The longest gap that counted as a silence. It may have been an outage, so the next silence
     /// must be only twice as long to be reported, not [`SILENT_GAPS`] times.
     longest_silence: AtomicU64,
+    /// When a step of a task last succeeded, or 0. Steps come as tasks do, so they end a silence,
+    /// but set no pace.
+    last_step: AtomicU64,
+    /// The number of running steps that began before any silence.
+    running_steps: AtomicU64,
 }
 
 impl Pace {
     pub(crate) fn record(&self, at: Time) {
-        match self.last() {
+        match self.last_report() {
             Some(last) if self.is_silence(at.since(last)) => {
                 self.longest_silence.fetch_max(nanos(at.since(last)), Ordering::Relaxed);
             }
@@ -49,17 +56,27 @@ impl Pace {
         }
     }
 
+    /// Returns the time of the last report or successful step.
     pub(crate) fn last(&self) -> Option<Time> {
-        let has_reported = self.count.load(Ordering::Acquire) > 0;
-        has_reported.then(|| Time(self.last.load(Ordering::Relaxed)))
+        let step = Some(self.last_step.load(Ordering::Relaxed)).filter(|at| *at > 0);
+        self.last_report().max(step.map(Time))
     }
 
-    /// Returns the time of the last report, if reports were regular and have stopped.
+    /// Returns the time of the last progress, if reports were regular and have stopped.
     pub(crate) fn stopped_at(&self, now: Time) -> Option<Time> {
         let last = self.last()?;
         let gap = now.since(last);
+        if gap < STEP_SILENCE_MIN && self.running_steps.load(Ordering::Relaxed) > 0 {
+            return None;
+        }
+
         let is_unusual = nanos(gap) / 2 >= self.longest_silence.load(Ordering::Relaxed);
         (is_unusual && self.is_silence(gap)).then_some(last)
+    }
+
+    fn last_report(&self) -> Option<Time> {
+        let has_reported = self.count.load(Ordering::Acquire) > 0;
+        has_reported.then(|| Time(self.last.load(Ordering::Relaxed)))
     }
 
     fn is_silence(&self, gap: Duration) -> bool {
@@ -71,5 +88,25 @@ impl Pace {
         let span = Time(self.last.load(Ordering::Relaxed)).since(first);
         let longest_gap = Duration::from_nanos(self.longest_gap.load(Ordering::Relaxed));
         span >= REGULAR_SPAN && gap >= longest_gap.saturating_mul(SILENT_GAPS)
+    }
+}
+
+#[cfg(feature = "agent")]
+impl Pace {
+    /// Counts a running step, and returns `true`, unless the work is silent already. So steps that
+    /// fail one after another hide no silence.
+    pub(crate) fn begin_step(&self, now: Time) -> bool {
+        let is_counted = self.stopped_at(now).is_none();
+        self.running_steps.fetch_add(is_counted.into(), Ordering::Relaxed);
+        is_counted
+    }
+
+    /// Ends a step that `begin_step` has counted.
+    pub(crate) fn end_step(&self) {
+        self.running_steps.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn record_step(&self, at: Time) {
+        self.last_step.fetch_max(at.0, Ordering::Relaxed);
     }
 }

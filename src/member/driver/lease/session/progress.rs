@@ -20,6 +20,37 @@ impl Session {
         self.root().liveness.reported.record_progress(now);
     }
 
+    /// Records that a step of a task has just succeeded.
+    #[cfg(feature = "agent")]
+    pub(crate) fn record_step(&self) {
+        let now = self.lease.now();
+        self.liveness.renew(now);
+
+        // Without a timeout, work that never calls `alive` may be idle between its tasks. Readers
+        // would take the time since its last step for a lack of progress.
+        if self.liveness.purpose().must_progress || self.liveness.pace.last().is_some() {
+            self.liveness.pace.record_step(now);
+            self.root().liveness.reported.record_progress(now);
+        }
+    }
+
+    /// Marks a step of a task as running, until the result is dropped. That puts off the condition
+    /// `work_silent`, but no timeout.
+    #[cfg(feature = "agent")]
+    pub(crate) fn begin_step(&self) -> impl Send + Sync {
+        struct RunningStep<'a>(Option<&'a Session>);
+
+        impl Drop for RunningStep<'_> {
+            fn drop(&mut self) {
+                if let Some(session) = self.0 {
+                    session.liveness.pace.end_step();
+                }
+            }
+        }
+
+        RunningStep(self.liveness.pace.begin_step(self.lease.now()).then_some(self))
+    }
+
     /// Applies an event of work that `hustings run` supervises in another process.
     pub(crate) fn record(&self, event: WorkEvent) {
         let now = self.lease.now();
