@@ -1,19 +1,26 @@
-//! Builds the span `raft.job`, which covers one attempt of a job.
+//! Builds the spans of one attempt of a job: `raft.job` for the trace, and `attempt` for the log.
 
+use std::sync::LazyLock;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use opentelemetry::context::FutureExt;
 use opentelemetry::trace::{Link, SpanBuilder, Status, TraceContextExt, Tracer};
 use opentelemetry::{Context, KeyValue};
+use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::Spans;
 use super::context::{span_context, trace_context};
 use super::keys::{self, link};
 use super::last_event::WeakSpans;
+use super::setup_check::{HAS_BUILT_IN_SUBSCRIBER, SDK_THREAD, has_thread};
 use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::observe::observer::DriverGauges;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Term, TraceContext, whole_millis};
+
+/// `stamp::WORK_TARGET`, which exists only with the feature `otel-sdk`.
+const WORK_TARGET: &str = "hustings::work";
 
 /// The facts that are known when an attempt begins.
 pub(crate) struct JobAttempt<'a> {
@@ -49,8 +56,6 @@ struct JobAttributes([KeyValue; 3]);
 /// Names the caller's job and its leader on `span`. Outside a job it does nothing.
 #[cfg(feature = "agent")]
 pub(crate) fn attribute_to_job(span: &tracing::Span) {
-    use tracing_opentelemetry::OpenTelemetrySpanExt;
-
     let Some(JobAttributes(attributes)) = current_job() else { return };
     for attribute in attributes {
         span.set_attribute(attribute.key, attribute.value);
@@ -118,6 +123,25 @@ impl JobAttempt<'_> {
 }
 
 impl JobSpan {
+    /// Returns a `tracing` span that names the job in the log lines inside it.
+    ///
+    /// It is disabled if an OpenTelemetry layer might get it: the layer would export it, and make
+    /// it the parent of the application's spans. `stamp/work.rs` then names the job, if it can.
+    pub(crate) fn for_logs(who: &Identity, term: Term, job: &str) -> tracing::Span {
+        // A layer of another OpenTelemetry release is evident only from its SDK's thread.
+        static HAS_SDK_THREAD: LazyLock<bool> = LazyLock::new(|| has_thread(&[SDK_THREAD]));
+        if !HAS_BUILT_IN_SUBSCRIBER.load(Ordering::Relaxed) && *HAS_SDK_THREAD {
+            return tracing::Span::none();
+        }
+
+        let (member, fence) = (who.node.as_str(), term.0);
+        let span = tracing::info_span!(target: WORK_TARGET, "attempt", job, member, fence);
+
+        // A layer that has the span keeps this parent, below which the SDK records nothing.
+        let _ = span.set_parent(Context::new().with_telemetry_suppressed());
+        if span.context().is_telemetry_suppressed() { tracing::Span::none() } else { span }
+    }
+
     pub(crate) fn ids(&self) -> TraceContext {
         trace_context(self.context.span().span_context())
     }

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::error::Error;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use opentelemetry_sdk::metrics::SdkMeterProvider;
 use prometheus::{Registry, TextEncoder};
 use tokio::sync::oneshot;
 
+use super::setup_check::METRICS_PAGES;
 use super::{Metrics, SCOPE};
 
 /// The pause after each rendering. It bounds the CPU time that any number of scrapers can use.
@@ -44,6 +46,7 @@ impl MetricsPage {
 
         let (requests, received) = mpsc::channel();
         crate::host::clock::spawn_thread("hustings-scrape", move || serve(&registry, &received))?;
+        METRICS_PAGES.fetch_add(1, Ordering::Relaxed);
         Ok(MetricsPage { metrics: Metrics::scraped(Arc::new(provider)), requests })
     }
 
@@ -57,6 +60,12 @@ impl MetricsPage {
         let (reply, page) = oneshot::channel();
         let _ = self.requests.send(reply);
         page
+    }
+}
+
+impl Drop for MetricsPage {
+    fn drop(&mut self) {
+        METRICS_PAGES.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -31,6 +31,13 @@ pub(super) static LACKS_ENDPOINT: AtomicBool = AtomicBool::new(false);
 #[cfg(feature = "otel-sdk")]
 pub(super) static HAS_UNSTAMPED_LAYER: AtomicBool = AtomicBool::new(false);
 
+/// The number of `/metrics` pages in this process.
+pub(super) static METRICS_PAGES: AtomicUsize = AtomicUsize::new(0);
+
+/// Whether the global `tracing` subscriber is the one of `otlp/subscriber.rs`.
+#[cfg(any(feature = "jobs", feature = "otlp"))]
+pub(super) static HAS_BUILT_IN_SUBSCRIBER: AtomicBool = AtomicBool::new(false);
+
 /// The number of services in this process whose tokio runtime is blocked.
 pub(crate) static BLOCKED_RUNTIMES: AtomicUsize = AtomicUsize::new(0);
 
@@ -40,6 +47,8 @@ pub(super) const PROBE: &str = "hustings.probe";
 pub(super) const PROBE_ANSWER: &str = "hustings";
 /// The name of the threads of `tracer_provider`.
 pub(super) const EXPORT_THREAD: &str = "hustings-spans";
+/// The 15 bytes that Linux keeps of the SDK's thread `OpenTelemetry.Traces.BatchProcessor`.
+pub(super) const SDK_THREAD: &str = "OpenTelemetry.T";
 
 /// The components of hustings that are installed in a tracer provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -268,18 +277,28 @@ fn log_missing_provider(origin: Origin) {
     }
 }
 
-/// Logs at WARN only if the environment asks for metrics: many services export traces alone.
+/// Logs at WARN only if the environment asks for metrics: many services export traces alone, or
+/// have `/metrics` scraped.
 fn log_missing_meter_provider() {
-    const TEXT: &str = "election metrics are not exported, because there is no global meter \
-        provider: call opentelemetry::global::set_meter_provider";
+    const CAUSE: &str = "because there is no global meter provider: call \
+        opentelemetry::global::set_meter_provider";
     let are_wanted = match &*variable("OTEL_METRICS_EXPORTER") {
         "" => is_set("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT"),
         exporters => exporters.contains("otlp"),
     };
+    let are_served = METRICS_PAGES.load(Ordering::Relaxed) > 0;
+
+    let state = if are_served { "not pushed" } else { "not exported" };
     if are_wanted {
-        tracing::warn!(name: "raft.telemetry.meter_provider_missing", target: TARGET, "{TEXT}");
-    } else {
-        tracing::info!(name: "raft.telemetry.meter_provider_missing", target: TARGET, "{TEXT}");
+        tracing::warn!(
+            name: "raft.telemetry.meter_provider_missing", target: TARGET,
+            "election metrics are {state}, {CAUSE}"
+        );
+    } else if !are_served {
+        tracing::info!(
+            name: "raft.telemetry.meter_provider_missing", target: TARGET,
+            "election metrics are {state}, {CAUSE}"
+        );
     }
 }
 
@@ -312,13 +331,16 @@ fn evidence_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'sta
     }
 }
 
-/// Finds an SDK of any version by its thread, `OpenTelemetry.Traces.BatchProcessor`, of which Linux
-/// keeps 15 bytes. False on other systems.
+/// Whether an SDK of any version, or `tracer_provider`, exports in batches. False except on Linux.
 pub(crate) fn has_batch_processor() -> bool {
+    has_thread(&[SDK_THREAD, EXPORT_THREAD])
+}
+
+/// Whether the name of a thread of this process begins with one of `prefixes`. False except on Linux.
+pub(super) fn has_thread(prefixes: &[&str]) -> bool {
     let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    threads.filter_map(|thread| std::fs::read(thread.path().join("comm")).ok()).any(|name| {
-        name.starts_with(b"OpenTelemetry.T") || name.starts_with(EXPORT_THREAD.as_bytes())
-    })
+    let mut names = threads.filter_map(|thread| std::fs::read(thread.path().join("comm")).ok());
+    names.any(|name| prefixes.iter().any(|prefix| name.starts_with(prefix.as_bytes())))
 }
 
 /// Detects the layer with a probe span, which is never closed and so never exported.

@@ -24,7 +24,7 @@ use crate::host::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) use work::StampedWork;
 #[cfg(feature = "otlp")]
-pub(super) use work::WORK_TARGET;
+pub(super) use work::{WORK_TARGET, is_log_span};
 
 /// The stamps of open spans whose children cannot inherit one through the context, such as a span
 /// created with `parent: None`. The last byte of the span id selects the shard.

@@ -8,6 +8,7 @@ mod certificates;
 mod failing;
 mod groups;
 mod jaeger;
+mod log_lines;
 mod measure;
 mod members;
 mod metrics;

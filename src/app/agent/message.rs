@@ -109,6 +109,10 @@ impl Sender {
         false
     }
 
+    pub(super) fn has_only_baggage(&self) -> bool {
+        !self.context.is_valid() && !self.baggage.is_empty()
+    }
+
     /// Links `span` to the trace of the election that made the message's sender leader of `group`
     /// in `cluster`, as written by [`Leadership::inject`](crate::elector::Leadership::inject). This
     /// checks no permission. To refuse former leaders, check [`Fence::from_carrier`]'s token.

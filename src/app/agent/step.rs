@@ -9,10 +9,12 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
+use opentelemetry::Context;
 use opentelemetry::trace::Status;
 use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
+use super::measurement::registered;
 use super::{TARGET, Task, set};
 use crate::host::debug::debug_in_one_line;
 use crate::host::heap::boxed;
@@ -114,6 +116,10 @@ impl Task {
     /// [`Leadership::holds_lease`] is true, so it can finish after SIGTERM, within the
     /// [drain limit](crate::elector::ElectorBuilder::drain_limit).
     ///
+    /// A step that returns `Ok` counts as progress for a job's timeout and the
+    /// [`work_timeout`](crate::elector::ElectorBuilder::work_timeout). One that fails or still runs
+    /// does not. Work that waits for tasks must call [`Leadership::alive`] meanwhile.
+    ///
     /// It records two spans, both linked to the election. `task.award` ends at once, so the trace
     /// shows the step as begun even if this process is killed. `task.step` covers the work, and has
     /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`,
@@ -177,6 +183,7 @@ impl Task {
         }
 
         let mut running = Running::begin(self, lead, step, worker);
+        let _busy = lead.session.begin_step();
         let given = self.step(lead, step);
         let call = Box::new(call);
         let work = pin!(async { boxed(|| call(given)).await }.instrument(running.span.clone()));
@@ -189,6 +196,7 @@ impl Task {
         match result {
             Ok(Ok(Ok(value))) => {
                 running.error = None;
+                lead.session.record_step();
                 Ok(value)
             }
             Ok(Ok(Err(error))) => {
@@ -252,6 +260,18 @@ async fn while_leased<T>(lead: &Leadership, work: impl Future<Output = T>) -> Re
     .await
 }
 
+/// Returns the span around the caller that names its job in log lines.
+fn job_in_logs() -> Option<tracing::Id> {
+    let names_job = |span: &tracing::Metadata<'_>| {
+        span.target() == "hustings::work" && span.fields().field("job").is_some()
+    };
+    let found = Span::current().with_subscriber(|(id, subscriber)| {
+        let mut enclosing = registered(id, subscriber)?.scope();
+        enclosing.find(|span| names_job(span.metadata())).map(|span| span.id())
+    });
+    found.flatten()
+}
+
 /// Ends a step's span and its measurement, however the step ends.
 struct Running<'a> {
     task: &'a Task,
@@ -266,7 +286,11 @@ impl<'a> Running<'a> {
     fn begin(task: &'a Task, lead: &Leadership, step: &str, worker: &str) -> Running<'a> {
         lead.link(&task.award(step, worker));
         let kind = if worker == lead.node().as_str() { "internal" } else { "client" };
-        let span = tracing::info_span!(target: TARGET, parent: None, "task.step", otel.kind = kind);
+
+        // The job is the span's parent only in the log. In the trace, that is the task or nothing.
+        let job = job_in_logs().filter(|_| !task.has_only_baggage());
+        let span = tracing::info_span!(target: TARGET, parent: job, "task.step", otel.kind = kind);
+        let _ = span.set_parent(Context::new());
         let span = task.attach(span);
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));

@@ -49,7 +49,8 @@ use crate::telemetry;
 /// ```
 ///
 /// If a step is not one future, record it with [`award`](Task::award) and
-/// [`answered`](Task::answered) instead of `run`. [`resume`](Task::resume) and
+/// [`answered`](Task::answered) instead of `run`, and report its success with
+/// [`Leadership::alive`](crate::elector::Leadership::alive). [`resume`](Task::resume) and
 /// [`waited`](Task::waited) record the spans of `take_over` by hand.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "Stored", into = "Stored")]
@@ -206,6 +207,11 @@ impl Task {
     pub(super) fn trace_id(&self) -> Option<DisplayValue<TraceId>> {
         let context = self.announced.context();
         context.is_valid().then(|| display(TraceId::from(context.trace_id)))
+    }
+
+    /// Whether [`attach`](Task::attach) leaves a span below its `tracing` parent, to add baggage.
+    pub(super) fn has_only_baggage(&self) -> bool {
+        self.announced.has_only_baggage()
     }
 
     pub(super) fn announcement(&self) -> Option<SystemTime> {

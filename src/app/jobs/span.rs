@@ -21,12 +21,12 @@ mod traced {
 
     /// Clones share the span. Dropping the last one ends it as interrupted.
     #[derive(Debug, Clone)]
-    #[cfg_attr(not(feature = "otel-sdk"), expect(dead_code, reason = "only stamps need the job"))]
     pub(in crate::app::jobs) struct AttemptSpan {
         /// `None` if the attempt is not traced.
         open: Option<Arc<Open>>,
         scheduler: Arc<Session>,
         job: Arc<str>,
+        #[cfg_attr(not(feature = "otel-sdk"), expect(dead_code, reason = "only stamps need it"))]
         is_continuous: bool,
     }
 
@@ -75,7 +75,8 @@ mod traced {
             self.open.as_ref().map_or(TraceContext::NONE, |open| open.span.ids())
         }
 
-        /// Makes this span the parent of the spans that `work` starts, and stamps them.
+        /// Makes this span the parent of the spans that `work` starts, and stamps them. Names the
+        /// job in its log lines.
         pub(in crate::app::jobs) async fn instrument<T>(&self, work: impl Future<Output = T>) -> T {
             let work = std::pin::pin!(work);
             #[cfg(feature = "otel-sdk")]
@@ -85,6 +86,10 @@ mod traced {
                 ..crate::member::elector::current_work::stamp_of(&self.scheduler)
             }
             .run(work);
+
+            let Session { who, lease, .. } = &*self.scheduler;
+            let in_logs = JobSpan::for_logs(who, lease.term, &self.job);
+            let work = tracing::Instrument::instrument(work, in_logs);
 
             match &self.open {
                 Some(open) => open.span.instrument(work).await,

@@ -1,17 +1,18 @@
 //! The `tracing` subscriber of an application that has none: it logs, and exports spans.
 
 use std::io::IsTerminal as _;
+use std::sync::atomic::Ordering;
 
 use opentelemetry::global::BoxedTracer;
 use tracing::Level;
-use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
+use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::{self, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::host::logging::StderrLine;
 use crate::telemetry::setup_check;
-use crate::telemetry::stamp::WORK_TARGET;
+use crate::telemetry::stamp::{WORK_TARGET, is_log_span};
 
 /// The crates that an export runs through. Exporting their spans would cause further ones: 1,500 for
 /// the first. OpenTelemetry also logs under its package names, which have hyphens.
@@ -39,7 +40,7 @@ const AGENT_TARGET: &str = "hustings::agent";
 /// Returns `false` if a subscriber exists. `log_filter` applies unless `RUST_LOG` is set.
 pub(super) fn install(tracer: Option<BoxedTracer>, has_meters: bool, log_filter: &str) -> bool {
     let span_layer = tracer.map(|tracer| {
-        let filter = filter_fn(|metadata| is_exported(metadata.target(), *metadata.level()))
+        let filter = filter_fn(|it| is_exported(it.target(), *it.level()) && !is_log_span(it))
             .with_max_level_hint(Level::INFO);
         tracing_opentelemetry::layer().with_tracer(tracer).with_filter(filter)
     });
@@ -54,6 +55,8 @@ pub(super) fn install(tracer: Option<BoxedTracer>, has_meters: bool, log_filter:
     } else {
         filter.parse_lossy(log_filter)
     };
+    // A line of any level names its job.
+    let filter = filter.or(filter_fn(is_log_span).with_max_level_hint(Level::INFO));
     let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let log_layer = tracing_subscriber::fmt::layer()
         .with_writer(StderrLine::prompt)
@@ -61,7 +64,9 @@ pub(super) fn install(tracer: Option<BoxedTracer>, has_meters: bool, log_filter:
         .with_filter(filter);
 
     let subscriber = tracing_subscriber::registry().with(span_layer).with(metrics_layer);
-    subscriber.with(log_layer).try_init().is_ok()
+    let is_installed = subscriber.with(log_layer).try_init().is_ok();
+    setup_check::HAS_BUILT_IN_SUBSCRIBER.fetch_or(is_installed, Ordering::Relaxed);
+    is_installed
 }
 
 /// Selects the `tracing` spans to export. `Targets` would match by prefix, and so take `tower_http`

@@ -50,9 +50,11 @@ impl StampedWork<'_> {
         };
 
         let inherited = match support {
-            Support::Full => inherited_span(context.clone()),
+            Support::Full => self.inherited_span(context.clone()),
             // Without our id generator this span is exported. As a root, it would merge all traces.
-            Support::Sampler if with_job_span.has_active_span() => inherited_span(with_job_span),
+            Support::Sampler if with_job_span.has_active_span() => {
+                self.inherited_span(with_job_span)
+            }
             _ => tracing::Span::none(),
         };
 
@@ -67,6 +69,29 @@ impl StampedWork<'_> {
 
         stamp.has_returned.store(true, Ordering::Relaxed);
         output
+    }
+
+    /// Returns the `tracing` span through which `in_current_span` passes `parent` on. If `parent`
+    /// has no span, this one gets invalid ids: it is then not exported, and each span below it
+    /// starts a trace.
+    fn inherited_span(&self, parent: Context) -> tracing::Span {
+        // It names the job in log lines, unless the span of `JobSpan::for_logs` does.
+        let is_named = tracing::Span::current().metadata().is_some_and(is_log_span);
+        let span = if let Some(job) = self.job.filter(|_| !is_named) {
+            let (member, fence) = (self.who.node.as_str(), self.term.0);
+            tracing::info_span!(target: WORK_TARGET, "work", job, member, fence)
+        } else {
+            tracing::info_span!(target: WORK_TARGET, "work")
+        };
+
+        let ids = (!parent.span().span_context().is_valid()).then_some(TraceContext::NONE);
+        if span.set_parent(parent).is_err() {
+            return tracing::Span::none();
+        }
+
+        // Asking for its context starts the span.
+        ids::with(ids, || span.context());
+        span
     }
 
     fn stamp(&self) -> Stamp {
@@ -92,18 +117,9 @@ impl StampedWork<'_> {
     }
 }
 
-/// Returns the `tracing` span through which `in_current_span` passes `parent` on. If `parent` has no
-/// span, this one gets invalid ids: it is then not exported, and each span below it starts a trace.
-fn inherited_span(parent: Context) -> tracing::Span {
-    let ids = (!parent.span().span_context().is_valid()).then_some(TraceContext::NONE);
-    let span = tracing::info_span!(target: WORK_TARGET, "work");
-    if span.set_parent(parent).is_err() {
-        return tracing::Span::none();
-    }
-
-    // Asking for its context starts the span.
-    ids::with(ids, || span.context());
-    span
+/// Whether this is the span of `JobSpan::for_logs`.
+pub(in crate::telemetry) fn is_log_span(span: &tracing::Metadata<'_>) -> bool {
+    span.is_span() && span.target() == WORK_TARGET && span.name() == "attempt"
 }
 
 /// Returns an attribute that is cloned without an allocation.
