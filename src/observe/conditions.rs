@@ -32,6 +32,11 @@ pub(crate) const SECOND_PROCESS_WORDS: &str =
 pub(crate) const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, which is usually that on the member's former host. \
      Then check that every member's address for it leads to the other process.";
 
+/// The job that serves requests, and its advice for `job_failing`: a pause would refuse them all.
+pub(crate) const REQUESTS_JOB: &str = "requests";
+pub(crate) const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
+     Requests are admitted again as soon as the leader's health check passes.";
+
 /// Ends the status text of a voter whose restart quarantine outlasts the present lease.
 pub(crate) const LONG_QUARANTINE_MARK: &str = "[restart_quarantine]";
 

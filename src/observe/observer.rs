@@ -28,6 +28,7 @@ mod peers;
 mod progress;
 mod repeats;
 pub(crate) mod report;
+pub(crate) mod requests;
 mod reservation;
 mod sample;
 mod work;

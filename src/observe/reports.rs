@@ -77,6 +77,10 @@ reports! {
         /// the member's release and main settings, as `release=0.1.4 priority=100`; only in the first
         /// report of a process
         settings: Vec<String> = "settings" "raft.settings" Sparse;
+        /// the number of continuous jobs that run; absent if none does
+        continuous_jobs: Option<u64> = "continuous" "raft.jobs.continuous" Plain;
+        requests: Option<String> = "requests" "raft.requests.state" Plain;
+        check_error: Option<String> = "check_error" "raft.requests.error" Plain;
         ..progress: Progress;
     }
 
@@ -199,6 +203,17 @@ reports! {
         schedule: Option<String> = "schedule" "raft.job.declared.schedule" Plain;
         /// the schedule under the leader before; absent if the job is new
         before: Option<String> = "before" "raft.job.declared.previous" Plain;
+    }
+
+    /// a leader with a `Requests` begins or ceases to admit requests, or has another reason to admit
+    /// none; not repeated while its health check flaps
+    Requests = report("raft.requests.changed", "admission", AT_TERM) => {
+        /// `admitted`, or why the leader admits no requests: `starting`, `check_failing`,
+        /// `check_flapping`, `stopping`, `paused` or `ended`
+        state: String = "admission" "raft.requests.state" Plain;
+        term: u64 = "work_term" "raft.term.work" Plain;
+        /// the error of a health check that fails or flaps
+        error: Option<String> = "error" "raft.requests.error" Plain;
     }
 
     /// the leader committed an operator's order about a job

@@ -19,6 +19,7 @@
 mod job_order;
 mod jobs;
 mod rating;
+mod requests;
 
 use std::collections::BTreeMap;
 
@@ -29,6 +30,7 @@ pub use jobs::{
     JobLossStatus, JobOrderStatus, JobPauseStatus, JobStatus, JobSuccessStatus, OrderedRunStatus,
     OwnJobStatus,
 };
+pub use requests::RequestsStatus;
 
 use crate::raft::types::{ClusterId, GroupId, NodeId};
 
@@ -87,6 +89,9 @@ pub struct Status {
     /// The state of its work; `None` from older releases.
     #[serde(default)]
     pub work: Option<WorkStatus>,
+    /// Whether it admits requests. Absent in JSON without a `Requests`, and until it first leads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<RequestsStatus>,
     /// The group's [jobs](crate::guide::schedules), sorted by name. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<JobStatus>,

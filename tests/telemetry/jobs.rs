@@ -7,6 +7,7 @@ mod commits;
 pub(crate) mod history;
 pub(crate) mod lists;
 pub(crate) mod records;
+pub(crate) mod requests;
 pub(crate) mod waits;
 
 use std::future::pending;

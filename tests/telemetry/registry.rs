@@ -85,6 +85,7 @@ const PLAYS: &[fn()] = &[
     jobs::history::an_order_is_traced_with_its_operator_its_attempts_and_its_loss,
     jobs::records::journals_and_spans_have_the_same_attempts_and_losses,
     jobs::waits::a_backoff_is_a_span_with_its_end,
+    jobs::requests::a_failing_check_is_a_span_and_in_each_sign_of_life,
     jobs::lists::a_changed_schedule_is_a_span,
     stops::each_stop_has_one_reason,
     stops::failed_starts_are_recorded_under_the_stored_names,

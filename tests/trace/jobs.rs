@@ -6,6 +6,8 @@
 mod complete;
 mod edges;
 mod facts;
+mod idle;
+mod requests;
 mod selection;
 mod undone;
 
@@ -22,11 +24,11 @@ use hustings::record::HardState;
 use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::telemetry::{Spans, to_json};
-use hustings::testing::TestCluster;
+use hustings::testing::{TestCluster, TestClusterBuilder};
 use hustings::trace::explain::{Review, Status, Wanted, review};
 use hustings::trace::{Fact, Outcome, Overall, Reader, Record};
 use hustings::types::GroupId;
-use hustings::{BoxError, Leadership, NodeId};
+use hustings::{BoxError, Leadership, NodeId, StartError};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
 use tokio::time::sleep;
@@ -335,6 +337,17 @@ struct Recorded {
 impl Recorded {
     /// Returns 2.5 s after `MIDNIGHT`.
     async fn start(size: usize, jobs: impl IntoIterator<Item = Job>) -> Recorded {
+        let jobs = Jobs::new(jobs).expect("valid jobs");
+        let start =
+            async |builder: TestClusterBuilder| builder.start(move |lead| jobs.run(lead)).await;
+        Recorded::start_with(size, None, start).await
+    }
+
+    async fn start_with(
+        size: usize,
+        drain_limit: Option<Duration>,
+        start: impl AsyncFnOnce(TestClusterBuilder) -> Result<TestCluster, StartError>,
+    ) -> Recorded {
         let file = tempfile::NamedTempFile::new().expect("a file");
         let journal = Journal::create(file.path()).expect("a journal");
         let exported = Exported::default();
@@ -348,12 +361,14 @@ impl Recorded {
                 let spans = Spans::builder().provider(provider.clone()).anchor(move || anchor);
                 let disk = disks.lock().unwrap().entry(node.clone()).or_default().clone();
                 // Fewer heartbeats make the tests quicker.
-                let builder = builder.tolerate_pauses(600 * MS);
+                let mut builder = builder.tolerate_pauses(600 * MS);
+                if let Some(limit) = drain_limit {
+                    builder = builder.drain_limit(limit);
+                }
                 builder.storage(disk).observer(journal.clone()).telemetry(spans.build())
             }
         });
-        let jobs = Jobs::new(jobs).expect("valid jobs");
-        let cluster = builder.start(move |lead| jobs.run(lead)).await.expect("it starts");
+        let cluster = start(builder).await.expect("it starts");
 
         cluster.set_date(SystemTime::UNIX_EPOCH + MIDNIGHT);
         let midnight = tokio::time::Instant::now();
@@ -368,6 +383,24 @@ impl Recorded {
     async fn follower(&self) -> NodeId {
         let leader = self.cluster.leader().await;
         self.cluster.members().into_iter().find(|node| *node != leader).expect("a follower")
+    }
+
+    async fn crash_leader(&self) {
+        let leader = self.cluster.leader().await;
+        self.cluster.kill(&leader).await;
+        self.cluster.leader().await;
+        self.cluster.restart(&leader).await.expect("it restarts");
+    }
+
+    async fn deploy_leader(&self) {
+        let leader = self.cluster.leader().await;
+        self.cluster.stop(&leader).await.expect("it stops");
+        self.cluster.restart(&leader).await.expect("it restarts");
+    }
+
+    async fn order(&self, order: JobOrder) {
+        let leader = self.cluster.elector(self.cluster.leader().await);
+        leader.order_job(order).await.expect("it is committed");
     }
 
     fn set_disk(&self, member: &NodeId, fault: Fault) {
@@ -452,6 +485,15 @@ impl Storage for Disk {
 
 async fn succeed(_: Leadership, _: Run) -> Result<(), BoxError> {
     Ok(())
+}
+
+/// A continuous job that reports no progress, and takes this long to stop.
+fn stopping_in(name: &str, time: Duration) -> Job {
+    Job::continuous(name, move |lead: Leadership| async move {
+        lead.lost().await;
+        sleep(time).await;
+        Ok(())
+    })
 }
 
 fn records(evidence: &str) -> Vec<Record> {

@@ -171,6 +171,7 @@ impl Requests {
         spec.serving = Some(self.serving);
         plan.health = Some(self.health.clone());
         self.gate.record_job();
+        self.elector.driver().0.gauges.running_work().declare_requests();
         Ok(())
     }
 

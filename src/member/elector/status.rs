@@ -13,8 +13,9 @@ use crate::observe::observer::{
 };
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobOrderStatus, JobStatus,
-    MemberStatus, OwnJobStatus, Status, WorkStatus,
+    MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,
 };
+use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
 
 /// The longest wait for the driver to return the state of the members.
@@ -53,6 +54,8 @@ impl Elector {
         let jobs = handle.gauges.running_work().jobs().clone();
         let orders = jobs.table().into_iter().flat_map(|table| &table.orders);
         let leader_term = view.leader.is_some().then_some(view.term);
+        let led = view.leader_since.filter(|_| view.role == Role::Leader).map(|at| (view.term, at));
+        let requests = handle.gauges.running_work().requests_in(led);
         let verdict = if conditions.is_empty() { "healthy" } else { "degraded" };
 
         Status {
@@ -76,6 +79,7 @@ impl Elector {
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
             work: Some(work_status(handle.gauges.running_work(), now)),
+            requests: requests.map(|log| RequestsStatus::new(log, now)),
             jobs: job_statuses(
                 &jobs,
                 handle.gauges.running_work(),

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::observe::conditions::{
-    CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, SECOND_PROCESS_ADVICE,
-    SECOND_PROCESS_WORDS,
+    CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, REQUESTS_ADVICE, REQUESTS_JOB,
+    SECOND_PROCESS_ADVICE, SECOND_PROCESS_WORDS,
 };
 pub use crate::observe::conditions::{ConditionKind, Severity};
 use crate::observe::observer::ClockOffset;
@@ -339,6 +339,8 @@ impl Condition {
             SECOND_PROCESS_ADVICE.to_owned()
         } else if self.is_of_follower_disks() {
             FOLLOWER_DISK_ADVICE.to_owned()
+        } else if self.kind == ConditionKind::JobFailing && self.jobs == [REQUESTS_JOB] {
+            REQUESTS_ADVICE.to_owned()
         } else {
             self.kind.advice()
         }

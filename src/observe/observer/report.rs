@@ -171,6 +171,18 @@ pub enum ReportKind {
         /// The end of the wait, if the scheduler knows it.
         until: Option<SystemTime>,
     },
+    /// A leader with a [`Requests`](crate::guide::service#answer-requests-on-the-leader) has begun
+    /// or ceased to admit requests, or has another reason to admit none.
+    #[non_exhaustive]
+    Requests {
+        /// The term of its leadership.
+        work_term: Term,
+        /// A code of [`RequestsStatus::state`](crate::status::RequestsStatus::state), or
+        /// `check_flapping`. The changes of a check that flaps are not reported.
+        state: &'static str,
+        /// The error of a check that fails or flaps.
+        error: Option<String>,
+    },
     /// The leader has committed an operator's order about a job.
     #[non_exhaustive]
     JobOrdered {
@@ -257,6 +269,10 @@ pub struct SignOfLife {
     /// Those of them that are less serious here than the table of conditions says.
     pub(crate) minor_conditions: Vec<ConditionKind>,
     pub(crate) progress: Progress,
+    /// The number of continuous jobs that run.
+    pub(crate) continuous_jobs: usize,
+    /// The state and the error of [`ReportKind::Requests`], on a leader that serves requests.
+    pub(crate) requests: Option<(&'static str, Option<String>)>,
     pub(crate) has_custom_transport: bool,
     /// The release and the settings, as `name=value`. Only the first report has them.
     pub(crate) settings: Vec<String>,
@@ -379,6 +395,9 @@ impl MemberReport {
                 let until = until.map(|until| WallTime::from(until).to_string());
                 Report::JobWaiting(reports::JobWaiting { job, waits_for: waits_for.into(), until })
             }
+            ReportKind::Requests { work_term: Term(term), state, error } => {
+                Report::Requests(reports::Requests { state: state.into(), term, error })
+            }
             ReportKind::JobDeclared { job, schedule, before } => {
                 Report::JobDeclared(reports::JobDeclared { job, schedule, before })
             }
@@ -420,6 +439,9 @@ impl MemberReport {
             minor_conditions: sign.minor_conditions.iter().map(|kind| kind.code().into()).collect(),
             has_custom_transport: sign.has_custom_transport.then_some(true),
             settings: sign.settings.clone(),
+            continuous_jobs: (sign.continuous_jobs > 0).then_some(sign.continuous_jobs as u64),
+            requests: sign.requests.as_ref().map(|(state, _)| (*state).into()),
+            check_error: sign.requests.as_ref().and_then(|(_, error)| error.clone()),
             progress: sign.progress.recorded(),
         }
     }

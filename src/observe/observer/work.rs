@@ -9,9 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use super::job_wait::JobWait;
 use super::pace::Pace;
 use super::progress::{Progress, ProgressTimes};
+use super::requests::{RequestsCode, RequestsLog};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use crate::observe::conditions::REQUESTS_JOB;
 use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Each call of `while_leader`
@@ -41,6 +43,9 @@ pub struct RunningWork {
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
+    /// This member's jobs include that of a `Requests`.
+    serves_requests: AtomicBool,
+    requests: Mutex<Option<Box<RequestsLog>>>,
 }
 
 debug_in_one_line!(RunningWork);
@@ -127,7 +132,6 @@ pub(crate) struct Purpose {
     /// Whether the user has limited its duration, or its time without progress.
     pub(crate) has_time_limit: bool,
     /// Whether it is an attempt of a scheduled run.
-    #[cfg_attr(not(feature = "service"), allow(dead_code, reason = "only `Service` reads it"))]
     pub(crate) is_run: bool,
     /// Whether it only schedules jobs. Their attempts are instances of their own.
     pub(crate) is_scheduler: bool,
@@ -247,6 +251,45 @@ impl RunningWork {
 
     pub(crate) fn own_attempts(&self) -> MutexGuard<'_, BTreeMap<String, OwnAttempts>> {
         self.own_attempts.lock()
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn declare_requests(&self) {
+        self.serves_requests.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn requests(&self) -> MutexGuard<'_, Option<Box<RequestsLog>>> {
+        self.requests.lock()
+    }
+
+    /// Returns the log of the term `led`, in which this member leads, or else that of the last term
+    /// that it led. `None` without a `Requests`, and on a follower whose job has never run.
+    pub(crate) fn requests_in(&self, led: Option<(Term, Time)>) -> Option<RequestsLog> {
+        if !self.serves_requests.load(Ordering::Relaxed) {
+            return None;
+        }
+        let log = self.requests().as_deref().cloned();
+        let Some((term, since)) = led else { return log };
+
+        // No attempt runs that could report a pause.
+        let mut log = log.filter(|log| log.term == term).unwrap_or(RequestsLog::new(term, since));
+        let is_idle = matches!(log.state, RequestsCode::Starting | RequestsCode::Ended);
+        if is_idle && self.are_requests_paused() {
+            log.record(since, RequestsCode::Paused, None);
+        }
+        Some(log)
+    }
+
+    pub(crate) fn are_requests_paused(&self) -> bool {
+        let jobs = self.jobs().clone();
+        jobs.declared().any(|(name, entry)| name == REQUESTS_JOB && entry.pause().is_some())
+    }
+
+    /// The number of continuous jobs that run, and are neither stalled nor stuck.
+    pub(crate) fn continuous_count(&self) -> usize {
+        let running = self.running.lock();
+        let live = running.iter().filter(|it| !it.is_stalled() && it.stuck.get().is_none());
+        live.map(|work| work.purpose()).filter(|it| it.job.is_some() && !it.is_run).count()
     }
 
     /// The jobs that have an attempt in progress.

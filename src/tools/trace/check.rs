@@ -112,6 +112,7 @@ impl Checker {
         | Fact::JobAttempt(_)
         | Fact::JobLost { .. }
         | Fact::JobWaiting { .. }
+        | Fact::Requests { .. }
         | Fact::JobDeclared { .. }
         | Fact::JobOrdered { .. }
         | Fact::Handover { .. }

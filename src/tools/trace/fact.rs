@@ -607,6 +607,16 @@ pub enum Fact {
         /// The end of the wait in RFC 3339, if the scheduler knew it.
         until: Option<Name>,
     },
+    /// A leader began or ceased to admit requests, or has another reason to admit none.
+    #[non_exhaustive]
+    Requests {
+        /// The term of its leadership.
+        term: u64,
+        /// `admitted`, or a reason such as `check_failing`, `stopping` or `paused`.
+        state: Name,
+        /// The error of a health check that fails or flaps.
+        error: Option<Name>,
+    },
 }
 
 /// Whether a candidate's record of a refusal for `reason` may stand for a vote that it discarded.

@@ -143,6 +143,11 @@ fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact
             waits_for: names.get(&wait.waits_for),
             until: wait.until.as_deref().map(Into::into),
         },
+        Report::Requests(reports::Requests { state, term, error }) => Fact::Requests {
+            term,
+            state: names.get(&state),
+            error: error.as_deref().map(Into::into),
+        },
         Report::JobDeclared(declared) => Fact::JobDeclared {
             job: names.get(&declared.job),
             schedule: declared.schedule.map(|schedule| names.get(&schedule)),
@@ -225,6 +230,10 @@ fn sign_of_life(sign: reports::Alive, state: &State, names: &mut Names) -> SignO
         conditions: sign.conditions.iter().map(|code| names.get(code)).collect(),
         minor_conditions: sign.minor_conditions.iter().map(|code| names.get(code)).collect(),
         progress: progress_of(&sign.progress),
+        continuous_jobs: sign.continuous_jobs.unwrap_or(0),
+        requests: sign
+            .requests
+            .map(|it| (names.get(&it), sign.check_error.as_deref().map(Into::into))),
     }
 }
 

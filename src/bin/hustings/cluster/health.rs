@@ -1,11 +1,13 @@
 //! A group's verdict and problems, as `status`, `watch` and the screen show them.
 //!
 //! Each member rates its own conditions. This module adds only what no member can know: who does
-//! not answer, and whether the members agree on a leader.
+//! not answer, and whether the members agree on a leader. It also rates a leader that admits no
+//! requests, for which there is no condition.
 
 pub(crate) mod disks;
 pub(crate) mod partial;
 mod problem;
+pub(crate) mod requests;
 pub(crate) mod voters;
 
 use std::cmp::Reverse;
@@ -45,6 +47,7 @@ impl Health {
     pub(crate) fn of(group: &Group) -> Health {
         let mut problems = Vec::from_iter(leadership(group));
         problems.extend(group.statuses.values().flat_map(|status| conditions(group, status)));
+        problems.extend(requests::problem(group));
         problems.extend(outside_view(group));
         problems.extend(missing_successor(group));
         problems.extend(mixed_versions(group));

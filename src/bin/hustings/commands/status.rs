@@ -17,8 +17,8 @@ use hustings::trace::printable;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cluster::health::Health;
 use crate::cluster::health::partial::{Contact, contact};
+use crate::cluster::health::{Health, requests};
 use crate::cluster::summary::{self, partial, problems, work};
 use crate::cluster::survey::{ConnectionArgs, Group, PartialView, Survey, Surveyor, format_age};
 use crate::evidence::store;
@@ -157,7 +157,8 @@ fn print_group(group: &Group, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Describes the last election, its trace, the lease, and the first certificate to expire.
+/// Describes the last election, the last gap in requests, the election's trace, the lease, and the
+/// first certificate to expire.
 fn facts(group: &Group) -> impl Iterator<Item = String> {
     // While the work keeps failing, each election is only its next retry.
     let has_election = !group.is_single() && work::failing_members(group).is_empty();
@@ -169,6 +170,7 @@ fn facts(group: &Group) -> impl Iterator<Item = String> {
 
     let lines = [
         election,
+        requests::last_gap(group),
         trace.map(|id| format!("trace of the election: {}", printable(id))),
         pace.filter(|_| has_election)
             .map(|(beat, lease)| format!("heartbeats every {beat} ms, lease {lease} ms")),

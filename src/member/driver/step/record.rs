@@ -236,9 +236,9 @@ impl GroupMut<'_> {
 
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
-            let progress = heartbeats.gauges().running_work().progress(now);
+            let work = heartbeats.gauges().running_work();
             let is_custom = io.gauges.has_custom_transport();
-            let sign = diagnosis.reports.sign_of_life(now, node, contacts, progress, is_custom);
+            let sign = diagnosis.reports.sign_of_life(now, node, contacts, work, is_custom);
             io.observers.push_report(sign);
         }
 

@@ -140,6 +140,8 @@ fn member_samples() -> Vec<ReportKind> {
         conditions: vec![ConditionKind::StorageSlow, ConditionKind::WorkFailing],
         minor_conditions: vec![ConditionKind::WorkFailing],
         progress: PROGRESS,
+        continuous_jobs: 2,
+        requests: Some(("check_failing", Some("no database".into()))),
         has_custom_transport: true,
         settings: vec!["release=0.1.4".into(), "priority=100".into()],
         ..plain_sign()
@@ -236,6 +238,9 @@ fn job_samples() -> Vec<ReportKind> {
     for (schedule, before) in [(Some("0 2 * * *".into()), None), (None, Some("5s".into()))] {
         kinds.push(ReportKind::JobDeclared { job: "sync".into(), schedule, before });
     }
+    for (state, error) in [("admitted", None), ("check_failing", Some("no database".into()))] {
+        kinds.push(ReportKind::Requests { work_term: Term(3), state, error });
+    }
     kinds
 }
 
@@ -251,6 +256,8 @@ fn plain_sign() -> SignOfLife {
         conditions: Vec::new(),
         minor_conditions: Vec::new(),
         progress: Progress::default(),
+        continuous_jobs: 0,
+        requests: None,
         has_custom_transport: false,
         settings: Vec::new(),
     }

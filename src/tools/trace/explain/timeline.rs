@@ -21,6 +21,7 @@ pub(super) mod moment;
 pub(super) mod order;
 pub(super) mod phases;
 pub(super) mod process;
+pub(super) mod requests;
 pub(super) mod runs;
 pub(super) mod series;
 pub(super) mod spread;
@@ -31,12 +32,14 @@ pub(super) mod work;
 // For the later stages. Within this one, import from the file, so that a cycle shows.
 pub(super) use agent_state::AgentState;
 pub(super) use campaign::{Answer, Campaign, campaigns};
-pub(super) use codes::{ElectionOutcome, JobOutcome, OrderAction, Problem, Reason, Trigger};
+pub(super) use codes::{
+    ElectionOutcome, JobOutcome, OrderAction, Problem, Reason, RequestsState, Trigger, Wait,
+};
 pub(super) use conditions::Reported;
 pub(super) use contact::PendingRequests;
 pub(super) use eras::Era;
 pub(super) use event::Event;
-pub(super) use gaps::Gap;
+pub(super) use gaps::{Gap, REFUSAL_MIN};
 pub(super) use history::History;
 pub(super) use incident::{Incident, IncidentKind};
 pub(super) use intervals::{AvailabilityBounds, Interval, IntervalKind, Outage};
@@ -48,6 +51,7 @@ pub(super) use phases::{
     DETECTION, ESTABLISHMENT, FORMER_LEASE, TOLERATE_PAUSES, VOTES_ON_DISK, phases, tolerated_since,
 };
 pub(super) use process::{Process, SILENCE_MAX};
+pub(super) use requests::Serving;
 pub(super) use runs::{End, Run};
 pub(super) use series::STREAK_WITHIN;
 pub(super) use spread::Spread;

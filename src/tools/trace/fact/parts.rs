@@ -111,6 +111,10 @@ pub struct SignOfLife {
     pub(in crate::tools::trace) settings: Box<[(Name, Name)]>,
     /// The progress of the work that runs under its leadership.
     pub(in crate::tools::trace) progress: Progress,
+    /// The number of continuous jobs that run. Release 0.1.8 and earlier record none.
+    pub(in crate::tools::trace) continuous_jobs: u64,
+    /// The state and the error of `Fact::Requests`, on a leader that serves requests.
+    pub(in crate::tools::trace) requests: Option<(Name, Option<Name>)>,
 }
 
 /// The reported progress of one run of the work, as times before the record. Its start is no

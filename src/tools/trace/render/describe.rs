@@ -259,6 +259,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::JobWaiting { job, waits_for, until: None } => {
             format!("job {job} waits for: {}", plain(waits_for))
         }
+        Fact::Requests { state, error, .. } => {
+            format!("requests: {}{}", plain(state), clause(": ", error.as_ref()))
+        }
         Fact::JobLost { job, due, count: 1, reason, uncertain, .. } => {
             let doubt = if *uncertain { "; it may have done its work" } else { "" };
             format!("job {job} lost the run due {due}: {}{doubt}", plain(reason))

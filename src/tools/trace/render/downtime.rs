@@ -27,6 +27,8 @@ pub(super) struct Downtime {
     pub(super) figure: String,
     /// Set if only this job failed.
     pub(super) job: Option<Name>,
+    /// What the whole group lacked, such as `no work`.
+    lack: &'static str,
     pub(super) failures: usize,
     pub(super) leader_changes: usize,
     /// Whether no work is recorded before it, as at a first start.
@@ -111,6 +113,7 @@ impl Downtime {
             lasted: gap.downtime_max,
             figure: figure(gap),
             job: gap.job.clone(),
+            lack: gap.lack(),
             failures: gap.failures.len(),
             leader_changes: changes.len(),
             is_first: gap.before.is_none(),
@@ -129,7 +132,7 @@ impl Downtime {
     pub(super) fn label(&self) -> String {
         match &self.job {
             Some(job) => format!("no success of job {job} for {}", self.figure),
-            None => format!("no work for {}", self.figure),
+            None => format!("{} for {}", self.lack, self.figure),
         }
     }
 }
@@ -146,7 +149,7 @@ fn figure(gap: &Gap) -> String {
         Some(_) => "",
     };
 
-    if gap.before.is_none() || gap.after == Some(Work::Unrecorded) || gap.follows_unknown_wait() {
+    if gap.recorded_downtime().is_none() || gap.follows_unknown_wait() {
         format!("at least {least}{suffix}")
     } else if least == most {
         format!("{most}{suffix}")

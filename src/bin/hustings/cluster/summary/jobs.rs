@@ -3,6 +3,7 @@
 use hustings::status::{JobStatus, Status};
 use hustings::trace::printable;
 
+use crate::cluster::health::requests;
 use crate::cluster::jobs::{self, active};
 use crate::cluster::survey::{Group, has_condition};
 use crate::terminal::text::{grouped, listed};
@@ -55,9 +56,11 @@ pub(crate) fn orders(job: &JobStatus) -> Vec<String> {
 }
 
 /// Returns a line for each distinct error: `2 attempts of billing and export failed: no database`.
-pub(crate) fn errors(jobs: &[JobStatus]) -> Vec<String> {
-    let failed =
-        jobs.iter().filter_map(|job| Some((job.error.as_ref()?, (&job.name, job.failures))));
+pub(crate) fn errors(group: &Group) -> Vec<String> {
+    // A failing check is no failed attempt, and has a problem of its own.
+    let has_check_error = requests::is_check_failing(group);
+    let jobs = jobs::of(group).iter().filter(|job| !(has_check_error && job.name == requests::JOB));
+    let failed = jobs.filter_map(|job| Some((job.error.as_ref()?, (&job.name, job.failures))));
     let line = |(error, jobs): (&String, Vec<(&String, u32)>)| {
         let count = jobs.iter().map(|job| u64::from(job.1.max(1))).sum::<u64>();
         let names = listed(&Vec::from_iter(jobs.iter().map(|job| job.0)));

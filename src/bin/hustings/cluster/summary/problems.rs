@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use hustings::NodeId;
 
 use super::{jobs, rounded};
-use crate::cluster::health::{Health, OVERRUN_REMEDY, Problem, describe_rating, filled_in};
+use crate::cluster::health::{
+    Health, OVERRUN_REMEDY, Problem, describe_rating, filled_in, requests,
+};
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
 
@@ -37,12 +39,17 @@ pub(crate) fn entries(group: &Group, health: &Health) -> Vec<String> {
 /// two remedies, and the texts of the job table: its errors, and its lost runs.
 fn restate_failing_jobs(group: &Group, problems: &mut Vec<Problem>) {
     let table = crate::cluster::jobs::of(group);
-    let errors = jobs::errors(table);
+    let errors = jobs::errors(group);
     let first = problems.iter().position(|it| FAILING.contains(&&*it.code));
     let Some(first) = first.filter(|_| !errors.is_empty()) else { return };
 
     let failing = table.iter().filter(|job| job.error.is_some()).map(|job| job.name.clone());
     let failing = Vec::from_iter(failing);
+    let pausable = Vec::from_iter(failing.iter().filter(|job| *job != requests::JOB).cloned());
+    let failing_remedy = match pausable.is_empty() {
+        true => requests::CHECK_REMEDY.to_owned(),
+        false => filled_in(group, FAILING_REMEDY, &pausable),
+    };
     let mut losing_remedy = filled_in(group, LOSING_REMEDY, &jobs::losers(table));
     if table.iter().any(|job| job.lost.last().is_some_and(|loss| loss.reason == "overrun")) {
         losing_remedy += &format!(" {OVERRUN_REMEDY}");
@@ -50,7 +57,7 @@ fn restate_failing_jobs(group: &Group, problems: &mut Vec<Problem>) {
 
     for problem in &mut *problems {
         if FAILING.contains(&&*problem.code) {
-            problem.remedy = Some(filled_in(group, FAILING_REMEDY, &failing));
+            problem.remedy = Some(failing_remedy.clone());
             if adds_nothing(group, problem, &failing) {
                 problem.text.clear();
             }

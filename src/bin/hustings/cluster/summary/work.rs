@@ -2,6 +2,7 @@
 
 use hustings::status::{FailureStatus, Status};
 
+use crate::cluster::health::requests;
 use crate::cluster::survey::{Group, has_condition};
 
 /// The words for work that has started, by the condition that says it does not advance.
@@ -18,7 +19,7 @@ const STANDSTILLS: [(&str, &str); 6] = [
 pub(super) fn headline(group: &Group, leader: &Status) -> String {
     let state = leader.work.as_ref().map(|work| work.state.as_str());
     let now = match (leader.working.as_str(), state) {
-        ("yes", Some("stopping")) => "work is stopping",
+        ("yes", Some("stopping")) if requests::refusal(leader).is_none() => "work is stopping",
         ("yes", _) => started(leader),
         ("stalled", _) => "work is stalled",
         (_, Some("finished")) => "no work is running: it has finished",
@@ -35,6 +36,10 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
 
 /// Describes the work of a member whose `working` is `yes`.
 pub(crate) fn started(status: &Status) -> &'static str {
+    if requests::refusal(status).is_some() {
+        return "no requests are admitted";
+    }
+
     // It may be the work's own computation that blocks the runtime.
     let mut stuck = status.conditions.iter().filter(|it| it.kind == "work_stuck");
     if stuck.any(|it| it.severity.as_deref() == Some("ticket")) {

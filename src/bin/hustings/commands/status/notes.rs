@@ -14,7 +14,7 @@ use crate::terminal::text::{grouped, listed};
 pub(super) fn of_jobs(group: &Group, entries: &[String], now: Moment) -> Vec<String> {
     let table = crate::cluster::jobs::of(group);
     let is_new = |line: &String| !entries.iter().any(|entry| entry.contains(line));
-    let mut lines = Vec::from_iter(jobs::errors(table).into_iter().filter(is_new));
+    let mut lines = Vec::from_iter(jobs::errors(group).into_iter().filter(is_new));
 
     let last = table.iter().flat_map(|job| &job.lost).map(|loss| &loss.due).max();
     if let Some((lost, last)) = jobs::lost(table).filter(is_new).zip(last) {

@@ -2,5 +2,6 @@
 
 mod complete;
 mod disks;
+mod requests;
 mod screen;
 mod voters;

@@ -1,6 +1,9 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
 use super::Session;
+use crate::member::driver::command::Command;
+use crate::observe::observer::ReportKind;
+use crate::observe::observer::requests::{RequestsCode, RequestsLog};
 
 /// Whether a leader with a [`Requests`](crate::jobs::Requests) admits requests, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +22,35 @@ pub(crate) enum RequestsState {
 impl Session {
     /// Called by the attempt that serves requests, at its start and at each change.
     pub(crate) fn report_requests(&self, state: &RequestsState) {
+        if let Some(report) = self.record_requests(state) {
+            self.send(Command::Report(report));
+            self.log_requests(state);
+        }
+    }
+
+    /// Publishes the state, and returns its report unless the check flaps.
+    fn record_requests(&self, state: &RequestsState) -> Option<ReportKind> {
+        let (code, error) = match state {
+            RequestsState::Admitted => (RequestsCode::Admitted, None),
+            RequestsState::Starting => (RequestsCode::Starting, None),
+            RequestsState::CheckFailing(error) => (RequestsCode::CheckFailing, Some(&**error)),
+            _ if self.running_work.are_requests_paused() => (RequestsCode::Paused, None),
+            RequestsState::Stopping => (RequestsCode::Stopping, None),
+            RequestsState::Ended => (RequestsCode::Ended, None),
+        };
+
+        let (work_term, now) = (self.lease.term, self.lease.now());
+        let mut log = self.running_work.requests();
+        log.take_if(|log| log.term < work_term);
+        let log = log.get_or_insert_with(|| Box::new(RequestsLog::new(work_term, now)));
+
+        // The attempt of an earlier term may end late.
+        let is_news = log.term == work_term && log.record(now, code, error);
+        let (state, error) = log.reported(now);
+        is_news.then(|| ReportKind::Requests { work_term, state: state.code(), error })
+    }
+
+    fn log_requests(&self, state: &RequestsState) {
         let text = match state {
             RequestsState::Admitted => "this member admits requests",
             RequestsState::Stopping => {

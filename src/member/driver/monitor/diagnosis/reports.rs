@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::member::driver::peers::ROUND_TRIPS_MAX;
 use crate::observe::observer::{
     Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, Progress,
-    ReportKind, SignOfLife, journal,
+    ReportKind, RunningWork, SignOfLife, journal,
 };
 use crate::observe::reports::ALIVE_INTERVAL;
 use crate::raft::config::Config;
@@ -130,16 +130,22 @@ impl Reports {
         now: Time,
         node: &Node,
         peers: Vec<PeerContact>,
-        progress: Progress,
+        work: &RunningWork,
         has_custom_transport: bool,
     ) -> MemberReport {
         let is_working = node.role() == Role::Leader && node.working() == Some(node.term());
+        let led = (node.role() == Role::Leader).then_some((node.term(), now));
+        let requests = led.and_then(|_| work.requests_in(led)).map(|log| log.reported(now));
+        let has_check_error = matches!(requests, Some((_, Some(_))));
+
         let mut sign = SignOfLife {
             interval: self.interval(),
             is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
             is_working,
             // Work of an earlier term may still be ending.
-            progress: if is_working { progress } else { Progress::default() },
+            progress: if is_working { work.progress(now) } else { Progress::default() },
+            continuous_jobs: if is_working { work.continuous_count() } else { 0 },
+            requests: requests.map(|(state, error)| (state.code(), error)),
             idle: match node.willingness() {
                 standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
                 _ => self.has_finished.then_some("finished"),
@@ -154,11 +160,12 @@ impl Reports {
         };
 
         // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
+        let is_outage = node.leader().is_none() || has_check_error;
         loop {
             let usual = report(now, node, ReportKind::Alive(sign.clone()));
             let bytes = journal::line_len(&usual) as u64 * u64::from(self.groups);
             let needed = Duration::from_secs((bytes * 3600).div_ceil(BYTES_PER_HOUR));
-            if needed.min(INTERVAL_MAX) <= sign.interval || node.leader().is_none() {
+            if needed.min(INTERVAL_MAX) <= sign.interval || is_outage {
                 self.alive_at = now + sign.interval;
                 self.next_sample_at = now;
                 sign.settings = std::mem::take(&mut self.settings);

@@ -91,7 +91,8 @@ pub(super) enum Body {
 pub(super) struct Sign {
     /// The term, a hash of role and leader, `is_exclusive` and `is_working`.
     pub(super) state: (Option<u64>, u32, Option<bool>, Option<bool>),
-    /// A hash of the conditions, the lost or slow peers, and the reason for being idle.
+    /// A hash of the conditions, the lost or slow peers, the reason for being idle, and the state
+    /// of the requests.
     pub(super) health: u32,
     pub(super) has_stalled: bool,
     pub(super) interval: u64,
@@ -236,6 +237,7 @@ impl<'a> Fields<'a> {
             Some(Report::WorkFailed(failed)) => (true, Some(failed.failure.text.clone())),
             Some(Report::CommandExited(exited)) => (true, Some(exited.exit.text.clone())),
             Some(Report::JobAttempt(it)) if has_failed(it) => (true, it.error.clone()),
+            Some(Report::Requests(requests)) => (false, requests.error.clone()),
             _ => (false, None),
         };
 
@@ -260,6 +262,7 @@ impl<'a> Fields<'a> {
         // `peers` has words such as `b=412`. After `=` come codes, or a round trip in microseconds.
         let conditions = sign.conditions.join(" ");
         let mut health = vec![conditions.as_str(), sign.idle.as_deref().unwrap_or_default()];
+        health.extend(sign.requests.as_deref());
         for (peer, status) in sign.peers.iter().filter_map(|word| word.split_once('=')) {
             for part in status.split(',').filter(|part| *part != "ok") {
                 match part.parse::<u128>() {
@@ -328,6 +331,7 @@ fn report_kind(report: &Report) -> u32 {
         Report::JobLost(loss) => &[&loss.job, &loss.reason],
         Report::JobWaiting(wait) => &[&wait.job, &wait.waits_for],
         Report::JobDeclared(it) => &[&it.job, it.schedule.as_deref().unwrap_or_default()],
+        Report::Requests(requests) => &[&requests.state],
         Report::PeerLost(lost) => &[&lost.peer],
         Report::PeerRegained(regained) => &[&regained.peer],
         Report::Condition(condition) => &[&condition.kind],

@@ -41,7 +41,8 @@ pub enum Cause {
     LostDisk,
     /// Names, addresses, certificates or timing of the members do not fit together.
     Misconfigured,
-    /// The leader's work returned an error, exited with a nonzero status, or died of a signal.
+    /// The leader's work returned an error, exited with a nonzero status, or died of a signal. Or
+    /// the health check of its `Requests` failed.
     WorkFailed,
     /// The work showed no progress within the `work_timeout`.
     WorkStalled,
@@ -63,6 +64,8 @@ pub enum Cause {
     JobUndeclared,
     /// A member could not start.
     StartFailed,
+    /// An operator had paused the job that serves requests.
+    JobPaused,
 }
 
 impl Cause {
@@ -103,6 +106,7 @@ impl Cause {
             Cause::JobLost => "job_lost",
             Cause::JobUndeclared => "job_undeclared",
             Cause::StartFailed => "start_failed",
+            Cause::JobPaused => "job_paused",
         }
     }
 }

@@ -75,6 +75,8 @@ pub(crate) enum Remedy {
     AddVoter,
     ShortenDowntime,
     LetRunsFinish,
+    RepairCheck,
+    FinishRequestsSooner,
     UseSchedule,
     AddEvidence,
 }
@@ -135,6 +137,13 @@ impl Fault {
         use Cause::{Drained, NoWorker, WorkFinished, WorkSilent};
         matches!(self.cause, Drained | NoWorker | WorkFinished | WorkSilent)
             || matches!(self.signs[0], Sign::WorkFailed(_))
+            || self.is_of_requests()
+    }
+
+    /// Whether it is a leader's own reason to admit no requests.
+    pub(crate) fn is_of_requests(&self) -> bool {
+        use Sign::{AwaitedRequests, CheckFailed, RequestsPaused};
+        matches!(self.signs[0], AwaitedRequests { .. } | CheckFailed { .. } | RequestsPaused)
     }
 
     /// Adds another fault with the same cause.

@@ -54,7 +54,8 @@ pub struct Health {
 pub enum Status {
     /// There is a leader, every voter is in contact, and no member reports a condition.
     Healthy,
-    /// There is a leader, but a voter is missing, or a member reports a condition.
+    /// There is a leader, but a voter is missing, a member reports a condition, or the leader
+    /// admits no requests.
     Degraded,
     /// There is no leader.
     Leaderless,
@@ -85,8 +86,10 @@ impl Health {
             // No voter is down. Only the faults of releases up to 0.1.1 have no severity.
             Status::Degraded if self.missing == self.apart => {
                 let of_links = self.apart.first().map(|_| Severity::Ticket);
+                // A check that keeps failing pages as `job_failing`.
+                let of_requests = self.work.refusal.as_ref().map(|_| Severity::Ticket);
                 let reported = self.reported.iter().map(|it| it.severity);
-                reported.chain(of_links).max().or(Some(Severity::Page))
+                reported.chain(of_links).chain(of_requests).max().or(Some(Severity::Page))
             }
             Status::Degraded | Status::Leaderless => Some(Severity::Page),
             Status::Unknown if self.leader.is_none() && !self.reported.is_empty() => {
@@ -131,6 +134,7 @@ impl History {
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_) if !missing.is_empty() || !reported.is_empty() => Status::Degraded,
+            Some(_) if work.refusal.is_some() => Status::Degraded,
             Some(_) if is_legacy && (work.needs_action() || !down.0.is_empty()) => Status::Degraded,
             Some(era) if are_in_contact(voters, era, recent) => Status::Healthy,
             None if self.ends_leaderless() => Status::Leaderless,

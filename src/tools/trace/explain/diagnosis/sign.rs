@@ -225,6 +225,21 @@ pub(crate) enum Sign {
     /// A condition, and a time up to which it was observed.
     Condition(Reported, Moment),
 
+    // Requests.
+    /// The health check failed on these leaders, while the followers `unfit` could not take over.
+    CheckFailed {
+        nodes: Vec<Name>,
+        error: Option<Name>,
+        lasted: Duration,
+        is_intermittent: bool,
+        unfit: Vec<Name>,
+    },
+    AwaitedRequests {
+        node: Name,
+        lasted: Duration,
+    },
+    RequestsPaused,
+
     // Missing evidence.
     /// No record shows why the group had no leader.
     NoElectionRecorded,

@@ -1,6 +1,7 @@
 //! Divides a gap (a time without work) into *stretches*, by what blocked the work. At each moment
 //! it asks in order: was there a quorum, a leader, a lease, a member able to work, running work,
-//! progress? An *era* is one leadership, and `PASSING` (2 s) is the time allowed for a handover.
+//! progress? A leader's own reason to admit no requests comes after the lease. An *era* is one
+//! leadership, and `PASSING` (2 s) is the time allowed for a handover.
 //!
 //! A `usize` that stands for a fault is its position in `Stretches::faults`.
 
@@ -13,12 +14,13 @@ use super::diagnose::Findings;
 use super::episode::Episode;
 use super::fault::{Fault, Remedy};
 use super::quorum::shortages;
+use super::refusals::{check_fault, pause_fault, wait_fault};
 use super::sign::Sign;
 use super::work_causes::{PASSING, failures_of, idleness, last_run, reported_fault};
 use crate::observe::conditions::ConditionKind::WorkStalled;
 use crate::tools::trace::explain::timeline::{
-    BACKOFF_MAX, End, Gap, History, Incident, Interval, IntervalKind, Moment, Run, SILENCE_MAX,
-    Work,
+    BACKOFF_MAX, End, Gap, History, Incident, Interval, IntervalKind, Moment, Reason,
+    RequestsState, Run, SILENCE_MAX, Work,
 };
 
 /// The first thing that the work lacked.
@@ -30,6 +32,12 @@ pub(crate) enum Blocker {
     Worker,
     Work,
     Progress,
+    /// The leader's health check failed, so it admitted no requests.
+    Check,
+    /// A handover admitted no more requests, and waited for the open ones.
+    OpenRequests,
+    /// An operator had paused the job that admits requests.
+    Pause,
     /// Too few members recorded anything to say.
     Unobserved,
 }
@@ -58,6 +66,10 @@ pub(crate) struct Stretches<'h> {
     stalls: Option<usize>,
     /// The fault of `gap.condition`.
     reported: Option<usize>,
+    /// The faults of `gap.refusals`.
+    check: Option<usize>,
+    pause: Option<usize>,
+    wait: Option<usize>,
 }
 
 /// A diagnosed leader change.
@@ -88,10 +100,16 @@ impl<'h> Stretches<'h> {
             errors: None,
             stalls: None,
             reported: None,
+            check: None,
+            pause: None,
+            wait: None,
         };
         stretches.errors = failures_of(history, gap, false).map(|fault| stretches.add(fault));
         stretches.stalls = failures_of(history, gap, true).map(|fault| stretches.add(fault));
         stretches.reported = reported_fault(gap).map(|fault| stretches.add(fault));
+        stretches.check = check_fault(gap).map(|fault| stretches.add(fault));
+        stretches.pause = pause_fault(gap).map(|fault| stretches.add(fault));
+        stretches.wait = wait_fault(gap).map(|fault| stretches.add(fault));
 
         // Other jobs worked meanwhile, so only this job's progress was lacking.
         if gap.job.is_some() {
@@ -115,6 +133,14 @@ impl<'h> Stretches<'h> {
 
     /// Stores a fault, and returns its position or that of the summary that covers it.
     fn add(&mut self, fault: Fault) -> usize {
+        // A failing check makes its leader unfit.
+        if let (Some(check), Sign::HandedOver { node, reason: Reason::Unfit, .. }) =
+            (self.check, &fault.signs[0])
+            && self.faults[check].members.contains(node)
+        {
+            return check;
+        }
+
         // The failure behind a handover is one of those that are summed up.
         let mut summaries = [self.errors, self.stalls].into_iter().flatten();
         let is_covered = |at: &usize| {
@@ -164,6 +190,7 @@ impl<'h> Stretches<'h> {
         edges.extend(self.history.work_during(from, until).iter().map(|stretch| stretch.from));
         edges.extend(self.gap.failures.iter().map(|(_, run)| run.until));
 
+        edges.extend(self.gap.refusals.iter().flat_map(|it| [it.from, it.until]));
         edges.extend(self.gap.condition.as_ref().map(|it| it.from));
         edges.extend(self.unobserved(from, until).flat_map(|it| [it.from, it.until]));
         for change in &self.changes {
@@ -241,9 +268,13 @@ impl<'h> Stretches<'h> {
             return Some((Blocker::Lease, change.map(|change| change.closing)));
         }
 
+        let next = self.changes.get(begun).map(|next| next.opening);
+        if let Some(refusal) = self.refusal(from, next) {
+            return Some(refusal);
+        }
+
         // Work that stops just before the era ends is blamed on the `next` leader change: a leader
         // stops its work before it steps down, and a lease ends before its leader notices.
-        let next = self.changes.get(begun).map(|next| next.opening);
         let run = era.runs.all[..era.runs.all.partition_point(|run| run.from <= from)].last();
         if work != Work::Unproven
             && next.is_some()
@@ -292,6 +323,22 @@ impl<'h> Stretches<'h> {
         let has_finished =
             last_run(self.history, from).is_some_and(|(_, run)| run.end == End::Finished);
         Some((Blocker::Work, if has_finished { None } else { fault }))
+    }
+
+    /// Returns the leader's own reason to admit no requests at `at`, if it had one. `next` is the
+    /// fault that began the next leader change.
+    fn refusal(&self, at: Moment, next: Option<usize>) -> Option<(Blocker, Option<usize>)> {
+        let refusals = &self.gap.refusals;
+        let refusal = refusals.get(refusals.partition_point(|it| it.until <= at));
+        Some(match refusal.filter(|it| it.from <= at)?.state {
+            RequestsState::Paused => (Blocker::Pause, self.pause),
+            // If a fault forced the handover, its wait is due to that fault.
+            RequestsState::Stopping => {
+                let forced = next.filter(|at| !self.faults[*at].is_routine());
+                (Blocker::OpenRequests, forced.or(self.wait).or(next))
+            }
+            _ => (Blocker::Check, self.check),
+        })
     }
 
     /// Returns the fault of the failure that is nearest to `at`.

@@ -8,6 +8,7 @@ use super::cause::Cause;
 use super::dropped::DroppedWork;
 use super::episode::Episode;
 use super::fault::{Fault, Remedy};
+use super::idle_jobs::{IdleJob, idle_jobs};
 use super::member_faults::REPEATED;
 use super::pauses;
 use super::ranking::NEAR;
@@ -27,6 +28,7 @@ const REPORT_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Surroundings {
     pub(crate) dropped: Vec<DroppedWork>,
+    pub(crate) idle_jobs: Vec<IdleJob>,
     /// An upper bound on the longest stall that cost a lease.
     pub(crate) pause: Option<Duration>,
     pub(crate) maintenance: Vec<(Moment, Name, Maintenance)>,
@@ -83,6 +85,7 @@ impl Verdict {
                 .filter_map(|it| DroppedWork::of(history, it))
                 .take(NEAR_MAX / 2)
                 .collect(),
+            idle_jobs: idle_jobs(history, episode),
             pause: pauses::costly(history, from, until).max(),
             maintenance,
         }
@@ -224,6 +227,7 @@ fn repeats(fault: &Fault, known: &Fault) -> bool {
         // One leader's handover does not say that no member could work.
         Cause::NoWorker if known.members != fault.members => false,
         Cause::JobLost | Cause::WorkSilent => known.signs == fault.signs,
+        _ if fault.is_of_requests() != known.is_of_requests() && !fault.is_routine() => false,
         // A drain includes its handover.
         Cause::Planned if known.cause == Cause::Drained => fault.is_handover_only(),
         _ => known.cause == fault.cause,

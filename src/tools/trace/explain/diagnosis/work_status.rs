@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::tools::trace::Name;
-use crate::tools::trace::explain::timeline::{End, Gap, History, Moment, Run, Work};
+use crate::tools::trace::explain::timeline::{
+    End, Gap, History, Moment, RequestsState, Run, Serving, Work,
+};
 
 /// Work that takes longer to stop needs a look.
 const SLOW_STOP: Duration = Duration::from_secs(5);
@@ -35,6 +37,18 @@ pub(crate) struct WorkStatus {
     pub(crate) stopping: Option<(Moment, Duration)>,
     /// The age of the last progress that the running work is recorded to have made.
     pub(crate) progress_ago: Option<Duration>,
+    /// Set if the leader admits no requests, or only at times.
+    pub(crate) refusal: Option<Refusal>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// The leader's present state.
+    pub(crate) serving: Serving,
+    /// Since when no leader has admitted requests.
+    pub(crate) since: Moment,
+    /// False if that began before `since`.
+    pub(crate) has_beginning: bool,
 }
 
 impl WorkStatus {
@@ -76,6 +90,7 @@ impl WorkStatus {
         WorkStatus {
             stopping: stop_request.map(|(at, _)| (*at, end.since(*at))),
             progress_ago: run.and_then(|run| run.progress).map(|(_, last)| end.since(last)),
+            refusal: Refusal::of(history),
             state,
             node,
             since: began.map(|(since, _)| since),
@@ -93,6 +108,19 @@ impl WorkStatus {
 
     pub(crate) fn is_slow_to_stop(&self) -> bool {
         self.stopping.is_some_and(|(_, lasted)| lasted > SLOW_STOP)
+    }
+}
+
+impl Refusal {
+    fn of(history: &History) -> Option<Refusal> {
+        let era = history.eras().last().filter(|era| era.until.is_none())?;
+        let serving = history.servings.last().filter(|it| it.from >= era.since)?;
+        let gap = history.gaps.last().filter(|gap| gap.after.is_none());
+        let (since, has_beginning) =
+            gap.map_or((serving.from, true), |gap| absent_since(history, gap));
+
+        let is_refusing = serving.state != RequestsState::Admitted;
+        is_refusing.then(|| Refusal { serving: serving.clone(), since, has_beginning })
     }
 }
 

@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::{as_step, table_advice};
+use super::remedies::{as_step, check_advice, table_advice};
 use super::words::{grouped, list, short_list};
 use crate::observe::conditions::{
-    ConditionKind, FOLLOWER_DISK_ADVICE, SECOND_PROCESS_ADVICE, Severity,
+    ConditionKind, FOLLOWER_DISK_ADVICE, REQUESTS_JOB, SECOND_PROCESS_ADVICE, Severity,
 };
 use crate::tools::trace::explain::diagnosis::{DownApplications, Health, Status};
 use crate::tools::trace::explain::timeline::{Reported, iso, spoken};
@@ -40,7 +40,7 @@ impl Health {
             _ if !self.down.0.is_empty() && self.reported.is_empty() => {
                 return Some(table_advice(ConditionKind::WorkAbsent, &self.down.nodes()));
             }
-            _ => return None,
+            _ => return self.work.refusal.as_ref()?.advice(),
         };
         Some(advice.to_owned())
     }
@@ -73,6 +73,10 @@ impl Health {
         }
         if condition.is_of_follower_disks {
             return Some(as_step(FOLLOWER_DISK_ADVICE.to_owned(), condition.affected()));
+        }
+
+        if condition.is(ConditionKind::JobFailing) && condition.jobs() == [REQUESTS_JOB] {
+            return Some(check_advice());
         }
 
         let kind = ConditionKind::from_code(&condition.code)?;

@@ -7,7 +7,7 @@ use super::jobs::LET_RUNS_FINISH;
 use std::time::Duration;
 
 use super::words::list;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
 use crate::tools::trace::Name;
 use crate::tools::trace::explain::diagnosis::cause::Cause;
 use crate::tools::trace::explain::diagnosis::fault::{Doubt, Fault, Remedy};
@@ -21,6 +21,8 @@ const ADD_VOTER: &str = "add a third voter, which can be a witness: with two, st
     stops the work.";
 const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `/ready/work` \
     before the next.";
+pub(super) const FINISH_REQUESTS_SOONER: &str = "to shorten a handover's wait for open requests, \
+    lower `Requests::finish_within`, and end long streams when their guard's `lost` returns.";
 const USE_SCHEDULE: &str = "read the work's log if it should keep running, or else declare it \
     as a scheduled job.";
 const ADD_EVIDENCE: &str = "add journals or spans of that time, or check the time: it is read \
@@ -96,6 +98,7 @@ impl Cause {
             Cause::WorkSilent => return table_advice(ConditionKind::WorkSilent, about),
             Cause::JobLost => return table_advice(ConditionKind::JobMissed, about),
             Cause::JobUndeclared => return table_advice(ConditionKind::JobUndeclared, about),
+            Cause::JobPaused => return resume_advice(REQUESTS_JOB),
             Cause::StartFailed => "correct what the error of {} names, and start it again.",
         };
         advice.replace("{}", who)
@@ -119,6 +122,8 @@ impl Fault {
             Remedy::AddVoter => ADD_VOTER.to_owned(),
             Remedy::ShortenDowntime => SHORTEN_DOWNTIME.to_owned(),
             Remedy::LetRunsFinish => LET_RUNS_FINISH.to_owned(),
+            Remedy::RepairCheck => check_advice(),
+            Remedy::FinishRequestsSooner => FINISH_REQUESTS_SOONER.to_owned(),
             Remedy::UseSchedule => USE_SCHEDULE.to_owned(),
             Remedy::AddEvidence => ADD_EVIDENCE.to_owned(),
             Remedy::WaitUntilReady => WAIT_UNTIL_READY.to_owned(),
@@ -204,6 +209,7 @@ impl Fault {
                 "look in the work's log for errors that it caught, and set a timeout."
             }
             Cause::JobUndeclared => "declare all jobs in one list, in every process.",
+            Cause::JobPaused => "avoid pausing job requests: no member admits requests meanwhile.",
             Cause::StartFailed => "check what the error names before the next restart.",
             _ => return None,
         };
@@ -214,6 +220,18 @@ impl Fault {
 /// Returns the remedy in the table of conditions, as a step for these members.
 pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> String {
     as_step(kind.advice(), nodes)
+}
+
+pub(super) fn resume_advice(job: &str) -> String {
+    // The table's other remedy is to remove the job.
+    if job == REQUESTS_JOB {
+        return format!("run `hustings job resume ADDRESS {job}`.");
+    }
+    table_advice(ConditionKind::JobPaused, &[]).replace("NAME", job)
+}
+
+pub(super) fn check_advice() -> String {
+    as_step(REQUESTS_ADVICE.to_owned(), &[])
 }
 
 pub(super) fn as_step(mut advice: String, nodes: &[Name]) -> String {

@@ -13,8 +13,8 @@ use super::finding::{Diagnosis, Finding};
 use super::lines::{Form, as_sentences, as_text};
 use super::period::Period;
 use crate::tools::trace::explain::diagnosis::{
-    Cause, Check, DroppedWork, Episode, Fault, Health, IncidentContext, NEAR, Remedy, Sign, Status,
-    Surroundings, Verdict, episodes, just_met, nearest,
+    Cause, Check, DroppedWork, Episode, Fault, Health, IdleJob, IncidentContext, NEAR, Remedy,
+    Sign, Status, Surroundings, Verdict, episodes, just_met, nearest,
 };
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::{
@@ -450,6 +450,10 @@ impl Review {
     /// - `facts`: the rows of the tables `voters`, `links`, `jobs` and `changes`.
     /// - `gap`: the time without work, which is between `min_s` and `max_s`. `max_s` is null if it
     ///   has no bound, and `to` is null while the gap lasts. `job` is set if only that job failed.
+    ///   `requests` is true if it is a time in which no member admitted requests. While a leader
+    ///   admits none, `state.work.requests_refused` has its `state`, `since` and the check's `error`.
+    /// - `idle_jobs`: the jobs that stood still for longer than the gap, each with its `length_s`,
+    ///   and the `reason` `handover` or `turn`.
     /// - `leaderless_min_s` and `leaderless_s`: the bounds of the time without a leader.
     /// - `stretches`: the first 1,000 parts of the gap, each with `blocked_by`, its `cause`, and
     ///   the evidence as `for`. `blocked_by` is `unobserved` where records are missing.
@@ -476,6 +480,7 @@ impl Review {
 
         json["also"] = self.also.iter().map(Finding::to_json).collect();
         json["dropped_work"] = self.around.dropped.iter().map(DroppedWork::to_json).collect();
+        json["idle_jobs"] = self.around.idle_jobs.iter().map(IdleJob::to_json).collect();
         json["gap"] = self.gap.as_ref().map(Gap::to_json).into();
         let maintenance = self.around.maintenance.iter().map(|(at, node, change)| {
             json!({ "at": iso(*at), "what": format!("{node} {}", change.describe()) })

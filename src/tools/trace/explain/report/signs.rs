@@ -193,6 +193,21 @@ impl Sign {
             Sign::OutsideEvidence { at, last, .. } => {
                 format!("the evidence ends {} earlier, at {last} UTC", spoken(at.since(*last)))
             }
+            Sign::CheckFailed { nodes, error, lasted, is_intermittent, unfit } => {
+                let how = if *is_intermittent { "repeatedly within" } else { "for" };
+                let error = error.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+                let others = match &**unfit {
+                    [] => String::new(),
+                    [node] => format!("; {node} was unfit too"),
+                    nodes => format!("; {} were unfit too", list(nodes)),
+                };
+                let (nodes, lasted) = (list(nodes), spoken(*lasted));
+                format!("the health check on {nodes} failed {how} {lasted}{error}{others}")
+            }
+            Sign::AwaitedRequests { node, lasted } => {
+                format!("the handover of {node} waited {} for open requests", spoken(*lasted))
+            }
+            Sign::RequestsPaused => "an operator paused job requests".to_owned(),
             Sign::NoWorkRecorded => "no record shows why no work ran".to_owned(),
             Sign::WorkFailed(failures) => describe_failures(failures, now),
         }

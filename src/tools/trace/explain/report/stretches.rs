@@ -19,6 +19,9 @@ impl Blocker {
             Blocker::Worker => "worker",
             Blocker::Work => "work",
             Blocker::Progress => "progress",
+            Blocker::Check => "check",
+            Blocker::OpenRequests => "open_requests",
+            Blocker::Pause => "pause",
             Blocker::Unobserved => "unobserved",
         }
     }
@@ -31,6 +34,9 @@ impl Blocker {
             Blocker::Worker => "no member able to work",
             Blocker::Work => "no running work",
             Blocker::Progress => "failing or silent work",
+            Blocker::Check => "a failing health check",
+            Blocker::OpenRequests => "a handover's wait for open requests",
+            Blocker::Pause => "a paused job",
             Blocker::Unobserved => "unobserved",
         }
     }
@@ -54,8 +60,17 @@ impl Verdict {
         totals.retain(|(_, lasted)| in_full || (blocked >= OUTAGE_MIN && *lasted >= blocked / 20));
         let was_down = is_alone && totals.iter().any(|(by, _)| *by == Blocker::Quorum);
         // The cause says as much.
-        let is_plain =
-            matches!(*totals, [(Blocker::Progress | Blocker::Work | Blocker::Worker, _)]);
+        let is_plain = matches!(
+            *totals,
+            [(
+                Blocker::Progress
+                    | Blocker::Work
+                    | Blocker::Worker
+                    | Blocker::Check
+                    | Blocker::Pause,
+                _
+            )]
+        );
         if was_down
             || (is_plain && !in_full)
             || totals.iter().all(|(by, _)| *by == Blocker::Unobserved)

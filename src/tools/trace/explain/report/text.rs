@@ -10,6 +10,7 @@ use crate::tools::trace::explain::diagnosis::cause::Cause;
 use crate::tools::trace::explain::diagnosis::episode::OUTAGE_MIN;
 use crate::tools::trace::explain::diagnosis::fault::{Fault, Remedy};
 use crate::tools::trace::explain::diagnosis::health::Status;
+use crate::tools::trace::explain::diagnosis::idle_jobs::IdleJob;
 use crate::tools::trace::explain::diagnosis::sign::Sign;
 use crate::tools::trace::explain::timeline::lost_runs::LostRuns;
 use crate::tools::trace::explain::timeline::moment::{Moment, spoken};
@@ -88,6 +89,7 @@ impl Review {
                     self.verdict.describe_blockers(in_full, self.state.is_alone).map(Line::new),
                 );
             }
+            lines.extend(IdleJob::describe_all(&self.around.idle_jobs).into_iter().map(Line::new));
         } else if it.is_leaderless && !in_full && !self.ends_in_shutdown() {
             lines.push(Line::new(format!("{}.", it.length(self.outage))));
         }

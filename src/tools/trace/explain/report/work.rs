@@ -1,12 +1,18 @@
 //! The text and JSON of the leader's work: its timeline, its gaps (downtimes) and its last state.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::tools::trace::explain::diagnosis::{DroppedWork, WorkState, WorkStatus};
+use super::remedies::{FINISH_REQUESTS_SOONER, check_advice, resume_advice};
+use super::words::{grouped, short_list};
+use crate::observe::conditions::REQUESTS_JOB;
+use crate::tools::trace::explain::diagnosis::{
+    DroppedWork, IdleJob, IdleReason, Refusal, WorkState, WorkStatus,
+};
 use crate::tools::trace::explain::timeline::{
-    Gap, History, Moment, Reason, Stretch, Work, iso, spoken,
+    Gap, History, Moment, Reason, RequestsState, Stretch, Work, iso, spoken,
 };
 
 impl History {
@@ -46,12 +52,62 @@ impl WorkStatus {
             "since": self.since.map(iso),
             "progress_ago_s": self.progress_ago.map(|ago| ago.as_secs_f64()),
             "stopping_since": self.stopping.map(|(at, _)| iso(at)),
+            "requests_refused": self.refusal.as_ref().map(Refusal::to_json),
         })
+    }
+}
+
+impl Refusal {
+    pub(super) fn advice(&self) -> Option<String> {
+        match self.serving.state {
+            _ if self.serving.is_of_check() => Some(check_advice()),
+            RequestsState::Paused => Some(resume_advice(REQUESTS_JOB)),
+            RequestsState::Stopping => Some(FINISH_REQUESTS_SOONER.to_owned()),
+            _ => None,
+        }
+    }
+
+    fn to_json(&self) -> Value {
+        json!({
+            "state": self.serving.state.code(),
+            "since": iso(self.since),
+            "error": self.serving.error.as_deref(),
+        })
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refusal { serving, since, has_beginning } = self;
+        let what = match serving.state {
+            RequestsState::CheckFlapping => "requests are admitted only at times",
+            _ => "no member admits requests",
+        };
+        let bound = if *has_beginning { "" } else { " at least" };
+        let lasted = spoken(serving.until.since(*since));
+        write!(f, "{what},{bound} since {} ({lasted}): ", since.shown(serving.until))?;
+
+        let node = &serving.node;
+        match serving.state {
+            RequestsState::CheckFailing => write!(f, "the health check on {node} fails"),
+            RequestsState::CheckFlapping => {
+                write!(f, "the health check on {node} fails repeatedly")
+            }
+            RequestsState::Stopping => write!(f, "the handover of {node} waits for the open ones"),
+            RequestsState::Paused => f.write_str("job requests is paused"),
+            RequestsState::Starting => write!(f, "{node} has not begun to admit them"),
+            _ => write!(f, "job requests does not run on {node}"),
+        }?;
+        serving.error.iter().try_for_each(|error| write!(f, " ({error})"))
     }
 }
 
 impl fmt::Display for WorkStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(refusal) = &self.refusal {
+            return refusal.fmt(f);
+        }
+
         let Some(since) = self.since else { return f.write_str("whether work runs is unknown") };
         match (self.state, &self.node) {
             (WorkState::Failing, _) => {
@@ -93,16 +149,30 @@ impl Gap {
         Some(format!("the work reported no progress (see docs/work.md), so {limit}"))
     }
 
+    /// Names what the whole group lacked.
+    pub(crate) fn lack(&self) -> &'static str {
+        if self.is_of_requests { "no requests admitted" } else { "no work" }
+    }
+
     pub(crate) fn length(&self) -> String {
         let most = spoken(self.downtime_max);
         if let Some(job) = &self.job {
-            let so_far = if self.after.is_none() { ", to the end of the evidence" } else { "" };
-            let bound = if self.after == Some(Work::Unrecorded) { "at least" } else { "up to" };
-            return format!("no success of job {job} for {bound} {most}{so_far}");
+            return match self.after {
+                None => {
+                    format!("no success of job {job} for up to {most}, to the end of the evidence")
+                }
+                Some(Work::Unrecorded) => format!("no success of job {job} for at least {most}"),
+                Some(Work::Unproven) => {
+                    format!("job {job} failed for {most}, and its retry still runs")
+                }
+                Some(_) => format!("no success of job {job} for up to {most}"),
+            };
         }
 
-        let least = spoken(self.downtime_min);
+        let (least, lack) = (spoken(self.downtime_min), self.lack());
         let begins_amid_failures = self.before.is_none() && self.has_fault();
+        // The evidence may begin before the leader's first sign of life.
+        let lacks_start = self.is_of_requests && self.before == Some(Work::Unrecorded);
         let mut text = match self.after {
             _ if begins_amid_failures && self.downtime_min.as_secs() == 0 => {
                 format!("no proven work for {most}")
@@ -110,13 +180,14 @@ impl Gap {
             after
                 if after == Some(Work::Unrecorded)
                     || self.before.is_none()
+                    || lacks_start
                     || self.follows_unknown_wait() =>
             {
-                format!("no work for at least {least}")
+                format!("{lack} for at least {least}")
             }
-            _ if least == most => format!("no work for {most}"),
-            _ if self.downtime_min.as_secs() == 0 => format!("no work for up to {most}"),
-            _ => format!("no work for up to {most} (at least {least})"),
+            _ if least == most => format!("{lack} for {most}"),
+            _ if self.downtime_min.as_secs() == 0 => format!("{lack} for up to {most}"),
+            _ => format!("{lack} for up to {most} (at least {least})"),
         };
         let whole = self.until.since(self.from);
         if whole > self.downtime_max {
@@ -124,7 +195,9 @@ impl Gap {
         }
         text += match self.before {
             None => " from the beginning of the evidence",
-            Some(Work::Unrecorded) => " after the former leader, whose work may have ended earlier",
+            Some(Work::Unrecorded) if !lacks_start => {
+                " after the former leader, whose work may have ended earlier"
+            }
             Some(_) => "",
         };
         text + match self.after {
@@ -143,6 +216,42 @@ impl Gap {
             "max_s": self.proven_downtime_max().map(|it| it.as_secs_f64()),
             "failures": self.failures.len(),
             "job": self.job.as_deref(),
+            "requests": self.is_of_requests,
+        })
+    }
+}
+
+impl IdleJob {
+    /// Returns a sentence for each reason, with the longest time among its jobs.
+    pub(super) fn describe_all(all: &[IdleJob]) -> Vec<String> {
+        let sentence = |group: &Vec<&IdleJob>| {
+            let (jobs, is_one) = (short_list(group.iter().map(|it| &it.job)), group.len() == 1);
+            let subject = if is_one { format!("Job {jobs}") } else { format!("Jobs {jobs}") };
+            let lengths = BTreeSet::from_iter(group.iter().map(|it| it.until.since(it.from)));
+            let longest = spoken(lengths.last().copied().unwrap_or_default());
+            let bound = if lengths.len() > 1 { "up to " } else { "" };
+            let so_far = if group.iter().all(|it| it.is_over) { "" } else { " so far" };
+
+            let length = format!("{bound}{longest}{so_far}");
+            match group[0].reason {
+                IdleReason::Handover => format!(
+                    "{subject} had stopped earlier, and did not run for {length}: the handover waited for other work."
+                ),
+                IdleReason::Turn => format!(
+                    "{subject} then waited {length} for a turn: jobs that a crash has interrupted do not all start at once."
+                ),
+            }
+        };
+        grouped(all, |it| it.reason).iter().map(sentence).collect()
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "job": &*self.job,
+            "reason": match self.reason { IdleReason::Handover => "handover", IdleReason::Turn => "turn" },
+            "from": iso(self.from),
+            "to": self.is_over.then(|| iso(self.until)),
+            "length_s": self.until.since(self.from).as_secs_f64(),
         })
     }
 }

@@ -114,6 +114,23 @@ codes! {
         Retry = "retry",
     }
 
+    /// Whether a leader admits requests, and if not, why.
+    pub(crate) enum RequestsState {
+        Admitted = "admitted",
+        CheckFailing = "check_failing",
+        CheckFlapping = "check_flapping", // Requests were admitted at unknown times.
+        Ended = "ended",
+        Paused = "paused",
+        Starting = "starting",
+        Stopping = "stopping",
+    }
+
+    /// What a job waits for.
+    pub(crate) enum Wait {
+        Nothing = "nothing",
+        Turn = "turn",
+    }
+
     /// An alarm, a condition, or the reason why a member did not reach a peer.
     pub(crate) enum Problem {
         Amnesiac = "amnesiac",

@@ -54,7 +54,7 @@ pub struct Era {
     /// Whether its election is in the records.
     pub(crate) has_beginning: bool,
     /// Whether its election is in the leader's own records.
-    has_own_beginning: bool,
+    pub(super) has_own_beginning: bool,
     /// When and why it revoked its work's permission to act (the guard), such as `transferring`.
     pub(crate) revoked: Option<(Moment, Reason)>,
     /// The time at which the leader noticed that its lease had lapsed.

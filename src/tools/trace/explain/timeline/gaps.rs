@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::codes::RequestsState;
 use super::conditions::Reported;
 use super::eras::Era;
 use super::job_failures::{FailingJob, Sequel};
@@ -10,18 +11,23 @@ use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
+use super::requests::{self, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
 use crate::observe::conditions::ConditionKind::{JobUndeclared, WorkSilent};
 use crate::tools::trace::{Name, OrderBy};
 
+/// A leader that refuses requests for this long has a fault. One failed check costs less.
+pub(crate) const REFUSAL_MIN: Duration = Duration::from_secs(1);
+
 /// A time without work. A series of failures is one gap, with the runs between them.
 #[derive(Debug, Clone)]
 pub(crate) struct Gap {
     pub(crate) from: Moment,
     pub(crate) until: Moment,
-    /// The state of the work just before and after it; `None` at an end of the evidence.
+    /// The state of the work just before and after it; `None` at an end of the evidence. After the
+    /// gap of one job, `Unproven` means that its retry still runs.
     pub(crate) before: Option<Work>,
     pub(crate) after: Option<Work>,
     /// The time in which the work was provably down.
@@ -36,6 +42,10 @@ pub(crate) struct Gap {
     pub(crate) job: Option<Name>,
     /// The report that the work is silent, or that the leader lacks the job.
     pub(crate) condition: Option<Reported>,
+    /// Whether it is a time in which no requests were admitted. Other work may have run.
+    pub(crate) is_of_requests: bool,
+    /// The times in which a leader refused requests, with its reasons.
+    pub(crate) refusals: Vec<Serving>,
 }
 
 /// How a leader was lost while its work ran. The work itself can cause either fault.
@@ -46,8 +56,14 @@ pub(crate) enum Loss {
 }
 
 /// Returns the gaps in time order, with their failed runs and lost leaders.
-pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]) -> Vec<Gap> {
+pub(crate) fn find(
+    known: Leaderships<'_>,
+    work: &[Stretch],
+    jobs: &[FailingJob],
+    servings: &[Serving],
+) -> Vec<Gap> {
     let mut gaps = single_gaps(known, work);
+    gaps.iter_mut().for_each(|gap| gap.add_refusals(servings));
     add_failures(&mut gaps, known, jobs);
     for era in known.eras {
         let at = gaps.partition_point(|gap| gap.until <= era.led_until());
@@ -194,13 +210,26 @@ impl Gap {
             losses: Vec::new(),
             job: None,
             condition: None,
+            is_of_requests: false,
+            refusals: Vec::new(),
         }
+    }
+
+    fn add_refusals(&mut self, servings: &[Serving]) {
+        let near = requests::during(servings, self.from, self.until).iter();
+        let near = near.filter(|it| it.from < self.until);
+
+        // The start of a leader says nothing of the one before, which may have had no `Requests`.
+        self.is_of_requests = near.clone().any(|it| it.state != RequestsState::Starting);
+        self.refusals =
+            near.filter(|it| it.is_refusal() && it.until > self.from).cloned().collect();
     }
 
     fn of_job(failing: FailingJob) -> Gap {
         let (after, downtime_min) = match failing.sequel {
             Sequel::StillFailing => (None, Duration::ZERO),
             Sequel::Recovered => (Some(Work::Running), Duration::ZERO),
+            Sequel::Retrying => (Some(Work::Unproven), failing.until.since(failing.from)),
             // Without later records, `until` is the last known failure: the job was down that long.
             Sequel::Unrecorded => (Some(Work::Unrecorded), failing.until.since(failing.from)),
         };
@@ -214,7 +243,8 @@ impl Gap {
     }
 
     pub(crate) fn has_fault(&self) -> bool {
-        !self.failures.is_empty() || self.condition.is_some()
+        let refused: Duration = self.refusals.iter().map(Serving::lasted).sum();
+        !self.failures.is_empty() || self.condition.is_some() || refused >= REFUSAL_MIN
     }
 
     /// Whether the gap exists only because the members' records begin or end at different times.
@@ -225,7 +255,7 @@ impl Gap {
         (is_at_start || is_brief_at_end) && self.downtime_min.is_zero() && !self.has_fault()
     }
 
-    /// Whether the work failed in both gaps, or two leaders in a row were lost in the same way.
+    /// Whether the work or its check failed in both gaps, or two leaders in a row were lost in the same way.
     fn repeats_in(&self, next: &Gap, within: Duration) -> bool {
         let fails_again = match (self.failures.last(), next.failures.first()) {
             // After steady work, another error is another incident.
@@ -236,7 +266,9 @@ impl Gap {
         };
         let losses = self.losses.last().zip(next.losses.first());
         let is_lost_again = losses.is_some_and(|(one, other)| one == other);
-        (fails_again || is_lost_again) && next.from.since(self.until) <= within
+        let check_fails_again = next.from.since(self.until) <= PAIR_WITHIN
+            && [self, next].iter().all(|gap| gap.refusals.iter().any(Serving::is_of_check));
+        (fails_again || is_lost_again || check_fails_again) && next.from.since(self.until) <= within
     }
 
     /// Adds the next gap. A leader without records in between may have run no work either.
@@ -253,12 +285,14 @@ impl Gap {
         self.failures.extend(next.failures);
         self.losses.extend(next.losses);
         self.condition = next.condition.or(self.condition);
+        self.refusals.extend(next.refusals);
         self
     }
 
     /// Returns `downtime_max`, unless the records lack the gap's start or the work after it.
     pub(crate) fn recorded_downtime(&self) -> Option<Duration> {
-        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.downtime_max)
+        let has_end = !matches!(self.after, Some(Work::Unrecorded | Work::Unproven));
+        (self.before.is_some() && has_end).then_some(self.downtime_max)
     }
 
     /// Returns `downtime_max` if the evidence shows that the work cannot have been down for longer.

@@ -18,6 +18,7 @@ use super::lost_runs::{LostRuns, lost_runs};
 use super::members::Members;
 use super::moment::Moment;
 use super::process::Process;
+use super::requests::{self, Serving};
 use super::series::PAIR_WITHIN;
 use super::work::{self, Stretch};
 use crate::observe::conditions::ConditionKind;
@@ -55,6 +56,8 @@ pub struct History {
     incidents: Vec<Incident>,
     pub(crate) work: Vec<Stretch>,
     pub(crate) gaps: Vec<Gap>,
+    /// When the leaders admitted requests. Empty for a service without a `Requests`.
+    pub(crate) servings: Vec<Serving>,
     /// The times in which single jobs failed, while others worked.
     pub(crate) job_gaps: Vec<Gap>,
     /// The voters that are down or out of contact at the end, each since when.
@@ -83,8 +86,9 @@ impl History {
         let (incidents, absent) = incident::find(known);
         let intervals = intervals::divide(known, &incidents);
         let jobs = failing_jobs(known);
-        let work = work::timeline(known, &intervals, &jobs);
-        let gaps = gaps::find(known, &work, &jobs);
+        let servings = requests::servings(known);
+        let work = work::with_requests(&work::timeline(known, &intervals, &jobs), &servings);
+        let gaps = gaps::find(known, &work, &jobs, &servings);
         let job_gaps = gaps::of_jobs(known, jobs);
 
         History {
@@ -106,6 +110,7 @@ impl History {
             incidents,
             work,
             gaps,
+            servings,
             job_gaps,
             absent,
         }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::codes::OrderAction;
+use super::codes::{OrderAction, Wait};
 use super::event::Event;
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
@@ -45,6 +45,8 @@ pub(crate) struct FailingJob {
     is_continuous: bool,
     /// Whether the leader has reported that a run gave up.
     has_given_up: bool,
+    /// Since when the next attempt of a scheduled job has run, if the records show that it does.
+    retried_at: Option<Moment>,
 }
 
 /// The state of a job after its last recorded failure.
@@ -52,6 +54,8 @@ pub(crate) struct FailingJob {
 pub(crate) enum Sequel {
     StillFailing,
     Recovered,
+    /// Its retry still runs, and has clearly outlasted the attempts that failed.
+    Retrying,
     /// A leader followed whose records are missing.
     Unrecorded,
 }
@@ -65,6 +69,8 @@ struct Finder<'h> {
     /// The times of reported progress that no failed attempt accounts for. Progress names no job,
     /// so only these times show that another job worked.
     progress: Vec<Moment>,
+    /// The number of continuous jobs that ran at a leader's sign of life.
+    continuous: Vec<(Moment, u64)>,
 }
 
 pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
@@ -74,21 +80,33 @@ pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
         open: BTreeMap::new(),
         successes: Vec::new(),
         progress: Vec::new(),
+        continuous: Vec::new(),
     };
     known.events.iter().for_each(|event| finder.apply(event));
 
-    let end = known.span().1;
-    let Finder { mut found, open, successes, progress, .. } = finder;
-    found.extend(open.into_values().map(|failing| FailingJob { until: end, ..failing }));
+    let Finder { mut found, open, successes, progress, continuous, .. } = finder;
+    found.extend(open.into_values().map(|failing| failing.at_end(known)));
     found.order_by_key(|failing| failing.from);
     mark_lone_failures(&mut found, &successes, &progress);
+    mark_failures_beside_continuous(&mut found, &continuous, known.members.interval());
     found
 }
 
 impl<'h> Finder<'h> {
     fn apply(&mut self, event: &'h Event) {
         match &event.record.fact {
-            Fact::JobAttempt(attempt) => self.apply_attempt(event, attempt),
+            Fact::JobAttempt(attempt) => {
+                self.apply_attempt(event, attempt);
+
+                // The first retry follows at once. A longer wait is reported, and so is its end.
+                let Some(failing) = self.open.get_mut(&attempt.job) else { return };
+                let is_retried = !attempt.gave_up && failing.failures.len() == 1;
+                failing.retried_at = is_retried.then_some(event.at);
+            }
+            Fact::JobWaiting { job, waits_for, .. } => {
+                let Some(failing) = self.open.get_mut(job) else { return };
+                failing.retried_at = (*waits_for == Wait::Nothing.code()).then_some(event.at);
+            }
             Fact::ConditionDetails(details) if details.holds => {
                 details.blocked_jobs.iter().for_each(|job| self.apply_hang(event, job.clone()));
             }
@@ -190,6 +208,7 @@ impl<'h> Finder<'h> {
             next_success: None,
             silences: Vec::new(),
             has_given_up: false,
+            retried_at: None,
             is_continuous,
         });
         failing.until = event.at;
@@ -215,6 +234,7 @@ impl<'h> Finder<'h> {
             return;
         }
         self.progress.extend(sign.progress.last_ago.map(|ago| at.before(ago)));
+        self.continuous.extend((sign.continuous_jobs > 0).then_some((at, sign.continuous_jobs)));
 
         for (job, mut failing) in std::mem::take(&mut self.open) {
             // The failures go on in lines that a journal has omitted.
@@ -266,7 +286,56 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
     }
 }
 
+/// Sets `others_worked` where more continuous jobs ran than were failing. They record no success,
+/// and need not report progress. `interval` is that of the signs of life, which count them.
+fn mark_failures_beside_continuous(
+    all: &mut [FailingJob],
+    counts: &[(Moment, u64)],
+    interval: Option<Duration>,
+) {
+    let mut by_job = BTreeMap::<Name, Vec<(Moment, Moment)>>::new();
+    for failing in all.iter().filter(|it| it.is_continuous) {
+        by_job.entry(failing.job.clone()).or_default().push((failing.from, failing.until));
+    }
+
+    for failing in all {
+        // A brief failure may lie between two signs of life.
+        let margin = interval.unwrap_or_default();
+        let (from, until) = (failing.from, failing.until.max(failing.from.after(margin)));
+        let from = from.min(failing.until.before(margin));
+
+        let overlaps = |times: &&Vec<(Moment, Moment)>| {
+            let next = times.get(times.partition_point(|(_, end)| *end < from));
+            next.is_some_and(|(start, _)| *start <= until)
+        };
+        let failed = by_job.values().filter(overlaps).count() as u64;
+        let later = counts[counts.partition_point(|(at, _)| *at < from)..].iter();
+        failing.others_worked |= later.take_while(|(at, _)| *at <= until).any(|it| it.1 > failed);
+    }
+}
+
 impl FailingJob {
+    /// Ends failures that no record has ended. They last until the end of the evidence, unless a
+    /// retry has run for much longer than any attempt took to fail.
+    fn at_end(self, known: Leaderships<'_>) -> FailingJob {
+        let end = known.span().1;
+        let longest = self.failures.iter().map(|(_, run)| run.lasted()).max().unwrap_or_default();
+        let era = known.eras.last().filter(|era| era.until.is_none() && era.runs.is_open());
+        let mut open = known.conditions.iter().filter(|it| it.until.is_none());
+        let is_reported = open.any(|it| it.jobs().contains(&self.job));
+
+        match self.retried_at.zip(era.and_then(|era| era.work_began)) {
+            Some((retried, began))
+                if !self.is_continuous
+                    && !is_reported
+                    && end.since(retried.max(began)) > 2 * longest + BACKOFF_MAX =>
+            {
+                FailingJob { sequel: Sequel::Retrying, ..self }
+            }
+            _ => FailingJob { until: end, ..self },
+        }
+    }
+
     /// Applies a leader's sign of life, and returns whether the job is still failing. That has a
     /// time limit, since a job that is no longer declared never succeeds again.
     fn goes_on(&mut self, at: Moment, reports: impl Fn(ConditionKind) -> bool) -> bool {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::codes::JobOutcome;
+use super::codes::{JobOutcome, RequestsState};
 use super::eras::Era;
 use super::event::Event;
 use super::intervals::{Interval, IntervalKind};
@@ -10,6 +10,7 @@ use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::members::Members;
 use super::moment::Moment;
+use super::requests::{self, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, Proof, STREAK_WITHIN, unproven};
 use super::thinned::ThinnedLoop;
@@ -107,6 +108,38 @@ pub(crate) fn timeline(
     }
 
     flatten(first, last, &ranges)
+}
+
+/// Lets the admission of requests decide, wherever the work of a leader with a `Requests` ran.
+pub(crate) fn with_requests(work: &[Stretch], servings: &[Serving]) -> Vec<Stretch> {
+    let mut stretches = Vec::<Stretch>::new();
+
+    // Appends a stretch from the end of the last one, unless it would be empty.
+    let first = work.first().map_or(Moment(0), |it| it.from);
+    let mut extend = |until: Moment, work: Work| {
+        let from = stretches.last().map_or(first, |last| last.until);
+        match stretches.last_mut() {
+            _ if until <= from => {}
+            Some(last) if last.work == work => last.until = until,
+            _ => stretches.push(Stretch { from, until, work }),
+        }
+    };
+
+    for &Stretch { from, until, work } in work {
+        if matches!(work, Work::Running | Work::Unproven) {
+            for serving in requests::during(servings, from, until) {
+                let decided = match serving.state {
+                    RequestsState::Admitted => Work::Running,
+                    RequestsState::CheckFlapping => Work::Unproven,
+                    _ => Work::Idle,
+                };
+                extend(serving.from, work);
+                extend(serving.until.min(until), decided);
+            }
+        }
+        extend(until, work);
+    }
+    stretches
 }
 
 /// Returns the times at which a leader found that a scheduled attempt had crashed.

@@ -20,7 +20,7 @@ const NO_TRACES: &str = "telemetry is off: set OTEL_EXPORTER_OTLP_ENDPOINT for `
     or enable it in the program that embeds the member";
 
 /// Returns a healthy group of three that `n1` leads, after `change` to each status.
-fn survey(change: impl Fn(&mut Value)) -> Survey {
+pub(super) fn survey(change: impl Fn(&mut Value)) -> Survey {
     let members =
         [1, 2, 3].map(|n| json!({"node": format!("n{n}"), "voter": true, "disk": "good"}));
     let mut group = Group::default();
@@ -42,7 +42,7 @@ fn survey(change: impl Fn(&mut Value)) -> Survey {
     Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
 }
 
-fn job(name: &str) -> Value {
+pub(super) fn job(name: &str) -> Value {
     json!({
         "name": name, "declared": true, "schedule": "*/5 8-18 * * MON-FRI", "due": DUE, "next_due": DUE,
         "attempt": 1, "outcome": "succeeded", "failures": 0, "missed": 0,
@@ -50,7 +50,7 @@ fn job(name: &str) -> Value {
     })
 }
 
-fn condition(kind: &str) -> Value {
+pub(super) fn condition(kind: &str) -> Value {
     let kind = ConditionKind::from_code(kind).expect("a kind");
     json!({
         "kind": kind.code(), "for_ms": 24_000, "message": kind.words(), "advice": kind.advice(),
@@ -72,7 +72,7 @@ fn fail_everywhere(status: &mut Value) {
     status["jobs"] = json!([job]);
 }
 
-fn printed(survey: &Survey) -> String {
+pub(super) fn printed(survey: &Survey) -> String {
     let mut out = Vec::new();
     print(survey, false, &mut out).expect("memory");
     String::from_utf8(out).expect("UTF-8")

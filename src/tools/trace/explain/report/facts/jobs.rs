@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Line, Row, Table, when};
 use crate::observe::conditions::ConditionKind;
 use crate::tools::trace::explain::diagnosis::health::{Health, Status};
-use crate::tools::trace::explain::report::remedies::table_advice;
+use crate::tools::trace::explain::report::remedies::resume_advice;
 use crate::tools::trace::explain::report::words::{grouped, short_list};
 use crate::tools::trace::explain::timeline::history::History;
 use crate::tools::trace::explain::timeline::moment::{Moment, iso};
@@ -46,7 +46,8 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
     let mut summary = state.jobs.summarize_failures(title, from, state.at);
 
     let paused = &state.jobs.paused;
-    let remedy = paused.first().map(|job| resume(if paused.len() == 1 { job } else { "NAME" }));
+    let remedy =
+        paused.first().map(|job| resume_advice(if paused.len() == 1 { job } else { "NAME" }));
     let held = jobs.iter().filter_map(|(name, job)| Some((*name, job.hold(name, state)?)));
     for group in grouped(held, |(_, hold)| hold.clone()) {
         let (names, (first, hold)) = (short_list(group.iter().map(|(name, _)| name)), &group[0]);
@@ -65,10 +66,6 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
     });
     let lost = state.jobs.summarize_losses(|job| jobs[job].last_success, from);
     (Table { remedy, ..Table::new("Jobs", rows, summary) }, lost)
-}
-
-fn resume(job: &str) -> String {
-    table_advice(ConditionKind::JobPaused, &[]).replace("NAME", job)
 }
 
 fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h>> {
@@ -147,7 +144,7 @@ impl Job<'_> {
             "waits_until": self.wait.as_ref().and_then(|wait| wait.until),
         });
         Row {
-            remedy: is_paused.then(|| resume(name)),
+            remedy: is_paused.then(|| resume_advice(name)),
             details: state.jobs.lines(name, self.last_success, from, state.at),
             ..Row::new(vec![name.to_string(), success, wait], json)
         }

@@ -1,0 +1,46 @@
+//! The part of a member's status that says whether it admits requests.
+
+use serde::{Deserialize, Serialize};
+
+use crate::observe::observer::requests::RequestsLog;
+use crate::raft::types::{Time, millis};
+
+/// Whether a leader with a [`Requests`](crate::guide::service#answer-requests-on-the-leader) admits
+/// requests, and its *gap*: the present or last time of its term in which it admitted none.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RequestsStatus {
+    /// The term of the leadership. A follower reports the last one in which it led.
+    pub term: u64,
+    /// `admitted`, or why the member admits no requests:
+    ///
+    /// | code | meaning |
+    /// |---|---|
+    /// | `starting` | Its lease is not exclusive yet, or its first health check has not ended. |
+    /// | `check_failing` | Its health check fails. |
+    /// | `stopping` | It hands over, and waits for the open requests. |
+    /// | `paused` | An operator has paused the job `requests`. |
+    /// | `ended` | The job has ended, or has lost the lease. |
+    pub state: String,
+    /// The state that caused the gap.
+    pub gap_cause: String,
+    /// The error of the health check, if that caused the gap.
+    pub error: Option<String>,
+    /// The milliseconds since the gap began.
+    pub gap_began_ago_ms: u64,
+    /// The milliseconds since the gap ended; `None` while it lasts.
+    pub gap_ended_ago_ms: Option<u64>,
+}
+
+impl RequestsStatus {
+    pub(crate) fn new(log: RequestsLog, now: Time) -> RequestsStatus {
+        RequestsStatus {
+            term: log.term.0,
+            state: log.state.code().to_owned(),
+            gap_cause: log.gap.cause.code().to_owned(),
+            error: log.gap.error,
+            gap_began_ago_ms: millis(now.since(log.gap.from)),
+            gap_ended_ago_ms: log.gap.until.map(|at| millis(now.since(at))),
+        }
+    }
+}

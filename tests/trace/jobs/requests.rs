@@ -1,0 +1,278 @@
+//! What `why` and a member's status say of the time in which no member admitted requests.
+
+use std::collections::BTreeSet;
+
+use hustings::jobs::{Admission, Requests};
+use serde_json::Value;
+
+use super::*;
+
+/// Three members that serve requests, beside a planner.
+struct Desk {
+    group: Recorded,
+    /// The members whose check fails.
+    broken: Arc<Mutex<BTreeSet<NodeId>>>,
+    requests: Arc<Mutex<BTreeMap<NodeId, Requests>>>,
+}
+
+impl Desk {
+    /// A handover waits for the planner's `step`.
+    async fn start(step: Duration) -> Desk {
+        let broken = Arc::<Mutex<BTreeSet<NodeId>>>::default();
+        let requests = Arc::<Mutex<BTreeMap<NodeId, Requests>>>::default();
+
+        let shared = (broken.clone(), requests.clone());
+        let jobs = move |node: &NodeId, elector: &hustings::Elector| {
+            let (broken, me) = (shared.0.clone(), node.clone());
+            let requests = Requests::with_check(elector, move || {
+                let is_broken = broken.lock().unwrap().contains(&me);
+                async move { if is_broken { Err("no database".into()) } else { Ok(()) } }
+            });
+            shared.1.lock().unwrap().insert(node.clone(), requests.clone());
+            [requests.job(), stopping_in("planner", step)]
+        };
+
+        let start = async |builder: TestClusterBuilder| builder.start_jobs(jobs).await;
+        let group = Recorded::start_with(3, Some(60 * SECOND), start).await;
+        group.cluster.network().shape_all(|link| link.delay = MS..2 * MS);
+        sleep(10 * SECOND).await;
+        Desk { group, broken, requests }
+    }
+
+    fn set_broken(&self, members: impl IntoIterator<Item = NodeId>) {
+        *self.broken.lock().unwrap() = members.into_iter().collect();
+    }
+
+    async fn admit(&self) -> Admission {
+        let leader = self.group.cluster.leader().await;
+        self.requests.lock().unwrap()[&leader].admit()
+    }
+
+    /// Makes exactly one check of the leader fail.
+    async fn fail_once(&self) {
+        self.set_broken([self.group.cluster.leader().await]);
+        while matches!(self.admit().await, Admission::Here(_)) {
+            sleep(50 * MS).await;
+        }
+        self.set_broken([]);
+        sleep(300 * MS).await;
+    }
+
+    async fn status(&self) -> Value {
+        let leader = self.group.cluster.elector(self.group.cluster.leader().await);
+        serde_json::to_value(leader.status().await).expect("JSON")
+    }
+
+    /// Reviews the records of the last 12 s only.
+    fn recent_review(&self) -> Review {
+        let mut all = records(&self.group.journal());
+        let end = all.iter().filter_map(|record| record.wall).max().expect("a time");
+        all.retain(|record| record.wall > Some(end - 12_000_000_000));
+        review(&history(all).expect("a group"), Wanted::Newest).expect("a review")
+    }
+}
+
+#[track_caller]
+fn assert_gap(review: &Review, cause: &str, seconds: std::ops::Range<f64>) {
+    let json = review.to_json();
+    let length = json["gap"]["length_s"].as_f64().unwrap_or(-1.0);
+    assert!(json["gap"]["requests"] == true && seconds.contains(&length), "{review}");
+    assert_eq!(json["cause"]["cause"], cause, "{review}");
+
+    let advice = review.advice();
+    assert!(!advice.contains("job pause") && !advice.contains("roll"), "{review}");
+}
+
+#[track_caller]
+fn assert_says(review: &Review, parts: &[&str]) {
+    let brief = review.brief();
+    parts.iter().for_each(|part| assert!(brief.contains(part), "{part}: {brief}"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deploy_that_waits_for_a_step_has_only_its_short_gap() {
+    let desk = Desk::start(25 * SECOND).await;
+
+    desk.group.deploy_leader().await;
+    sleep(10 * SECOND).await;
+
+    for review in desk.group.reviews() {
+        assert_gap(&review, "planned", 0.0..0.5);
+        assert_says(&review, &["No incident", "Gap: no requests admitted", "Do: nothing"]);
+    }
+    assert_eq!(check(&desk.group.journal()).overall(false), Overall::Holds);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_that_waits_for_an_open_request_is_an_incident() {
+    let desk = Desk::start(MS).await;
+    let guard = desk.admit().await;
+    let leader = desk.group.cluster.elector(desk.group.cluster.leader().await);
+
+    let answer = async {
+        sleep(12 * SECOND).await;
+        desk.group.assert_degraded(&["no member admits requests", "waits for the open ones"]);
+        assert_eq!(leader.status().await.requests.expect("it leads").state, "stopping");
+        sleep(8 * SECOND).await;
+        drop(guard);
+    };
+    tokio::join!(desk.group.deploy_leader(), answer);
+    sleep(10 * SECOND).await;
+
+    for review in desk.group.reviews() {
+        assert_gap(&review, "planned", 19.9..20.5);
+        assert_says(
+            &review,
+            &["HEALTHY", "Incident", "wait for open requests for 20", "finish_within"],
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_and_a_pause_keep_their_causes() {
+    let desk = Desk::start(MS).await;
+    desk.group.crash_leader().await;
+    sleep(70 * SECOND).await;
+    desk.group.reviews().iter().for_each(|review| assert_gap(review, "crash", 0.1..2.0));
+
+    desk.group.cluster.pause(desk.group.cluster.leader().await, 5 * SECOND);
+    sleep(15 * SECOND).await;
+    desk.group.reviews().iter().for_each(|review| assert_gap(review, "paused", 0.5..2.0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_check_fails_is_the_cause_of_the_whole_gap() {
+    let desk = Desk::start(8 * SECOND).await;
+    let leader = desk.group.cluster.leader().await;
+
+    desk.set_broken([leader.clone()]);
+    sleep(30 * SECOND).await;
+
+    for review in desk.group.reviews() {
+        assert_gap(&review, "work_failed", 10.0..13.0);
+        assert_says(
+            &review,
+            &["HEALTHY", &format!("check on {leader} failed for"), "(no database)."],
+        );
+        assert!(review.to_json()["trigger"].is_null() && review.also.is_empty(), "{review}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_fails_on_all_members_is_an_open_gap_until_it_passes() {
+    let desk = Desk::start(MS).await;
+
+    desk.set_broken(desk.group.cluster.members());
+    sleep(60 * SECOND).await;
+
+    let open = ["DEGRADED (page): no member admits requests", "fails (no database)"];
+    for review in desk.group.reviews() {
+        assert_gap(&review, "work_failed", 54.0..60.0);
+        assert_says(&review, &[open[0], open[1], "were unfit too", "to the end of the evidence"]);
+    }
+    assert_gap(&desk.recent_review(), "work_failed", 5.0..12.0);
+    assert_says(&desk.recent_review(), &[open[0], open[1], "admitted for at least"]);
+
+    let status = desk.status().await;
+    assert_eq!(status["requests"]["error"], "no database", "{status}");
+    assert!(!status["conditions"].to_string().contains("pause"), "{status}");
+
+    desk.set_broken([]);
+    sleep(15 * SECOND).await;
+    for review in desk.group.reviews() {
+        assert_gap(&review, "work_failed", 59.0..61.0);
+        assert_says(&review, &["HEALTHY"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_failed_check_is_no_incident() {
+    let desk = Desk::start(MS).await;
+
+    desk.fail_once().await;
+    sleep(10 * SECOND).await;
+
+    desk.group.reviews().iter().for_each(|it| assert_says(it, &["No incident", "Do: nothing"]));
+    assert_eq!(desk.status().await["requests"]["gap_cause"], "check_failing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_flaps_is_one_incident_of_few_lines() {
+    let desk = Desk::start(MS).await;
+
+    for _ in 0..100 {
+        desk.fail_once().await;
+    }
+
+    assert!(desk.group.journal().matches(r#""admission":"#).count() < 12);
+    for review in desk.group.reviews() {
+        assert_gap(&review, "work_failed", 100.0..130.0);
+        assert_says(&review, &["DEGRADED", "admitted only at times", "failed repeatedly"]);
+    }
+
+    sleep(40 * SECOND).await;
+    desk.group.reviews().iter().for_each(|review| assert_says(review, &["HEALTHY", "Incident"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_job_is_a_gap_under_every_leader() {
+    let desk = Desk::start(MS).await;
+    let open = ["DEGRADED", "job requests is paused", "job resume ADDRESS requests"];
+
+    desk.group.order(JobOrder::pause("requests")).await;
+    sleep(20 * SECOND).await;
+    desk.group.deploy_leader().await;
+    sleep(20 * SECOND).await;
+
+    assert_eq!(desk.status().await["requests"]["state"], "paused");
+    for review in desk.group.reviews().iter().chain([&desk.recent_review()]) {
+        assert_gap(review, "job_paused", 5.0..41.0);
+        assert_says(review, &open);
+    }
+
+    desk.group.order(JobOrder::resume("requests")).await;
+    sleep(10 * SECOND).await;
+    for review in desk.group.reviews() {
+        assert_gap(&review, "job_paused", 40.0..40.5);
+        assert_says(&review, &["HEALTHY"]);
+    }
+
+    for order in [JobOrder::pause("requests"), JobOrder::resume("requests")] {
+        desk.group.order(order).await;
+        sleep(SECOND).await;
+    }
+    assert_eq!(desk.status().await["requests"]["gap_cause"], "paused");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thinned_journal_keeps_a_gap_and_its_cause() {
+    static IS_BROKEN: AtomicBool = AtomicBool::new(false);
+    let check = || async {
+        if IS_BROKEN.load(Ordering::Relaxed) { Err("no database".into()) } else { Ok(()) }
+    };
+    let directory = tempfile::TempDir::new().expect("a directory");
+    let journal = Journal::create_within(directory.path().join("a"), 96 * 1024).expect("it opens");
+    let observer = journal.clone();
+    let _cluster = TestCluster::builder(1)
+        .configure(move |_, builder| builder.observer(observer.clone()))
+        .start_jobs(move |_, elector| [Requests::with_check(elector, check).job()])
+        .await
+        .expect("it starts");
+
+    for minute in 0..70 {
+        IS_BROKEN.store((10..30).contains(&minute), Ordering::Relaxed);
+        sleep(60 * SECOND).await;
+        journal.flush().expect("a sound disk");
+    }
+
+    let (mut reader, mut all) = (Reader::new(), Vec::new());
+    for file in std::fs::read_dir(directory.path()).expect("a directory") {
+        let path = file.expect("a file").path();
+        reader.read_file(path, &mut |read| all.push(read.expect("no flaw")));
+    }
+    assert!(all.iter().any(|record| matches!(record.fact, Fact::Thinned { .. })));
+
+    let review = review(&history(all).expect("a group"), Wanted::Newest).expect("a review");
+    assert_gap(&review, "work_failed", 1199.0..1201.0);
+    assert_says(&review, &["HEALTHY", "(no database)"]);
+}
