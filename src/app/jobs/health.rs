@@ -24,7 +24,8 @@ use crate::raft::types::error_text::one_line;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Shorter, because no request is admitted until a check passes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-const TIMEOUT: Duration = Duration::from_secs(4);
+/// Two calls that hang, after an `INTERVAL`, leave a leader 2 s to hand over within 10 s.
+const TIMEOUT: Duration = Duration::from_millis(3500);
 /// A leader is unfit once its checks have failed for this long, and a follower is fit again once its
 /// checks have passed for this long. This exceeds `INTERVAL`, by which the members may differ in
 /// noticing an outage of all, or its end. So such an outage moves no leadership.
@@ -161,8 +162,9 @@ async fn ask(
         result = result => result.ok(),
         () = driver::until(deadline, clock) => None,
     };
-    let limit = humantime::format_duration(TIMEOUT);
-    result.unwrap_or_else(|| Err(WorkFailure::of_error(format!("it has not ended within {limit}"))))
+    result.unwrap_or_else(|| {
+        Err(WorkFailure::of_error(format!("it has not ended within {TIMEOUT:?}")))
+    })
 }
 
 impl Judge {

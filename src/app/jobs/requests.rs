@@ -103,7 +103,7 @@ impl Requests {
     /// Like [`Requests::new`], with a check of what the answers need, such as a database.
     ///
     /// The member calls `check` each second, whether it leads or not, and four times a second while
-    /// the check fails. A call that panics or takes 4 s has failed. The calls end when the member
+    /// the check fails. A call that panics or takes 3.5 s has failed. The calls end when the member
     /// stops, or when this value, its clones and its job are dropped.
     ///
     /// A leader admits no request from a failed check until the next that passes. If two or more

@@ -8,12 +8,17 @@ use std::time::Duration;
 use super::Session;
 use crate::member::driver::command::{Command, WorkEvent};
 use crate::member::driver::error::LossCause;
+use crate::member::driver::lease::lease_cell::OnHandover;
 use crate::observe::observer::{HandoverReason, Progress, ReportKind, WorkFailure};
 use crate::raft::types::Time;
 
 impl Session {
     /// Records that work in this process has just made progress.
     pub(crate) fn record_progress(&self) {
+        if self.serves_requests() {
+            return;
+        }
+
         let now = self.lease.now();
         self.liveness.renew(now);
         self.liveness.pace.record(now);
@@ -23,6 +28,10 @@ impl Session {
     /// Records that a step of a task has just succeeded.
     #[cfg(feature = "agent")]
     pub(crate) fn record_step(&self) {
+        if self.serves_requests() {
+            return;
+        }
+
         let now = self.lease.now();
         self.liveness.renew(now);
 
@@ -49,6 +58,11 @@ impl Session {
         }
 
         RunningStep(self.liveness.pace.begin_step(self.lease.now()).then_some(self))
+    }
+
+    /// Requests come as clients send them, so they say nothing about progress.
+    fn serves_requests(&self) -> bool {
+        self.on_handover == OnHandover::StopLast
     }
 
     /// Applies an event of work that `hustings run` supervises in another process.
