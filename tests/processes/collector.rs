@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 /// A span as it was received. Attribute values carry their type in front: `int 3`, `text ok`.
 #[derive(Debug, Clone)]
 pub(crate) struct ReceivedSpan {
+    /// The part of `service.name` after the cluster's name.
     pub(crate) service: String,
     pub(crate) name: String,
     pub(crate) kind: &'static str,
@@ -108,7 +109,7 @@ impl TraceService for Receiver {
                 .find(|(key, _)| key == "service.name")
                 .map(|(_, value)| value.clone());
             let service = name
-                .and_then(|name| name.strip_prefix("text demo/").map(str::to_owned))
+                .and_then(|name| name.split_once('/').map(|(_, member)| member.to_owned()))
                 .unwrap_or_default();
 
             for span in resource.scope_spans.into_iter().flat_map(|scope| scope.spans) {

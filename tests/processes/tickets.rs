@@ -144,7 +144,7 @@ fn run(signal: Signal) -> Option<Run> {
 /// A viewer labels each row with its service, and so shows who voted.
 fn assert_services_name_their_members(spans: &[ReceivedSpan]) {
     for span in spans.iter().filter(|span| span.name.starts_with("raft.")) {
-        assert_eq!(span.service.strip_prefix("tickets/"), span.text("raft.node.id"), "{span:#?}");
+        assert_eq!(Some(&*span.service), span.text("raft.node.id"), "{span:#?}");
     }
 }
 

@@ -104,6 +104,10 @@ async fn transfer(
         Err(error) => error,
     };
 
+    if to.is_none() && matches!(error, TransferError::NotAVoter) {
+        return Err("no member can take over: there is no other voter".to_owned());
+    }
+
     let is_about_the_target = matches!(
         error,
         TransferError::NoSuccessor | TransferError::RunsNoWork | TransferError::WorkRunning

@@ -55,8 +55,9 @@ pub(super) fn install(tracer: Option<BoxedTracer>, has_meters: bool, log_filter:
     } else {
         filter.parse_lossy(log_filter)
     };
-    // A line of any level names its job.
-    let filter = filter.or(filter_fn(is_log_span).with_max_level_hint(Level::INFO));
+    // A line of any level names its job, also in a spawned task, which enters only the span `work`.
+    let of_work = filter_fn(|it| it.is_span() && it.target() == WORK_TARGET);
+    let filter = filter.or(of_work.with_max_level_hint(Level::INFO));
     let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let log_layer = tracing_subscriber::fmt::layer()
         .with_writer(StderrLine::prompt)

@@ -218,7 +218,12 @@ async fn elect(is_service: bool) {
     let site = Site::new();
     if is_service {
         let service = Service::start(site.member(0, &[0])).await.unwrap();
-        service.run(async |_| Ok(())).await.unwrap();
+        let (worked, mut has_worked) = unbounded_channel();
+        let service = service.until(async move { has_worked.recv().await });
+        service
+            .run(move |_| std::future::ready(worked.send(()).map_err(Into::into)))
+            .await
+            .unwrap();
     } else {
         let elector = start_one(site.member(0, &[0])).await;
         lead(&elector).await;
