@@ -7,18 +7,24 @@ use serde_json::Value;
 
 use super::*;
 
+type Broken = Arc<Mutex<BTreeSet<NodeId>>>;
+
 /// Three members that serve requests, beside a planner.
 struct Desk {
     group: Recorded,
     /// The members whose check fails.
-    broken: Arc<Mutex<BTreeSet<NodeId>>>,
+    broken: Broken,
     requests: Arc<Mutex<BTreeMap<NodeId, Requests>>>,
 }
 
 impl Desk {
     /// A handover waits for the planner's `step`.
     async fn start(step: Duration) -> Desk {
-        let broken = Arc::<Mutex<BTreeSet<NodeId>>>::default();
+        Desk::start_with(move |_| stopping_in("planner", step)).await
+    }
+
+    async fn start_with(planner: impl Fn(Broken) -> Job + Send + Sync + 'static) -> Desk {
+        let broken = Broken::default();
         let requests = Arc::<Mutex<BTreeMap<NodeId, Requests>>>::default();
 
         let shared = (broken.clone(), requests.clone());
@@ -29,7 +35,7 @@ impl Desk {
                 async move { if is_broken { Err("no database".into()) } else { Ok(()) } }
             });
             shared.1.lock().unwrap().insert(node.clone(), requests.clone());
-            [requests.job(), stopping_in("planner", step)]
+            [requests.job(), planner(shared.0.clone())]
         };
 
         let start = async |builder: TestClusterBuilder| builder.start_jobs(jobs).await;
@@ -182,6 +188,36 @@ async fn a_check_that_fails_on_all_members_is_an_open_gap_until_it_passes() {
     for review in desk.group.reviews() {
         assert_gap(&review, "work_failed", 59.0..61.0);
         assert_says(&review, &["HEALTHY"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_fails_with_the_check_does_not_hide_the_gap_in_requests() {
+    let desk = Desk::start_with(|broken| {
+        Job::continuous("planner", move |lead: Leadership| {
+            let broken = broken.clone();
+            async move {
+                while lead.sleep(200 * MS).await.is_ok() {
+                    if broken.lock().unwrap().contains(lead.node()) {
+                        return Err("connection closed".into());
+                    }
+                    lead.alive();
+                }
+                Ok(())
+            }
+        })
+    })
+    .await;
+
+    desk.set_broken(desk.group.cluster.members());
+    sleep(25 * SECOND).await;
+    desk.set_broken([]);
+
+    for _ in 0..3 {
+        sleep(6 * SECOND).await;
+        for review in desk.group.reviews() {
+            assert_says(&review, &["Gap: no requests admitted for 24.", "the health check on"]);
+        }
     }
 }
 

@@ -15,12 +15,15 @@ pub(super) fn check_fault(gap: &Gap) -> Option<Fault> {
     let nodes = Vec::from_iter(BTreeSet::from_iter(failed.iter().map(|it| &it.node)));
     let unfit = BTreeSet::from_iter(failed.iter().flat_map(|it| &it.unfit));
 
+    let is_intermittent = failed.len() > nodes.len()
+        || failed.iter().any(|it| it.state == RequestsState::CheckFlapping);
+    let in_total = failed.iter().map(|it| it.lasted()).sum();
+
     let sign = Sign::CheckFailed {
         nodes: owned(&nodes),
         error: last.error.clone(),
-        lasted: last.until.since(first.from),
-        is_intermittent: failed.len() > nodes.len()
-            || failed.iter().any(|it| it.state == RequestsState::CheckFlapping),
+        lasted: if is_intermittent { last.until.since(first.from) } else { in_total },
+        is_intermittent,
         unfit: unfit.into_iter().filter(|node| !nodes.contains(node)).cloned().collect(),
     };
     Some(Fault::new(Cause::WorkFailed, &nodes, first.from, sign).with_remedy(Remedy::RepairCheck))

@@ -13,6 +13,8 @@ use crate::tools::trace::explain::timeline::{History, Moment, STREAK_WITHIN};
 
 /// Whoever asks this soon after a fault was probably alerted to it.
 pub(crate) const JUST_NOW: Duration = Duration::from_secs(15 * 60);
+/// A job may find its database gone this long before a health check that hangs has failed.
+const CHECK_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns what the operator has just met: an ongoing outage, or else the loss of a voter that went
 /// missing just now, or else the newest fault. Without any, it is the newest planned change.
@@ -21,10 +23,28 @@ pub(crate) fn just_met<'e, 'h>(
     episodes: &'e [Episode<'h>],
 ) -> Option<&'e Episode<'h>> {
     let ongoing = episodes.iter().rfind(|it| it.severity == Severity::Ongoing);
-    ongoing
+    let met = ongoing
         .or_else(|| loss_of_missing_voter(history, episodes))
         .or_else(|| newest_fault(episodes, history.span().1))
-        .or_else(|| newest_change(history, episodes))
+        .or_else(|| newest_change(history, episodes))?;
+    Some(failed_check_beside(met, episodes).unwrap_or(met))
+}
+
+/// Returns the outage of requests in which one job began to fail, unless the job's failure has
+/// outlasted it by much. A job fails with the health check, and takes longer to prove its recovery.
+fn failed_check_beside<'e, 'h>(
+    met: &Episode<'_>,
+    episodes: &'e [Episode<'h>],
+) -> Option<&'e Episode<'h>> {
+    met.gap.filter(|gap| gap.job.is_some())?;
+    episodes.iter().rfind(|outage| {
+        let has_failed_check = outage
+            .gap
+            .is_some_and(|gap| gap.has_fault() && gap.refusals.iter().any(|it| it.is_of_check()));
+        has_failed_check
+            && outage.distance(met.from, met.from) <= CHECK_DELAY
+            && met.until <= outage.until.after(NEAR)
+    })
 }
 
 /// Returns the episode in which the voter went missing, or the outage that its loss has caused.
