@@ -264,6 +264,10 @@ impl Running {
         self.session.on_handover == OnHandover::StopLast
     }
 
+    pub(super) fn is_in_step(&self) -> bool {
+        self.session.is_in_step()
+    }
+
     /// Asks a continuous job to stop, and cancels it unless it has done so by `deadline`.
     pub(super) fn ask_to_stop(&mut self, deadline: Time) {
         if self.start.due.is_none() {

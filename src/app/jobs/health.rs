@@ -43,6 +43,8 @@ pub(super) enum Health {
         error: String,
         /// At least two checks in a row have failed, over `SETTLING_TIME`.
         is_lasting: bool,
+        /// The check with that error has timed out.
+        hangs: bool,
     },
 }
 
@@ -91,6 +93,11 @@ impl HealthWatch {
         self.0.borrow_and_update().clone()
     }
 
+    /// Like `current`, but `changed` still returns for this verdict.
+    pub(super) fn latest(&self) -> Health {
+        self.0.borrow().clone()
+    }
+
     /// Waits for a verdict that `current` has not returned.
     pub(super) async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
@@ -133,7 +140,7 @@ async fn supervise(mut judge: Judge, calls: mpsc::Sender<Reply>, clock: Clock) {
         loop {
             let began = clock.now();
             let result = ask(&calls, began + TIMEOUT, &clock).await;
-            let interval = if result.is_ok() { INTERVAL } else { RETRY_INTERVAL };
+            let interval = if matches!(result, Some(Ok(()))) { INTERVAL } else { RETRY_INTERVAL };
             judge.record(result, clock.now());
             driver::until(began + interval, &clock).await;
         }
@@ -148,27 +155,30 @@ async fn supervise(mut judge: Judge, calls: mpsc::Sender<Reply>, clock: Clock) {
     judge.set_unfit(None);
 }
 
+/// Returns the check's result, or `None` if it hangs.
 async fn ask(
     calls: &mpsc::Sender<Reply>,
     deadline: Time,
     clock: &Clock,
-) -> Result<(), WorkFailure> {
+) -> Option<Result<(), WorkFailure>> {
     // While an earlier call blocks its thread, the queue is full, and this drops the reply.
     let (reply, result) = oneshot::channel();
     let _ = calls.try_send(reply);
 
-    let result = tokio::select! {
+    tokio::select! {
         biased;
         result = result => result.ok(),
         () = driver::until(deadline, clock) => None,
-    };
-    result.unwrap_or_else(|| {
-        Err(WorkFailure::of_error(format!("it has not ended within {TIMEOUT:?}")))
-    })
+    }
 }
 
 impl Judge {
-    fn record(&mut self, result: Result<(), WorkFailure>, now: Time) {
+    fn record(&mut self, result: Option<Result<(), WorkFailure>>, now: Time) {
+        let hangs = result.is_none();
+        let result = result.unwrap_or_else(|| {
+            Err(WorkFailure::of_error(format!("it has not ended within {TIMEOUT:?}")))
+        });
+
         let before = self.health.borrow().clone();
         let was_failing = matches!(before, Health::Failing { .. });
         if was_failing != result.is_err() {
@@ -183,7 +193,8 @@ impl Judge {
                 before.clone()
             }
             (Err(error), _) => {
-                Health::Failing { error: short_error(&error.to_string()), is_lasting: has_settled }
+                let error = short_error(&error.to_string());
+                Health::Failing { error, is_lasting: has_settled, hangs }
             }
         };
 

@@ -28,8 +28,10 @@ pub(crate) struct Pace {
     /// When a step of a task last succeeded, or 0. Steps come as tasks do, so they end a silence,
     /// but set no pace.
     last_step: AtomicU64,
-    /// The number of running steps that began before any silence.
+    #[cfg(any(feature = "agent", feature = "jobs"))]
     running_steps: AtomicU64,
+    /// The number of running steps that began before any silence.
+    timely_steps: AtomicU64,
 }
 
 impl Pace {
@@ -66,12 +68,17 @@ impl Pace {
     pub(crate) fn stopped_at(&self, now: Time) -> Option<Time> {
         let last = self.last()?;
         let gap = now.since(last);
-        if gap < STEP_SILENCE_MIN && self.running_steps.load(Ordering::Relaxed) > 0 {
+        if gap < STEP_SILENCE_MIN && self.timely_steps.load(Ordering::Relaxed) > 0 {
             return None;
         }
 
         let is_unusual = nanos(gap) / 2 >= self.longest_silence.load(Ordering::Relaxed);
         (is_unusual && self.is_silence(gap)).then_some(last)
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn is_in_step(&self) -> bool {
+        self.running_steps.load(Ordering::Relaxed) > 0
     }
 
     fn last_report(&self) -> Option<Time> {
@@ -93,17 +100,18 @@ impl Pace {
 
 #[cfg(feature = "agent")]
 impl Pace {
-    /// Counts a running step, and returns `true`, unless the work is silent already. So steps that
-    /// fail one after another hide no silence.
+    /// Counts a running step. Returns whether it is timely: the work is not silent already. So steps
+    /// that fail one after another hide no silence.
     pub(crate) fn begin_step(&self, now: Time) -> bool {
-        let is_counted = self.stopped_at(now).is_none();
-        self.running_steps.fetch_add(is_counted.into(), Ordering::Relaxed);
-        is_counted
+        let is_timely = self.stopped_at(now).is_none();
+        self.running_steps.fetch_add(1, Ordering::Relaxed);
+        self.timely_steps.fetch_add(is_timely.into(), Ordering::Relaxed);
+        is_timely
     }
 
-    /// Ends a step that `begin_step` has counted.
-    pub(crate) fn end_step(&self) {
+    pub(crate) fn end_step(&self, is_timely: bool) {
         self.running_steps.fetch_sub(1, Ordering::Relaxed);
+        self.timely_steps.fetch_sub(is_timely.into(), Ordering::Relaxed);
     }
 
     pub(crate) fn record_step(&self, at: Time) {

@@ -27,6 +27,62 @@ async fn a_leader_without_its_database_hands_over_although_another_job_works() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_that_hangs_with_the_check_does_not_use_up_the_drain_limit() {
+    let polling = |world: &World| {
+        let world = world.clone();
+        vec![Job::continuous("consumer", move |lead: Leadership| {
+            let world = world.clone();
+            async move {
+                while lead.sleep(SECOND / 5).await.is_ok() {
+                    world.clone().check(lead.node().clone()).await?;
+                }
+                Ok(())
+            }
+        })]
+    };
+    let site = Site::start(builder(60 * MINUTE), polling).await;
+
+    site.set_database([site.server().await], Database::Hung);
+    let gap = site.wait(12 * SECOND).await;
+
+    assert!(gap <= 10 * SECOND, "{gap:?}");
+    assert_eq!(site.conditions(&site.server().await), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_fails_its_check_lets_work_in_progress_end() {
+    // Only a hanging check cuts off work that is no task's step.
+    let busy = |world: &World| {
+        let world = world.clone();
+        vec![Job::continuous("consumer", move |lead: Leadership| {
+            let world = world.clone();
+            async move {
+                let work = async |_| {
+                    sleep(LONG).await;
+                    world.state().steps += 1;
+                    Ok(())
+                };
+                if world.state().steps == 0 {
+                    Task::announce("task").run(&lead, "step", work).await?;
+                } else {
+                    sleep(LONG).await;
+                    world.state().steps += 1;
+                }
+                lead.lost().await;
+                Ok(())
+            }
+        })]
+    };
+    let site = Site::start(builder(MINUTE), busy).await;
+
+    for (database, ended) in [(Database::Hung, 1), (Database::Down, 2)] {
+        site.set_database([site.server().await], database);
+        site.wait(Duration::ZERO).await;
+        assert_eq!(site.world.state().steps, ended, "{database:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_failed_check_refuses_new_requests_briefly_and_does_nothing_else() {
     for database in [Database::Down, Database::Hung] {
         let site = Site::start(builder(10 * SECOND), no_jobs).await;
@@ -124,7 +180,7 @@ async fn the_check_and_set_fit_do_not_undo_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_hangs_on_the_database_delays_the_handover_until_the_drain_limit() {
+async fn a_step_that_hangs_on_the_database_delays_the_handover_until_the_drain_limit() {
     let hanging = |world: &World| {
         let world = world.clone();
         vec![Job::continuous("consumer", move |lead| {
@@ -132,7 +188,8 @@ async fn a_job_that_hangs_on_the_database_delays_the_handover_until_the_drain_li
             async move {
                 loop {
                     lead.sleep(SECOND).await?;
-                    world.clone().check(lead.node().clone()).await?;
+                    let query = |_| world.clone().check(lead.node().clone());
+                    Task::announce("task").run(&lead, "step", query).await?;
                 }
             }
         })]

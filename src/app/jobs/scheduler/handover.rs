@@ -153,6 +153,7 @@ impl Scheduler<'_> {
         };
         let others = self.running.values_mut().filter(|running| !running.serves_requests());
         others.for_each(|running| running.ask_to_stop(stop_by));
+        self.stop_hung_jobs(now);
     }
 
     /// Cancels the attempts that have lost their tokio runtime. Returns whether it is blocked or gone.

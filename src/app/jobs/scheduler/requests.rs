@@ -12,8 +12,26 @@ use crate::raft::types::Time;
 /// If other jobs use up the drain limit, no request is admitted in its last part, so that short
 /// requests can end. A longer time would be an outage if a job ends just within the limit.
 const LAST_REQUESTS_TIME: Duration = Duration::from_millis(250);
+/// The time to stop for a continuous job that is in no step, while the leader's check hangs.
+const HUNG_STOP_TIME: Duration = Duration::from_millis(500);
 
 impl Scheduler<'_> {
+    /// In a handover while the check hangs, gives up early on continuous jobs that are in no step.
+    /// Such a job has most likely hung on the same thing, and would use up the drain limit, during
+    /// which no member admits requests.
+    pub(super) fn stop_hung_jobs(&mut self, now: Now) {
+        let health = self.health.as_ref().map(HealthWatch::latest);
+        if !matches!(health, Some(Health::Failing { is_lasting: true, hangs: true, .. })) {
+            return;
+        }
+
+        for running in self.running.values_mut() {
+            if !running.serves_requests() && !running.is_in_step() {
+                running.ask_to_stop(now.monotonic + HUNG_STOP_TIME);
+            }
+        }
+    }
+
     /// In a stop, asks the job to stop once all others have ended, or the drain limit is at hand.
     pub(super) fn stop_requests_last(&mut self, now: Now) {
         if !self.is_stopping() || !self.lead.holds_lease() {
@@ -42,7 +60,7 @@ impl Scheduler<'_> {
     pub(super) fn record_health(&mut self) {
         match self.health.as_mut().map(HealthWatch::current) {
             Some(Health::Passing) => self.machine.record_check(None),
-            Some(Health::Failing { error, is_lasting: true }) => {
+            Some(Health::Failing { error, is_lasting: true, .. }) => {
                 self.machine.record_check(Some(error));
             }
             _ => {}

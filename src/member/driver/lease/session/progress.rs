@@ -47,17 +47,24 @@ impl Session {
     /// `work_silent`, but no timeout.
     #[cfg(feature = "agent")]
     pub(crate) fn begin_step(&self) -> impl Send + Sync {
-        struct RunningStep<'a>(Option<&'a Session>);
+        struct RunningStep<'a> {
+            session: &'a Session,
+            delays_silence: bool,
+        }
 
         impl Drop for RunningStep<'_> {
             fn drop(&mut self) {
-                if let Some(session) = self.0 {
-                    session.liveness.pace.end_step();
-                }
+                self.session.liveness.pace.end_step(self.delays_silence);
             }
         }
 
-        RunningStep(self.liveness.pace.begin_step(self.lease.now()).then_some(self))
+        let delays_silence = self.liveness.pace.begin_step(self.lease.now());
+        RunningStep { session: self, delays_silence }
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn is_in_step(&self) -> bool {
+        self.liveness.pace.is_in_step()
     }
 
     /// Requests come as clients send them, so they say nothing about progress.
