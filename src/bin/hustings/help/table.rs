@@ -166,7 +166,7 @@ Start the new member with --join (the setting `join`), before or after this comm
     Entry {
         name: "remove-member",
         summary: "Remove a member",
-        notes: "To remove the leader, run `hustings transfer` first, or pass --all-groups.",
+        notes: "A leader hands over before it is removed.",
         examples: &[("remove-member planner-0:7300 planner-1", "")],
         exits: &[
             (0, "the member was removed"),

@@ -147,7 +147,7 @@ impl Fault {
             ),
             Remedy::FindJobWait => format!(
                 "find out what the job on {members} waited for, and roll back if a deploy caused \
-                 that. Its `timeout` should be just above its longest step."
+                 that. Its `timeout` should be several times its longest step."
             ),
             Remedy::FindKiller => format!(
                 "find out what ended the work's process on {members}: check its log and the \
