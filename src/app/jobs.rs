@@ -34,6 +34,8 @@ pub use crate::member::elector::job_orders::JobOrderError;
 #[doc(no_inline)]
 pub use crate::observe::status::JobOrder;
 pub use plan::JobError;
+#[cfg(feature = "service")]
+pub(in crate::app) use requests::require_job;
 pub use requests::{Admission, RequestGuard, Requests};
 
 use crate::member::elector::{BoxError, Elector, Leadership};

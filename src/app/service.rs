@@ -17,7 +17,7 @@ use tracing::instrument::WithSubscriber;
 
 use self::monitor::Monitored;
 use crate::app::jobs::runtime::{has_lost_runtime, while_runtime_lasts};
-use crate::app::jobs::{Job, Jobs};
+use crate::app::jobs::{Job, Jobs, require_job};
 use crate::app::settings::Settings;
 use crate::host::clock::spawn_isolated;
 use crate::host::heap::boxed;
@@ -158,8 +158,8 @@ impl Service {
     /// has handed over.
     ///
     /// # Errors
-    /// At once, a [`JobError`](crate::jobs::JobError) for an invalid job. Otherwise those of
-    /// [`Service::run`].
+    /// At once, a [`JobError`](crate::jobs::JobError) for an invalid job, or if the member has a
+    /// [`Requests`](crate::jobs::Requests) whose job is missing. Otherwise those of [`Service::run`].
     ///
     /// # Cancel safety
     /// Not cancel safe, like [`run`](Self::run).
@@ -167,7 +167,7 @@ impl Service {
         self,
         jobs: J,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<J> {
-        let jobs = Jobs::new(jobs);
+        let jobs = Jobs::new(jobs).and_then(|jobs| require_job(self.elector()).map(|()| jobs));
         async move {
             match jobs {
                 Ok(jobs) => {

@@ -306,6 +306,20 @@ async fn an_invalid_job_stops_the_member_with_its_error() {
 }
 
 #[tokio::test]
+async fn a_service_whose_jobs_lack_its_requests_does_not_run() {
+    if passed_in_child() {
+        return;
+    }
+    let data = tempfile::tempdir().unwrap();
+    let service = Service::start(single(data.path())).await.unwrap();
+    let _requests = hustings::jobs::Requests::new(service.elector());
+
+    let result = service.run_jobs([Job::blocking("report", "1h", |_, _| Ok(()))]).await;
+
+    assert!(result.unwrap_err().to_string().contains("add `requests.job()`"));
+}
+
+#[tokio::test]
 async fn the_retry_of_a_blocking_job_waits_for_its_thread() {
     if passed_in_child() {
         return;

@@ -26,7 +26,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Two calls that hang, after an `INTERVAL`, leave a leader 2 s to hand over within 10 s.
 const TIMEOUT: Duration = Duration::from_millis(3500);
-/// A leader is unfit once its checks have failed for this long, and a follower is fit again once its
+/// A leader is unfit once its `Judge::failed_for` reaches this, and a follower is fit again once its
 /// checks have passed for this long. This exceeds `INTERVAL`, by which the members may differ in
 /// noticing an outage of all, or its end. So such an outage moves no leadership.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ pub(super) enum Health {
     Failing {
         /// The first error, and a later one once `is_lasting`. So this changes at most twice.
         error: String,
-        /// At least two checks in a row have failed, over `SETTLING_TIME`.
+        /// The checks have failed for `SETTLING_TIME`, perhaps with short recoveries.
         is_lasting: bool,
         /// The check with that error has timed out.
         hangs: bool,
@@ -58,6 +58,12 @@ struct Judge {
     health: watch::Sender<Health>,
     /// When the checks last began to pass or to fail.
     since: Time,
+    judged_at: Time,
+    /// How long the checks have failed, less half the time for which they have passed since. So a
+    /// check that fails more than a third of the time adds up to `SETTLING_TIME`, which is the cap.
+    failed_for: Duration,
+    /// `failed_for` has added up over several failures, so one check that passes proves nothing.
+    is_flapping: bool,
     is_unfit: bool,
 }
 
@@ -70,7 +76,15 @@ where
     let (handle, clock) = elector.driver();
     let (health, verdicts) = watch::channel(Health::Unknown);
     let (calls, called) = mpsc::channel(1);
-    let judge = Judge { handle: handle.clone(), health, since: clock.now(), is_unfit: false };
+    let judge = Judge {
+        handle: handle.clone(),
+        health,
+        since: clock.now(),
+        judged_at: clock.now(),
+        failed_for: Duration::ZERO,
+        is_flapping: false,
+        is_unfit: false,
+    };
 
     let caller = call(check, called, handle.clone()).with_current_subscriber();
     if !handle.gauges.running_work().is_service() {
@@ -186,7 +200,7 @@ impl Judge {
             self.log(result.as_ref().err());
         }
 
-        let has_settled = now.since(self.since) >= SETTLING_TIME;
+        let has_settled = self.update_times(was_failing, result.is_err(), now);
         let health = match (result, &before) {
             (Ok(()), _) => Health::Passing,
             (Err(_), Health::Failing { is_lasting, .. }) if *is_lasting == has_settled => {
@@ -202,13 +216,29 @@ impl Judge {
         let leads = self.handle.view.borrow().role == Role::Leader;
         match &health {
             Health::Failing { error, .. } if has_settled || !leads => self.set_unfit(Some(error)),
-            Health::Passing if has_settled || leads => self.set_unfit(None),
+            Health::Passing if has_settled || (leads && !self.is_flapping) => self.set_unfit(None),
             _ => {}
         }
 
         if health != before {
             self.health.send_replace(health);
         }
+    }
+
+    /// Returns whether the checks have now failed, or else passed, for `SETTLING_TIME`.
+    fn update_times(&mut self, was_failing: bool, is_failing: bool, now: Time) -> bool {
+        let elapsed = now.since(std::mem::replace(&mut self.judged_at, now));
+        self.failed_for = match was_failing {
+            true => (self.failed_for + elapsed).min(SETTLING_TIME),
+            false => self.failed_for.saturating_sub(elapsed / 2),
+        };
+
+        let is_steady = now.since(self.since) >= SETTLING_TIME;
+        let has_settled = if is_failing { self.failed_for >= SETTLING_TIME } else { is_steady };
+        if has_settled {
+            self.is_flapping = !is_steady;
+        }
+        has_settled
     }
 
     fn set_unfit(&mut self, error: Option<&str>) {

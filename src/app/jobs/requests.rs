@@ -91,6 +91,7 @@ pub struct RequestGuard(Arc<Pass>);
 impl Requests {
     /// Returns the requests of this member, without a health check.
     pub fn new(elector: &Elector) -> Requests {
+        elector.driver().0.gauges.running_work().declare_requests();
         Requests {
             elector: elector.clone(),
             gate: elector.request_gate().clone(),
@@ -151,7 +152,9 @@ impl Requests {
         let (handle, _) = self.elector.driver();
         match self.elector.leader().filter(|leader| leader.node != handle.node) {
             Some(Leader { advertised: Some(address), .. }) => return Admission::Elsewhere(address),
-            Some(_) => {}
+            Some(_) => self.log_mistake(
+                "this follower cannot send requests on, because the leader advertises no address: set `advertise` on every member",
+            ),
             None if !self.gate.has_job() && self.elector.leadership().is_some() => self.log_mistake(
                 "this leader admits no requests, because its jobs lack `Requests::job`: add it to the list",
             ),
@@ -171,13 +174,22 @@ impl Requests {
         spec.serving = Some(self.serving);
         plan.health = Some(self.health.clone());
         self.gate.record_job();
-        self.elector.driver().0.gauges.running_work().declare_requests();
         Ok(())
     }
 
     fn log_mistake(&self, text: &'static str) {
         self.mistake_logged.call_once(|| tracing::warn!(target: "hustings::jobs", "{text}"));
     }
+}
+
+/// Refuses a member that has a `Requests`, but whose jobs lack its job. It would admit nothing.
+#[cfg(feature = "service")]
+pub(in crate::app) fn require_job(elector: &Elector) -> Result<(), JobError> {
+    if elector.lacks_request_job() {
+        let remedy = "add `requests.job()` to the list";
+        return Err(JobError(format!("this service has a `Requests`, but not its job: {remedy}")));
+    }
+    Ok(())
 }
 
 impl Deref for RequestGuard {

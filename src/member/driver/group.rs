@@ -469,6 +469,10 @@ impl Group {
         self.willingness.check_failure = why;
     }
 
+    pub(super) fn fails_check(&self) -> bool {
+        self.willingness.check_failure.is_some()
+    }
+
     /// Sets whether an operator has barred this member from work. A witness runs none either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;

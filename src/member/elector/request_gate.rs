@@ -60,6 +60,11 @@ impl Elector {
         self.shared.request_gate.get_or_init(Arc::default)
     }
 
+    #[cfg(feature = "service")]
+    pub(crate) fn lacks_request_job(&self) -> bool {
+        self.shared.request_gate.get().is_some_and(|gate| !gate.has_job())
+    }
+
     pub(crate) fn driver(&self) -> (&Handle, &crate::host::clock::Clock) {
         (&self.shared.handle, &self.shared.clock)
     }

@@ -82,6 +82,8 @@ unready! {
     CommandExited "command_exited" "its command or a worker has exited, and has not run steadily since: see `hustings status`",
     /// Only for the probe of the work: the application does not ask for leadership.
     WorkAbsent "work_absent" "no work waits or runs here: its application is starting, is down or does not ask to lead",
+    /// Only for the probe of the work: the health check of its `Requests` makes the member unfit.
+    CheckFailing "check_failing" "its health check fails, so it could admit no requests: its log has the error",
     /// Only for the probe of the work: a run cannot be stopped, and this member is next to restart.
     WorkStuck "work_stuck" "work is stuck here, so it cannot lead: restart it",
 }

@@ -177,8 +177,8 @@ pub enum ReportKind {
     Requests {
         /// The term of its leadership.
         work_term: Term,
-        /// A code of [`RequestsStatus::state`](crate::status::RequestsStatus::state), or
-        /// `check_flapping`. The changes of a check that flaps are not reported.
+        /// A code of [`RequestsStatus::state`](crate::status::RequestsStatus::state). The
+        /// changes of a check that flaps are not reported.
         state: &'static str,
         /// The error of a check that fails or flaps.
         error: Option<String>,

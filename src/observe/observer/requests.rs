@@ -19,7 +19,7 @@ pub(crate) enum RequestsCode {
     Admitted,
     Starting,
     CheckFailing,
-    /// Only in reports, where it stands for both results of the check.
+    /// Only in reports and the status, where it stands for both results of the check.
     CheckFlapping,
     Stopping,
     Paused,

@@ -43,7 +43,7 @@ pub struct RunningWork {
     jobs_changed: AtomicBool,
     jobs: Mutex<JobSummary>,
     own_attempts: Mutex<BTreeMap<String, OwnAttempts>>,
-    /// This member's jobs include that of a `Requests`.
+    /// This member has a `Requests`.
     serves_requests: AtomicBool,
     requests: Mutex<Option<Box<RequestsLog>>>,
 }
@@ -274,8 +274,11 @@ impl RunningWork {
         // No attempt runs that could report a pause.
         let mut log = log.filter(|log| log.term == term).unwrap_or(RequestsLog::new(term, since));
         let is_idle = matches!(log.state, RequestsCode::Starting | RequestsCode::Ended);
-        if is_idle && self.are_requests_paused() {
-            log.record(since, RequestsCode::Paused, None);
+        match self.are_requests_paused() {
+            true if is_idle => _ = log.record(since, RequestsCode::Paused, None),
+            // The paused attempt still waits for its open requests.
+            false if log.state == RequestsCode::Paused => log.state = RequestsCode::Stopping,
+            _ => {}
         }
         Some(log)
     }

@@ -18,7 +18,8 @@ pub struct RequestsStatus {
     /// |---|---|
     /// | `starting` | Its lease is not exclusive yet, or its first health check has not ended. |
     /// | `check_failing` | Its health check fails. |
-    /// | `stopping` | It hands over, and waits for the open requests. |
+    /// | `check_flapping` | Its health check keeps changing its result, so it admits requests only at times. |
+    /// | `stopping` | It waits for the open requests, in a handover or after a pause. |
     /// | `paused` | An operator has paused the job `requests`. |
     /// | `ended` | The job has ended, or has lost the lease. |
     pub state: String,
@@ -36,7 +37,7 @@ impl RequestsStatus {
     pub(crate) fn new(log: RequestsLog, now: Time) -> RequestsStatus {
         RequestsStatus {
             term: log.term.0,
-            state: log.state.code().to_owned(),
+            state: log.reported(now).0.code().to_owned(),
             gap_cause: log.gap.cause.code().to_owned(),
             error: log.gap.error,
             gap_began_ago_ms: millis(now.since(log.gap.from)),

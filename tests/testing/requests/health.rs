@@ -102,6 +102,46 @@ async fn one_failed_check_refuses_new_requests_briefly_and_does_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_check_that_flaps_moves_leadership_only_if_it_often_fails_on_the_leader_alone() {
+    for (fails_ms, passes_ms, on_all, moves) in [
+        (1500, 500, false, true),
+        (1000, 1000, false, true),
+        (1000, 5000, false, false),
+        (1500, 500, true, false),
+        (1900, 2500, true, false),
+        (1900, 3300, true, false),
+    ] {
+        let site = Site::start(builder(MINUTE), no_jobs).await;
+        let (leader, term) = (site.server().await, site.term());
+        let nodes = if on_all { site.cluster.members() } else { vec![leader] };
+
+        for _ in 0..15 {
+            site.set_database(nodes.clone(), Database::Down);
+            sleep(Duration::from_millis(fails_ms)).await;
+            site.set_database(nodes.clone(), Database::Up);
+            sleep(Duration::from_millis(passes_ms)).await;
+        }
+
+        assert_eq!(site.term(), term + u64::from(moves), "{fails_ms} {passes_ms} {on_all}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_check_fails_is_not_ready_for_work() {
+    let site = Site::start(builder(MINUTE), no_jobs).await;
+    let follower = site.others(&site.server().await).remove(0);
+    let elector = site.cluster.elector(&follower);
+
+    site.set_database([follower.clone()], Database::Down);
+    sleep(2 * SECOND).await;
+    assert!(elector.readiness().is_ready() && !elector.work_readiness().is_ready());
+
+    site.set_database([follower.clone()], Database::Up);
+    sleep(4 * SECOND).await;
+    assert!(elector.work_readiness().is_ready());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_check_that_passes_refuses_nothing() {
     let slow = |_: &World, _: &NodeId, elector: &hustings::Elector| {
         Requests::with_check(elector, || async {

@@ -65,6 +65,20 @@ async fn a_single_member_refuses_requests_and_pages_only_while_its_check_fails()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_without_the_job_reports_that_it_admits_nothing() {
+    let cluster = TestCluster::builder(1).start_jobs(|_, elector| {
+        let _forgotten = Requests::new(elector);
+        [Job::scheduled("tick", "2s", |_, _| async { Ok(()) })]
+    });
+    let cluster = cluster.await.unwrap();
+    sleep(5 * SECOND).await;
+
+    let status = cluster.elector("node-0").status().await;
+
+    assert_eq!(status.requests.unwrap().state, "starting");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_job_takes_no_timeout() {
     let site = Site::start(TestCluster::builder(1), no_jobs).await;
     let job = Requests::new(&site.cluster.elector("node-0")).job();

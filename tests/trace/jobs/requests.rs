@@ -281,6 +281,31 @@ async fn a_paused_job_is_a_gap_under_every_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_resumed_job_waits_for_its_open_request_and_then_ends_the_gap() {
+    let desk = Desk::start(MS).await;
+    let guard = desk.admit().await;
+    let leader = desk.group.cluster.elector(desk.group.cluster.leader().await);
+
+    for order in [JobOrder::pause("requests"), JobOrder::resume("requests")] {
+        leader.order_job(order).await.expect("it leads");
+        sleep(6 * SECOND).await;
+    }
+    assert_eq!(desk.status().await["requests"]["state"], "stopping");
+    desk.group.reviews().iter().for_each(|it| assert_says(it, &["waits for the open ones"]));
+
+    // The end of the gap is the last record.
+    drop(guard);
+    while !matches!(desk.admit().await, Admission::Here(_)) {
+        sleep(10 * MS).await;
+    }
+    sleep(10 * MS).await;
+    for review in desk.group.reviews() {
+        assert!(review.to_json()["gap"]["to"].is_string(), "{review}");
+        assert!(!review.advice().contains("job resume"), "{review}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_thinned_journal_keeps_a_gap_and_its_cause() {
     static IS_BROKEN: AtomicBool = AtomicBool::new(false);
     let check = || async {

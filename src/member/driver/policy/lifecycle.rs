@@ -14,6 +14,7 @@ use self::application::{Application, Demand, Verdict};
 use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
 use super::short_terms::ShortTerms;
 use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
+use crate::net::transport::Unready;
 use crate::observe::observer::{
     ApplicationFault, FailedRun, Progress, ReportKind, RunningWork, WorkFailure, WorkState,
     WorkSummary,
@@ -115,13 +116,17 @@ impl Lifecycle {
         now: Time,
         is_wanted: bool,
         is_on_standby: bool,
+        fails_check: bool,
     ) -> Option<Verdict> {
         let demand = match self.summary.state {
             _ if is_wanted => Demand::Present,
             WorkState::Finished => Demand::Finished,
             _ => Demand::Absent,
         };
-        let verdict = self.application.update(now, demand, is_on_standby);
+        let mut verdict = self.application.update(now, demand, is_on_standby);
+        if fails_check && !is_on_standby {
+            verdict.unready.get_or_insert(Unready::CheckFailing);
+        }
         if self.verdict.as_ref() == Some(&verdict) {
             return None;
         }

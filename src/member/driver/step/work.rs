@@ -88,7 +88,9 @@ impl GroupMut<'_> {
         // an absent application is no fault there.
         let is_wanted = self.group.is_wanted();
         let is_on_standby = self.group.maintenance.standby().is_some();
-        let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_on_standby)
+        let fails_check = self.group.fails_check();
+        let Some(verdict) =
+            self.group.lifecycle.judge_application(now, is_wanted, is_on_standby, fails_check)
         else {
             return;
         };

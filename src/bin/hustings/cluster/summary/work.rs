@@ -36,8 +36,8 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
 
 /// Describes the work of a member whose `working` is `yes`.
 pub(crate) fn started(status: &Status) -> &'static str {
-    if requests::refusal(status).is_some() {
-        return "no requests are admitted";
+    if let Some(refusal) = requests::refusal(status) {
+        return requests::summary(refusal);
     }
 
     // It may be the work's own computation that blocks the runtime.

@@ -205,7 +205,7 @@ impl Sign {
                 format!("the health check on {nodes} failed {how} {lasted}{error}{others}")
             }
             Sign::AwaitedRequests { node, lasted } => {
-                format!("the handover of {node} waited {} for open requests", spoken(*lasted))
+                format!("{node} waited {} for open requests", spoken(*lasted))
             }
             Sign::RequestsPaused => "an operator paused job requests".to_owned(),
             Sign::NoWorkRecorded => "no record shows why no work ran".to_owned(),

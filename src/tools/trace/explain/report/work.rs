@@ -93,7 +93,7 @@ impl fmt::Display for Refusal {
             RequestsState::CheckFlapping => {
                 write!(f, "the health check on {node} fails repeatedly")
             }
-            RequestsState::Stopping => write!(f, "the handover of {node} waits for the open ones"),
+            RequestsState::Stopping => write!(f, "{node} waits for the open ones"),
             RequestsState::Paused => f.write_str("job requests is paused"),
             RequestsState::Starting => write!(f, "{node} has not begun to admit them"),
             _ => write!(f, "job requests does not run on {node}"),

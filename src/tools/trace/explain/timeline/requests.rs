@@ -86,6 +86,14 @@ impl EraStates<'_> {
             {
                 self.set(event.at, RequestsState::Paused, None);
             }
+            // The job starts again once its open requests have ended.
+            Fact::JobOrdered { job, action, .. }
+                if *job == REQUESTS_JOB
+                    && OrderAction::of(action) == OrderAction::Resume
+                    && self.all.last().is_some_and(|last| last.state == RequestsState::Paused) =>
+            {
+                self.push(event.at, RequestsState::Stopping, None);
+            }
             _ => ThinnedLoop::of(event).into_iter().for_each(|it| self.apply_thinned(it)),
         }
 

@@ -139,6 +139,15 @@ pub(crate) fn with_requests(work: &[Stretch], servings: &[Serving]) -> Vec<Stret
         }
         extend(until, work);
     }
+
+    // The last record of all may be the one that ends a gap.
+    let resumed = servings.last().filter(|it| it.state == RequestsState::Admitted);
+    if let Some((last, resumed)) = stretches.last().zip(resumed)
+        && last.work == Work::Idle
+        && last.until == resumed.from
+    {
+        stretches.push(Stretch { from: resumed.from, until: resumed.from, work: Work::Running });
+    }
     stretches
 }
 
