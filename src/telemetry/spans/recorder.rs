@@ -137,7 +137,7 @@ impl Recorder {
             Recorder::Noop | Recorder::Released => {}
             Recorder::Provider(span) => span.set_status(Status::error(description)),
             Recorder::Memory(draft) | Recorder::Deferred(draft) => {
-                draft.failure = Some(description)
+                draft.failure = Some(description);
             }
         }
     }
