@@ -55,5 +55,5 @@ fn cpu_time(threads: u32, call: impl Fn() -> bool + Sync) -> Duration {
         });
         (now() - began) / (threads * CALLS)
     };
-    percentile((0..ROUNDS).map(round).collect(), 50).unwrap_or_default()
+    percentile((0..ROUNDS).map(round), 50).unwrap_or_default()
 }
