@@ -65,7 +65,7 @@
 //! |---|---|
 //! | **a service** | [`jobs`](jobs/index.html), [`settings`], [`elector`], [`telemetry`](telemetry/index.html), [`agent`](agent/index.html), [`status`], [`testing`](testing/index.html) |
 //! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`promise`], [`config`], [`types`], [`clock`] |
-//! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`driver`], [`quorum`], [`properties`] |
+//! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`quorum`], [`properties`] |
 //!
 //! hustings only elects leaders. It does not replicate your data, and has no service discovery.
 //!
@@ -183,7 +183,7 @@ pub use app::testing;
 #[doc(hidden)]
 pub use host::logging;
 pub use host::{clock, storage};
-pub use member::{driver, elector};
+pub use member::elector;
 pub use net::{transport, wire};
 pub use observe::{observer, status};
 pub use raft::{config, event, message, node, promise, quorum, record, types};

@@ -5,6 +5,5 @@
 //!
 //! Read `driver/step.rs` first, and then `elector/leadership.rs`.
 
-mod deprecated;
 pub mod driver;
 pub mod elector;

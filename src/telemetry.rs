@@ -136,12 +136,6 @@ pub const SCOPE: &str = "hustings";
 /// The semantic conventions that general attributes (`server.address`, `rpc.system.name`) follow.
 pub const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 
-/// The former name of `Exporter`.
-#[doc(hidden)]
-#[deprecated(note = "use `Exporter`")]
-#[cfg(feature = "otlp")]
-pub type Guard = Exporter;
-
 fn scope() -> opentelemetry::InstrumentationScope {
     let scope = opentelemetry::InstrumentationScope::builder(SCOPE);
     scope.with_version(env!("CARGO_PKG_VERSION")).with_schema_url(SCHEMA_URL).build()

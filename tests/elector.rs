@@ -15,7 +15,6 @@ mod elector {
     mod clocks;
     mod conditions;
     mod contention;
-    mod deprecated;
     mod disks;
     mod draining;
     mod elections;

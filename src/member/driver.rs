@@ -1,7 +1,5 @@
 //! The event loop that runs the core (the I/O-free Raft state machine) for each election group.
 //!
-//! This module is public for compatibility only: import its types from [`crate::elector`].
-//!
 //! All groups of a member share one loop with one timer, one writer thread and one observer thread.
 //! Everything reaches the loop through `mailbox`, awaited replies first (V5). Ids such as V5 are
 //! rules in src/properties.md.

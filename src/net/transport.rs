@@ -266,7 +266,3 @@ fn listening_advice(source: &std::io::Error) -> &'static str {
         _ => "",
     }
 }
-
-/// The capacity of the inbox's queue of requests from members.
-#[deprecated(note = "the inbox applies its limits itself")]
-pub const INBOX_CAPACITY: usize = inbox::CAPACITY;

@@ -12,8 +12,6 @@ use crate::raft::types::{GroupId, NodeId, Term, Time, TraceContext};
 mod collective;
 mod command;
 pub mod condition;
-#[allow(deprecated)]
-mod deprecated;
 pub mod explain;
 mod gauges;
 pub(crate) mod job_wait;
@@ -42,7 +40,6 @@ pub use command::{UserCommand, UserCommandKind};
 pub use condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
 };
-pub use deprecated::*;
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
@@ -78,44 +75,13 @@ pub trait Observer: Send + 'static {
     /// Receives a notice, which is anything other than a Raft event: gauges, sampled heartbeats,
     /// user commands, the group's state, conditions and liveness reports. Most observers need none
     /// of them.
-    fn notice(&mut self, notice: &Notice) {
-        #[allow(deprecated)]
-        match notice {
-            Notice::Gauges(gauges) => self.attach(gauges),
-            Notice::Heartbeat(sample) => self.beat(sample),
-            Notice::Command(command) => self.order(command),
-            Notice::Collective(state) => self.collective(state),
-            Notice::Condition(_)
-            | Notice::Report(_)
-            | Notice::Routine(_)
-            | Notice::Timing(_)
-            | Notice::ElectionTrace(_)
-            | Notice::LateRequest(_)
-            | Notice::Addresses(_) => {}
-        }
-    }
+    fn notice(&mut self, _notice: &Notice) {}
 
     /// Exports what a kill would lose with the open spans. Returns when to call it again.
     #[doc(hidden)]
     fn export_open_spans(&mut self, _now: Time) -> Time {
         Time::NEVER
     }
-
-    /// Receives [`Notice::Gauges`], unless `notice` is implemented.
-    #[deprecated(note = "implement `notice`")]
-    fn attach(&mut self, _gauges: &Arc<Gauges>) {}
-
-    /// Receives [`Notice::Heartbeat`], unless `notice` is implemented.
-    #[deprecated(note = "implement `notice`")]
-    fn beat(&mut self, _sample: &HeartbeatSample) {}
-
-    /// Receives [`Notice::Command`], unless `notice` is implemented.
-    #[deprecated(note = "implement `notice`")]
-    fn order(&mut self, _command: &UserCommand) {}
-
-    /// Receives [`Notice::Collective`], unless `notice` is implemented.
-    #[deprecated(note = "implement `notice`")]
-    fn collective(&mut self, _state: &CollectiveState) {}
 }
 
 /// A notification to an observer that is not a Raft event.

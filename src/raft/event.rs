@@ -520,8 +520,3 @@ pub enum EventKind {
         promise: Duration,
     },
 }
-
-/// The former name of `TimeoutWait`.
-#[doc(hidden)]
-#[deprecated(note = "use `TimeoutWait`")]
-pub type Waited = TimeoutWait;

@@ -589,13 +589,3 @@ pub enum Message {
     /// A reply.
     Reply(Reply),
 }
-
-/// The former name of `Instance`.
-#[doc(hidden)]
-#[deprecated(note = "use `Instance`")]
-pub type Holder = Instance;
-
-/// The former name of `LeaderHint`.
-#[doc(hidden)]
-#[deprecated(note = "use `LeaderHint`")]
-pub type Hearsay = LeaderHint;

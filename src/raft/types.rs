@@ -397,8 +397,3 @@ fn hex(text: &str, len: usize) -> Option<u128> {
     let lower = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
     (text.len() == len && text.bytes().all(lower)).then(|| u128::from_str_radix(text, 16).ok())?
 }
-
-/// The former name of `ClusterHash`.
-#[doc(hidden)]
-#[deprecated(note = "use `ClusterHash`")]
-pub type Founding = ClusterHash;

@@ -160,11 +160,6 @@ pub struct Metric {
     pub meaning: &'static str,
 }
 
-/// The former name of `GROUP_ATTRIBUTES`.
-#[doc(hidden)]
-#[deprecated(note = "use `GROUP_ATTRIBUTES`")]
-pub const METRIC_ATTRIBUTES: &[&str] = GROUP_ATTRIBUTES;
-
 pub(super) fn entry(name: &str) -> &'static Metric {
     METRICS
         .iter()

@@ -100,20 +100,3 @@ pub use self::log::Detail;
 pub use self::parallel::run_parallel;
 #[doc(no_inline)]
 pub use self::shrink::{Shrunk, shrink};
-
-/// The former name of `hustings::StartWhen`.
-#[doc(hidden)]
-#[deprecated(note = "use `hustings::StartWhen`")]
-pub type StartWhen = crate::member::elector::StartWhen;
-
-/// The former name of `run_parallel`.
-#[doc(hidden)]
-#[deprecated(note = "use `run_parallel`")]
-pub fn side_by_side<T: Send>(
-    numbers: std::ops::Range<u64>,
-    jobs: usize,
-    run: &(dyn Fn(u64) -> T + Sync),
-    on_result: &mut dyn FnMut(u64, T) -> bool,
-) {
-    run_parallel(numbers, jobs, run, on_result);
-}

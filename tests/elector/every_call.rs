@@ -49,7 +49,6 @@ const CALLS: [(&str, Limit); 24] = [
     ("drain", Limit::AfterWork(6)),
     ("force_drain", Limit::AfterWork(6)),
     ("campaign", Limit::Shutdown),
-    ("campaign_when", Limit::Shutdown),
     ("while_leader", Limit::Shutdown),
     ("while_leader_until", Limit::Shutdown),
     ("stopped", Limit::Shutdown),
@@ -59,7 +58,6 @@ const CALLS: [(&str, Limit); 24] = [
     ("lease_lost", Limit::Shutdown),
 ];
 
-#[expect(deprecated, reason = "a deprecated method must keep working")]
 async fn call(name: &str, elector: &Elector, lead: &Leadership) {
     let work = async |lead: Leadership| Err(lead.lost().await.into());
     match name {
@@ -81,7 +79,6 @@ async fn call(name: &str, elector: &Elector, lead: &Leadership) {
         "drain" => _ = elector.drain().await,
         "force_drain" => _ = elector.force_drain().await,
         "campaign" => _ = elector.campaign().await,
-        "campaign_when" => _ = elector.campaign_when(StartWhen::Elected).await,
         "while_leader" => _ = elector.while_leader(work).await,
         "while_leader_until" => _ = elector.while_leader_until(elector.stopped(), work).await,
         "stopped" => elector.stopped().await,

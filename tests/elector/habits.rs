@@ -105,13 +105,13 @@ async fn a_run_gives_up_through_each_wrapper() {
 }
 
 #[tokio::test(start_paused = true)]
-#[expect(deprecated, reason = "it counts failures as its successor does, and needs no store")]
 async fn a_refused_fence_ends_the_work_through_each_wrapper_and_a_busy_one_does_not() {
     let elector = single(|builder| builder).await;
     let lead = elector.campaign().await.unwrap();
     let attempt = async |error| {
         let step = async |_| Err::<(), BoxError>(error);
-        Task::announce("ticket-1").attempt(&lead, "reply", Retry::times(3), step).await
+        let task = Task::announce("ticket-1");
+        task.attempt_stored(&lead, "reply", Retry::times(3), async |_| Ok(()), step).await
     };
 
     let outdated = wrapped(|| OutdatedFence { fence: 1, newest: 2 });

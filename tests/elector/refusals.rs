@@ -132,11 +132,11 @@ async fn a_timing_without_a_tolerance_elects_at_once() {
 }
 
 #[tokio::test]
-#[allow(deprecated)]
 async fn idle_members_wait_until_a_call_wants_to_start_at_election() {
     let network = hustings::transport::memory::MemoryNetwork::new(1);
-    let electors =
-        virtual_time::members_with(&network, 3, |_, builder| builder.timing(timing())).await;
+    let at_election =
+        |_, builder: ElectorBuilder| builder.timing(timing()).start_when(StartWhen::Elected);
+    let electors = virtual_time::members_with(&network, 3, at_election).await;
     let _lead = electors[0].campaign().await.expect("the only candidate leads");
     sleep(3 * SECOND).await;
 
@@ -146,7 +146,7 @@ async fn idle_members_wait_until_a_call_wants_to_start_at_election() {
 
     let called_at = Instant::now();
     let elector = electors[1].clone();
-    tokio::spawn(async move { elector.campaign_when(StartWhen::Elected).await });
+    tokio::spawn(async move { elector.campaign().await });
     crate::support::waiting::until("a new leader", || leader_of(&electors[2]) == Some(node(1)))
         .await;
     assert!(called_at.elapsed() < ms(100));

@@ -1,7 +1,5 @@
 //! An error keeps its causes: all of them in the log, and the root cause in the status.
 
-#![allow(deprecated, reason = "`Task::attempt` must keep working")]
-
 use std::fmt;
 
 use hustings::elector::{LossCause, OutdatedFence};
@@ -189,7 +187,8 @@ async fn a_failed_step_is_logged_with_its_causes() {
 
     let task = Task::announce("ticket");
     let step = async |_| Err::<(), _>(db_error());
-    let _ = task.attempt(&lead, "store", Retry::times(0), step).await.unwrap();
+    let _ =
+        task.attempt_stored(&lead, "store", Retry::times(0), async |_| Ok(()), step).await.unwrap();
 
     let lines = log::lines(|line| line.name == "agent.task.step_failed");
     assert!(lines.iter().any(|line| line.field("error").contains(ROOT)));

@@ -25,8 +25,7 @@ pub struct Retry {
 pub enum Attempt<T> {
     /// The step succeeded.
     Done(T),
-    /// The step failed with its own error, and has retries left. After [`Task::attempt`], **store
-    /// the task again:** it now holds the count.
+    /// The step failed with its own error, and has retries left.
     #[non_exhaustive]
     Failed {
         /// The step's error.
@@ -75,66 +74,6 @@ impl Retry {
 }
 
 impl Task {
-    /// Runs a step like [`run`](Task::run), unless it is waiting out a backoff, and counts its
-    /// failures. It never sleeps, so other tasks can run meanwhile.
-    ///
-    /// If the step fails or panics, that is logged and returned as `Ok`, so the leader can go on.
-    /// The failure count survives a failover if you store the task after [`Attempt::Failed`]. An
-    /// attempt that is interrupted by the end of the leadership is not counted, so a step that
-    /// kills its process runs on every leader. [`attempt_stored`](Task::attempt_stored) ends that.
-    ///
-    /// # Errors
-    /// Fails only if the leadership is over; return the error from your leader-only code. It is, or
-    /// has as a source, a [`StepError`](super::StepError), a
-    /// [`LossCause`](crate::elector::LossCause), a [`FenceError`](crate::elector::FenceError) or an
-    /// [`OutdatedFence`](crate::elector::OutdatedFence). If another store refuses the step's fence,
-    /// have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused).
-    ///
-    /// # Cancel safety
-    /// Not cancel safe: dropping the future drops the step where it stands. Its effects so far
-    /// remain.
-    #[deprecated(note = "use `attempt_stored`, which also ends a step that kills its process")]
-    pub async fn attempt<T, F>(
-        &self,
-        lead: &Leadership,
-        step: &str,
-        retry: Retry,
-        work: impl FnOnce(Step) -> F,
-    ) -> Result<Attempt<T>, BoxError>
-    where
-        F: Future<Output = Result<T, BoxError>>,
-    {
-        #[expect(deprecated, reason = "so is this method")]
-        self.attempt_on(lead, step, lead.node().as_str(), retry, Box::new(work)).await
-    }
-
-    /// Like [`attempt`](Task::attempt), for a step that `worker` does in another process: see
-    /// [`run_on`](Task::run_on).
-    ///
-    /// # Errors
-    /// As for [`attempt`](Task::attempt).
-    ///
-    /// # Cancel safety
-    /// Not cancel safe: dropping the future drops the step where it stands. Its effects so far
-    /// remain.
-    #[deprecated(note = "use `attempt_stored_on`, which also ends a step that kills its process")]
-    pub async fn attempt_on<T, F>(
-        &self,
-        lead: &Leadership,
-        step: &str,
-        worker: &str,
-        retry: Retry,
-        call: impl FnOnce(Step) -> F,
-    ) -> Result<Attempt<T>, BoxError>
-    where
-        F: Future<Output = Result<T, BoxError>>,
-    {
-        if let Some(refusal) = self.refuse_attempt(step, retry) {
-            return Ok(refusal);
-        }
-        self.run_counted(lead, step, worker, retry, Box::new(call)).await
-    }
-
     /// Returns `GaveUp` or `NotDue` if the step must not run now.
     pub(super) fn refuse_attempt<T>(&self, step: &str, retry: Retry) -> Option<Attempt<T>> {
         let history = self.failures.of(step);

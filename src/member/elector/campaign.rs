@@ -34,17 +34,7 @@ impl Elector {
     /// # Cancel safety
     /// Cancel safe: a dropped call no longer waits for leadership, and holds none.
     pub async fn campaign(&self) -> Result<Leadership, LeadError> {
-        #[allow(deprecated)]
-        self.campaign_when(self.shared.start_when).await
-    }
-
-    /// Waits until this node leads and `when` holds, and returns its leadership. This is
-    /// [`campaign`](Self::campaign) with `when` in place of the builder's `start_when`.
-    ///
-    /// # Cancel safety
-    /// Cancel safe, like [`campaign`](Self::campaign).
-    #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
-    pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
+        let when = self.shared.start_when;
         let guard = self.await_valid_guard(when).await?;
         let owner = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
         self.shared.sessions.add(owner.session(), false);

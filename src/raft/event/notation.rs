@@ -558,10 +558,3 @@ impl Description<'_> {
         Ago { what, then, now: self.event.map(|event| event.at) }
     }
 }
-
-/// The former name of `EventKind::is_routine`.
-#[doc(hidden)]
-#[deprecated(note = "use `EventKind::is_routine`")]
-pub fn is_routine(kind: &EventKind) -> bool {
-    kind.is_routine()
-}

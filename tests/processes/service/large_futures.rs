@@ -106,7 +106,6 @@ fn the_work_and_the_signal_of_an_elector() {
 }
 
 #[test]
-#[expect(deprecated, reason = "released programs call `attempt`")]
 fn steps_and_their_saves_inside_large_work() {
     async fn steps(lead: Leadership) -> Result<(), BoxError> {
         let task = Task::announce("ticket");
@@ -117,8 +116,6 @@ fn steps_and_their_saves_inside_large_work() {
         task.run(&lead, "a", step).await?;
         task.run_on(&lead, "b", "worker", step).await?;
         let attempts = [
-            task.attempt(&lead, "c", retry, step).await?,
-            task.attempt_on(&lead, "d", "worker", retry, step).await?,
             task.attempt_stored(&lead, "e", retry, save, step).await?,
             task.attempt_stored_on(&lead, "f", "worker", retry, save, step).await?,
         ];

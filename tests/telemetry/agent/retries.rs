@@ -1,6 +1,4 @@
-//! `Task::attempt` and `Task::take_over` in a queue, in virtual time.
-
-#![allow(deprecated, reason = "`Task::attempt` must keep working")]
+//! `Task::attempt_stored` and `Task::take_over` in a queue, in virtual time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -39,7 +37,8 @@ async fn work(lead: Leadership, store: Arc<Mutex<Store>>) -> Result<(), BoxError
                 }
                 Ok(())
             };
-            let attempt = task.attempt(&lead, "research", RETRY, step).await?;
+            let attempt =
+                task.attempt_stored(&lead, "research", RETRY, keep_in_memory, step).await?;
             let mut store = store.lock().unwrap();
             let outcome = match attempt {
                 Attempt::Done(()) => "done",
@@ -98,7 +97,10 @@ struct Wrapped(#[source] OutdatedFence);
 async fn a_refused_fence_and_a_lost_leadership_are_not_the_steps_failures() {
     let ((_elector, lead), task) = (alone().await, Task::announce("trip"));
     let fail = async |error: BoxError| {
-        task.attempt(&lead, "a", Retry::times(0), async |_| Err::<(), _>(error)).await
+        task.attempt_stored(&lead, "a", Retry::times(0), keep_in_memory, async |_| {
+            Err::<(), _>(error)
+        })
+        .await
     };
     let stored = serde_json::to_string(&task).unwrap();
     let outdated = OutdatedFence { fence: 1, newest: 2 };
@@ -109,7 +111,9 @@ async fn a_refused_fence_and_a_lost_leadership_are_not_the_steps_failures() {
         lead.resign();
         Ok(lead.sleep(SECOND).await?)
     };
-    assert!(task.attempt(&lead, "a", Retry::times(0), stopped).await.is_err());
+    assert!(
+        task.attempt_stored(&lead, "a", Retry::times(0), keep_in_memory, stopped).await.is_err()
+    );
     assert_eq!(serde_json::to_string(&task).unwrap(), stored, "nothing was counted");
 }
 
@@ -117,13 +121,24 @@ async fn a_refused_fence_and_a_lost_leadership_are_not_the_steps_failures() {
 async fn a_panic_and_a_busy_gate_are_failures_and_each_step_has_its_own_count() {
     let ((_elector, lead), task) = (alone().await, Task::announce("trip"));
     let panics = async |_| -> Result<(), BoxError> { panic!("a bug") };
-    let attempt = task.attempt(&lead, "a", RETRY, panics).await.unwrap();
+    let attempt = task.attempt_stored(&lead, "a", RETRY, keep_in_memory, panics).await.unwrap();
     assert!(matches!(attempt, Attempt::Failed { wait, .. } if wait == 4 * SECOND), "{attempt:?}");
-    assert!(matches!(task.attempt(&lead, "a", RETRY, panics).await, Ok(Attempt::NotDue { .. })));
+    assert!(matches!(
+        task.attempt_stored(&lead, "a", RETRY, keep_in_memory, panics).await,
+        Ok(Attempt::NotDue { .. })
+    ));
     let busy = async |_| Err::<(), _>(OutdatedFence { fence: 2, newest: 2 }.into());
     let undo = task.compensating("a");
-    assert!(matches!(undo.attempt(&lead, "b", RETRY, busy).await, Ok(Attempt::Failed { .. })));
+    assert!(matches!(
+        undo.attempt_stored(&lead, "b", RETRY, keep_in_memory, busy).await,
+        Ok(Attempt::Failed { .. })
+    ));
     // A lower limit applies to the stored count, and the step does not run again.
-    let lowered = task.attempt(&lead, "b", Retry::times(0), async |_| Ok(())).await;
+    let lowered =
+        task.attempt_stored(&lead, "b", Retry::times(0), keep_in_memory, async |_| Ok(())).await;
     assert!(matches!(lowered, Ok(Attempt::GaveUp { .. })));
+}
+
+async fn keep_in_memory(_: Task) -> Result<(), BoxError> {
+    Ok(())
 }

@@ -109,7 +109,6 @@ async fn a_step_that_fails_panics_or_is_dropped_has_an_error_status() {
 struct Unanswered(#[source] BoxError);
 
 #[tokio::test]
-#[expect(deprecated, reason = "`Task::attempt` must keep working")]
 async fn every_way_to_run_a_step_records_its_error_and_causes_without_passwords() {
     if process::passed_in_child() {
         return;
@@ -120,15 +119,13 @@ async fn every_way_to_run_a_step_records_its_error_and_causes_without_passwords(
 
     task.run(&lead, "a", fails).await.unwrap_err();
     task.run_on(&lead, "b", "worker", fails).await.unwrap_err();
-    drop(task.attempt(&lead, "c", retry, fails).await.unwrap());
-    drop(task.attempt_on(&lead, "d", "worker", retry, fails).await.unwrap());
     drop(task.attempt_stored(&lead, "e", retry, save, fails).await.unwrap());
     drop(task.attempt_stored_on(&lead, "f", "worker", retry, save, fails).await.unwrap());
 
     let steps = spans("trip").into_iter().filter(|span| span.name == "task.step");
     let statuses: Vec<Status> = steps.map(|span| span.status).collect();
     let expected = Status::error("cannot ask the model: 500 from http://***@model");
-    assert_eq!(statuses, vec![expected; 6]);
+    assert_eq!(statuses, vec![expected; 4]);
 }
 
 #[tokio::test]

@@ -80,18 +80,15 @@ async fn poll(lead: &Leadership, seconds: u32) -> Result<(), BoxError> {
 }
 
 #[tokio::test(start_paused = true)]
-#[expect(deprecated, reason = "the older calls run steps too")]
 async fn each_way_to_run_a_step_reports_progress() {
     let planner = Planner::start(Some(TIMEOUT), |lead| async move {
         let (retry, save) = (Retry::times(2), async |_| Ok(()));
-        for way in (0..6).cycle().flat_map(|way| [way; 20]) {
+        for way in (0..4).cycle().flat_map(|way| [way; 20]) {
             let (task, lead) = (Task::announce("trip"), &lead);
             match way {
                 0 => task.run(lead, "a", succeed).await?,
                 1 => task.run_on(lead, "a", "w", succeed).await?,
-                2 => drop(task.attempt(lead, "a", retry, succeed).await?),
-                3 => drop(task.attempt_on(lead, "a", "w", retry, succeed).await?),
-                4 => drop(task.attempt_stored(lead, "a", retry, save, succeed).await?),
+                2 => drop(task.attempt_stored(lead, "a", retry, save, succeed).await?),
                 _ => drop(task.attempt_stored_on(lead, "a", "w", retry, save, succeed).await?),
             }
         }
@@ -99,7 +96,7 @@ async fn each_way_to_run_a_step_reports_progress() {
     })
     .await;
 
-    planner.assert_healthy_for(130).await;
+    planner.assert_healthy_for(90).await;
     assert!(planner.progress_ago_ms().await.is_some_and(|ago| ago <= 1000));
 }
 

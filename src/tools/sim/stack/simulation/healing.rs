@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Simulation;
 use crate::host::sync::{Arc, Mutex};
 use crate::member::elector::{Elector, ElectorBuilder, Health, Unready};
-use crate::observe::observer::{ConditionKind, Gauges, Observer};
+use crate::observe::observer::{ConditionKind, Gauges, Notice, Observer};
 use crate::raft::event::{Event, Role};
 use crate::raft::record::Member;
 use crate::raft::types::GroupId;
@@ -41,8 +41,10 @@ struct GaugeReader(Arc<Mutex<Option<Arc<Gauges>>>>);
 impl Observer for GaugeReader {
     fn observe(&mut self, _: &Event) {}
 
-    fn attach(&mut self, gauges: &Arc<Gauges>) {
-        if gauges.who().group == GroupId::default() {
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Gauges(gauges) = notice
+            && gauges.who().group == GroupId::default()
+        {
             *self.0.lock() = Some(gauges.clone());
         }
     }
