@@ -5,5 +5,5 @@
 //!
 //! Read `driver/step.rs` first, and then `elector/leadership.rs`.
 
-pub mod driver;
+pub(crate) mod driver;
 pub mod elector;

@@ -4,6 +4,8 @@
 //! claims, and names the invalid field. Unknown fields are ignored for forward compatibility, and
 //! an unknown verdict is a refusal. The schema is `src/net/wire/hustings.proto`.
 
+use std::sync::Arc;
+
 use bytes::BufMut;
 use prost::Message as _;
 
@@ -13,14 +15,14 @@ use crate::raft::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
 use crate::raft::types::{NAME_LEN_MAX, NameError, NodeId, Term, TraceContext};
 
 mod convert;
-mod envelope;
+mod health;
 mod limits;
 #[rustfmt::skip] // generated
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub(crate) mod proto;
 
-pub(crate) use envelope::{ADDRESSES_LEN_MAX, Envelope, SentAt, parse_addresses};
-
+/// The maximum length of the address list that a request carries, in bytes.
+pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
 /// The maximum encoded length of a membership record, in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
 /// The maximum encoded length of a message, in bytes: a record, plus 64 KiB for the other fields.
@@ -28,7 +30,12 @@ pub const FRAME_LEN_MAX: usize = 64 * 1024 + RECORD_LEN_MAX;
 
 /// Encodes a request, and appends it to `buffer`.
 pub fn encode_request(request: &Request, buffer: &mut Vec<u8>) {
-    append(&proto::Request::from(request), buffer);
+    append(&convert::whole_request(request, &TraceContext::NONE), buffer);
+}
+
+/// Encodes a request together with its sender's trace context.
+pub(crate) fn encode_traced(request: &Request, context: &TraceContext) -> Vec<u8> {
+    convert::whole_request(request, context).encode_to_vec()
 }
 
 /// Encodes a reply, and appends it to `buffer`.
@@ -43,9 +50,16 @@ pub fn encode_reply(reply: &Reply, buffer: &mut Vec<u8>) {
 /// [`WireError`] names the field at fault. [`WireError::UnknownKind`] carries enough of the request
 /// to answer `unsupported`.
 pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
+    decode_traced(bytes).map(|(request, _)| request)
+}
+
+pub(crate) fn decode_traced(bytes: &[u8]) -> Result<(Request, TraceContext), WireError> {
     check(bytes, limits::REQUEST)?;
     let request = proto::Request::decode(bytes).map_err(malformed)?;
-    convert::read_request(request).map_err(|error| error.within("request"))
+
+    let context = convert::context_from_wire(request.context);
+    let request = convert::read_request(request).map_err(|error| error.within("request"))?;
+    Ok((request, context))
 }
 
 /// Reads the trace context from a request that a [`ByteTransport`](crate::transport::ByteTransport)
@@ -54,7 +68,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
 /// # Errors
 /// As for [`decode_request`].
 pub fn decode_context(bytes: &[u8]) -> Result<TraceContext, WireError> {
-    Envelope::decode(bytes).map(|envelope| envelope.context)
+    decode_traced(bytes).map(|(_, context)| context)
 }
 
 /// Decodes a reply.
@@ -199,6 +213,14 @@ pub(crate) fn malformed(error: prost::DecodeError) -> WireError {
 /// Appends a message to a buffer that grows: a `Vec<u8>`, or that of a gRPC stream.
 pub(crate) fn append(message: &impl prost::Message, buffer: &mut impl BufMut) {
     message.encode(buffer).expect("the buffer grows to hold any message");
+}
+
+/// Validates an address list: `None` if it is empty, too long or not printable ASCII.
+pub(crate) fn parse_addresses(text: &[u8]) -> Option<Arc<str>> {
+    if !(1..=ADDRESSES_LEN_MAX).contains(&text.len()) || !text.iter().all(u8::is_ascii_graphic) {
+        return None;
+    }
+    str::from_utf8(text).ok().map(Arc::from)
 }
 
 fn check(bytes: &[u8], message: limits::Message) -> Result<(), WireError> {

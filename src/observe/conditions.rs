@@ -37,9 +37,6 @@ pub(crate) const REQUESTS_JOB: &str = "requests";
 pub(crate) const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
      Requests are admitted again as soon as the leader's health check passes.";
 
-/// Ends the status text of a voter whose restart quarantine outlasts the present lease.
-pub(crate) const LONG_QUARANTINE_MARK: &str = "[restart_quarantine]";
-
 /// How urgently a condition needs an operator. A later variant is more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]

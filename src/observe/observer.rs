@@ -32,7 +32,7 @@ mod sample;
 mod work;
 
 #[doc(no_inline)]
-pub use crate::raft::message::STATUS_LEN_MAX;
+pub use crate::raft::message::{HandoverReason, STATUS_LEN_MAX};
 pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub use command::{UserCommand, UserCommandKind};
@@ -44,8 +44,7 @@ pub use condition::{
 pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
-pub(crate) use lifecycle::HandoverNote;
-pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
+pub use lifecycle::{WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};
 #[doc(hidden)]
 pub use progress::Progress;
@@ -107,8 +106,6 @@ pub enum Notice {
     #[doc(hidden)]
     Routine(RoutineEvents),
     #[doc(hidden)]
-    Timing(CampaignTiming),
-    #[doc(hidden)]
     ElectionTrace(ElectionTrace),
     #[doc(hidden)]
     LateRequest(LateRequest),
@@ -152,24 +149,6 @@ impl ElectionTrace {
     pub(crate) fn id_in(&self, term: Term) -> Option<String> {
         (self.term == term).then(|| format!("{:032x}", self.trace_id))
     }
-}
-
-/// Announces the timing of a campaign, ahead of its `ElectionStarted`, which cannot gain fields.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-#[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
-pub struct CampaignTiming {
-    pub(crate) group: GroupId,
-    /// The sequence number of that event.
-    pub(crate) sequence: u64,
-    pub(crate) heartbeat: Duration,
-    pub(crate) timeout_min: Duration,
-    pub(crate) timeout_max: Duration,
-    /// The setting `tolerate_pauses`, unless the timing in force is another member's.
-    pub(crate) tolerance: Option<Duration>,
-    /// The wait for the election deadline, if that started the campaign.
-    pub(crate) waited: Duration,
 }
 
 /// Announces that a member's next events belong to a routine commit of the job table. Journals and

@@ -156,11 +156,28 @@ pub struct MemberStatus {
     /// [`Willingness::code`](crate::message::Willingness::code).
     pub willingness: Option<String>,
     /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
-    /// member knows its own, and the leader knows everyone's. It begins with `[drained]` or
-    /// `[witness]` for such a member, and with `[command_failing]` or `[work_absent]` under those
-    /// conditions. Without another text, it shows `[job_undeclared]` and the jobs. It ends with
-    /// `[restart_quarantine]` while the member may not vote for longer than the present lease.
+    /// member knows its own, and the leader knows everyone's.
     pub says: Option<String>,
+    /// The fault of its application, if that is on the socket of `hustings run`. This field and the
+    /// next two are known like `says`, and are absent in JSON if there is nothing to report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<FaultStatus>,
+    /// The jobs that it declares and its leader lacks, as a phrase such as `job backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undeclared_jobs: Option<String>,
+    /// Whether its restart quarantine outlasts the present lease, and would delay a failover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub long_quarantine: bool,
+}
+
+/// A fault of a member's application.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FaultStatus {
+    /// The kind of fault, as a [`FaultKind::code`](crate::message::FaultKind::code).
+    pub kind: String,
+    /// The details, such as `exit status 1`.
+    pub detail: String,
 }
 
 /// The state of a member's work, and its failures since the member started.

@@ -27,7 +27,7 @@ macro_rules! codes {
 
             /// The stable name, as in traces and the journal.
             #[must_use]
-            pub fn code(self) -> &'static str {
+            pub const fn code(self) -> &'static str {
                 match self { $($name::$variant => $code,)* }
             }
         }

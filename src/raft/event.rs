@@ -19,7 +19,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::message::{
-    CallError, Identity, Instance, RequestId, RequestKind, Verdict, Willingness,
+    CallError, HandoverReason, Identity, Instance, RequestId, RequestKind, Verdict, Willingness,
 };
 use crate::raft::record::RecordId;
 use crate::raft::types::{ClusterHash, DiskId, NodeId, Term, Time, TraceContext};
@@ -81,9 +81,26 @@ pub struct TimeoutWait {
     pub elapsed: Duration,
 }
 
+/// The timing under which a node campaigns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CampaignTiming {
+    /// The interval between heartbeats.
+    pub heartbeat: Duration,
+    /// The shortest election timeout.
+    pub timeout_min: Duration,
+    /// The longest election timeout.
+    pub timeout_max: Duration,
+    /// The setting `tolerate_pauses`, unless the timing in force is another member's.
+    pub tolerance: Option<Duration>,
+    /// The wait for the election deadline, if that started the campaign.
+    pub waited: Duration,
+}
+
 /// The kinds of events, with their details.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum EventKind {
     /// The node loaded its hard state and started.
     Started {
@@ -167,6 +184,9 @@ pub enum EventKind {
         last_contact: Option<Time>,
         /// In a leadership transfer, the inbound call that started the election.
         call: Option<CallId>,
+        /// The timing under which the node campaigns; `None` in a journal that has none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timing: Option<Box<CampaignTiming>>,
     },
     /// A round of pre-votes or votes started.
     RoundStarted {
@@ -339,6 +359,10 @@ pub enum EventKind {
         /// Whether user work still runs. An elector counts the attempts of jobs, but not their
         /// scheduler.
         work_running: bool,
+        /// The reason for the handover that begins. `None` if the leadership was lost instead, and in
+        /// a journal that has none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        handover: Option<HandoverReason>,
     },
     /// `Resign` is about to be sent: all of this node's work in `resigned_term` has ended.
     Resigned {

@@ -2,11 +2,12 @@
 //!
 //! A verdict is never a bare bool: every refusal names its reason and carries the refuser's term.
 
-mod serde_body;
+mod handover;
+mod health;
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,8 @@ use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
+pub use handover::{HandoverNote, HandoverReason};
+pub use health::{Ability, Fault, FaultKind, MemberHealth, Standing, Unreached};
 
 /// Defines an enum from rows of `Variant "code" "description"`, with `ALL`, `code` and `words`.
 macro_rules! described_codes {
@@ -64,7 +67,7 @@ pub struct Identity {
     pub disk: DiskId,
     /// The number of times that the sender has started on that disk.
     pub incarnation: Incarnation,
-    /// The random id of this run of the process; 0 from a release that sends none.
+    /// The random id of this run of the process; 0 in a journal that has none.
     #[serde(default)]
     pub start_id: StartId,
     /// The fingerprint of the sender's [`Timing`].
@@ -115,24 +118,17 @@ pub struct Instance {
     pub disk: DiskId,
     /// The number of times that the node has started on that disk.
     pub incarnation: Incarnation,
-    /// The random id of this run of the process; 0 from a release that sends none.
+    /// The random id of this run of the process; 0 in a journal that has none.
     #[serde(default)]
     pub start_id: StartId,
 }
 
 impl Instance {
     /// Whether `self` and `other` identify the same process run of the same node on the same disk.
-    /// A `start_id` of 0 matches any other, because earlier releases do not send that field.
     #[must_use]
     #[inline]
     pub fn is(&self, other: &Instance) -> bool {
-        let same_start = self.start_id == other.start_id
-            || self.start_id == StartId(0)
-            || other.start_id == StartId(0);
-        self.incarnation == other.incarnation
-            && self.disk == other.disk
-            && self.node == other.node
-            && same_start
+        self == other
     }
 
     /// Whether this process run supersedes `other`, a different run of the same node and disk.
@@ -168,6 +164,7 @@ impl fmt::Display for RequestId {
 
 /// A request from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Request {
     /// The sender.
     pub from: Arc<Identity>,
@@ -182,6 +179,42 @@ pub struct Request {
     /// Set if the recipient runs on an outdated copy of its disk: the sender knows a later run.
     #[serde(default)]
     pub newer_start: Option<Box<NewerStart>>,
+    /// The addresses of added and moved members, as `name=address` with commas between.
+    #[serde(default)]
+    pub addresses: Option<Arc<str>>,
+    /// The reason for the change of leader that this request announces.
+    #[serde(default)]
+    pub handover: Option<HandoverNote>,
+    /// The time at which the request was sent, if its trace is sampled.
+    #[serde(default)]
+    pub sent_at: Option<SentAt>,
+    /// Whether the sender's work is stuck, so that it asks for the recipient's [`Standing`].
+    #[serde(default)]
+    pub asks_standing: bool,
+}
+
+/// The sender's wall clock when it sent a request, in Unix microseconds. Only telemetry reads it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SentAt(pub u64);
+
+impl SentAt {
+    pub(crate) fn of(wall: SystemTime) -> Option<SentAt> {
+        let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+        u64::try_from(since_epoch.as_micros()).ok().map(SentAt)
+    }
+
+    /// Reads the decimal number of a frame, or of gRPC metadata.
+    #[cfg(feature = "grpc")]
+    pub(crate) fn parse(text: &[u8]) -> Option<SentAt> {
+        str::from_utf8(text).ok()?.parse().ok().map(SentAt)
+    }
+
+    /// Returns the request's age at `wall`: zero if the sender's clock is that far ahead.
+    pub(crate) fn age_at(self, wall: SystemTime) -> Duration {
+        let now = SentAt::of(wall).map_or(0, |now| now.0);
+        Duration::from_micros(now.saturating_sub(self.0))
+    }
 }
 
 /// A notice that the recipient runs on an outdated copy of its disk: the sender has heard from a
@@ -197,6 +230,7 @@ pub struct NewerStart {
 
 /// The kind of a request, with its arguments.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum RequestBody {
     /// Asks whether the voter would grant its vote, without changing its state (dissertation §9.6).
     PreVote {
@@ -237,6 +271,29 @@ pub enum RequestBody {
 }
 
 impl Request {
+    /// Returns a request with none of the optional fields.
+    #[must_use]
+    pub fn new(
+        from: Arc<Identity>,
+        to: NodeId,
+        id: RequestId,
+        term: Term,
+        body: RequestBody,
+    ) -> Request {
+        Request {
+            from,
+            to,
+            id,
+            term,
+            body,
+            newer_start: None,
+            addresses: None,
+            handover: None,
+            sent_at: None,
+            asks_standing: false,
+        }
+    }
+
     /// Returns the leader and term that this request declares to have handed over, if any.
     pub(crate) fn ended_leadership(&self) -> Option<(&NodeId, Term)> {
         match &self.body {
@@ -290,6 +347,7 @@ impl RequestBody {
 /// The kinds of requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum RequestKind {
     /// A pre-vote request: [`RequestBody::PreVote`].
     PreVote,
@@ -317,6 +375,7 @@ impl fmt::Display for RequestKind {
 
 /// A reply to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Reply {
     /// The responder.
     pub from: Arc<Identity>,
@@ -333,15 +392,50 @@ pub struct Reply {
     /// The time that the responder took, including disk writes, on its own clock.
     pub processing_time: Duration,
     /// The fields specific to the kind of request.
-    #[serde(with = "serde_body")]
     pub body: ReplyBody,
     /// With [`Reason::DuplicateNode`]: the newer start of the requester's disk.
     #[serde(default)]
     pub newer_start: Option<Box<NewerStart>>,
+    /// The responder's problems. Once it has had any, they come about once a second with the reply to
+    /// a heartbeat. `None` if this reply omits them.
+    #[serde(default)]
+    pub health: Option<Arc<MemberHealth>>,
+    /// The answer to [`Request::asks_standing`].
+    #[serde(default)]
+    pub standing: Option<Box<Standing>>,
+}
+
+impl Reply {
+    /// Returns a reply with no processing time and none of the optional fields.
+    #[must_use]
+    pub fn new(
+        from: Arc<Identity>,
+        to: Instance,
+        id: RequestId,
+        kind: RequestKind,
+        term: Term,
+        verdict: Verdict,
+        body: ReplyBody,
+    ) -> Reply {
+        Reply {
+            from,
+            to,
+            id,
+            kind,
+            term,
+            verdict,
+            processing_time: Duration::ZERO,
+            body,
+            newer_start: None,
+            health: None,
+            standing: None,
+        }
+    }
 }
 
 /// The fields of a reply that are specific to the kind of request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum ReplyBody {
     /// No fields: the reply to `Resign`, and to any request that was refused unprocessed.
     None,
@@ -354,8 +448,7 @@ pub enum ReplyBody {
         record: Option<Arc<Record>>,
         /// The leader that the voter knows, if that is why it refuses.
         leader_hint: Option<LeaderHint>,
-        /// The candidate that the voter voted for, if that is why it refuses. Informational only;
-        /// older releases omit it.
+        /// The candidate that the voter voted for, if that is why it refuses. Informational only.
         #[serde(default)]
         voted_for: Option<NodeId>,
     },
@@ -365,17 +458,14 @@ pub enum ReplyBody {
         promised: Duration,
         /// The newest record that is durable on the voter's disk.
         durable: Option<RecordId>,
-        /// Whether the voter is available to lead; an older member omits it and counts as willing.
-        /// [`wire`](crate::wire) and a [`Reply`] in `serde_json` keep all values. Other formats get
-        /// the nearest value that every release reads.
-        #[serde(default, serialize_with = "serde_body::serialize_released")]
+        /// Whether the voter is available to lead.
         willingness: Willingness,
         /// The responder's wall clock, since the Unix epoch. Sent if the request was traced, and
         /// otherwise every few seconds. Set outside the state machine, which reads no wall clock.
         #[serde(default)]
         clock: Option<Duration>,
-        /// The status text of the responder's application, sent about once a second and set outside
-        /// the state machine. `None` if this reply omits it; empty if the application has set none.
+        /// The status text of the responder's application, sent about once a second. `None` if this
+        /// reply omits it; empty if the application has removed it.
         #[serde(default)]
         status: Option<Arc<str>>,
     },

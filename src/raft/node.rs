@@ -16,7 +16,7 @@
 //! | message validation | `admission`, `claims` (unknown senders), `starts` (copied disks) |
 //! | bootstrap and disk admission | `bootstrap`, `disks` |
 //! | replication of the record | `log`, `leader/commit` |
-//! | what the driver sets beside the inputs | `controls` |
+//! | what only the driver knows | `controls`, `report` |
 
 mod admission;
 mod bootstrap;
@@ -41,6 +41,7 @@ mod pre_candidate;
 mod receive;
 mod refused;
 mod reply;
+mod report;
 mod request;
 mod role;
 mod slow_vote;
@@ -55,13 +56,14 @@ mod vote;
 use crate::raft::config::Config;
 use crate::raft::event::{
     Change, EventKind, LeadershipEnd, LossOfLeader, LostLeader, Revocation, StopCause,
-    TransferCause, TransferOutcome, Trigger,
+    TransferOutcome, Trigger,
 };
-use crate::raft::message::{RequestId, Willingness};
+use crate::raft::message::{HandoverReason, RequestId, Willingness};
 use crate::raft::record::HardState;
 use crate::raft::types::{Term, Time};
 
-pub(crate) use bootstrap::Consent;
+pub use bootstrap::Consent;
+pub use controls::Control;
 pub use io::{Input, Output, Persist};
 pub use refused::{MembershipRefused, TransferRefused};
 
@@ -99,7 +101,7 @@ impl Node {
         Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }
 
-    /// Like [`Node::new`], but the node does not bootstrap before [`Node::set_consent`].
+    /// Like [`Node::new`], but the node does not bootstrap before [`Control::Consent`].
     pub(crate) fn without_consent(
         config: Config,
         state: HardState,
@@ -148,11 +150,14 @@ impl Node {
     }
 
     /// Processes `input` at `now`, and appends its effects to `out`. It never fails or panics.
-    #[expect(clippy::needless_pass_by_value, reason = "an input happens once")]
     pub fn step(&mut self, now: Time, input: Input, out: &mut Output) {
+        self.common.now = self.common.now.max(now);
+        if let Input::Control(control) = input {
+            return self.apply_control(control);
+        }
+
         // The roles append to `common.out`, which holds the caller's buffers during the step.
         std::mem::swap(&mut self.common.out, out);
-        self.common.now = self.common.now.max(now);
 
         self.check_quorum(&input);
         self.handle(&input);
@@ -230,14 +235,16 @@ impl Node {
             (Role::Follower(follower), Input::Campaign) => follower.campaign_on_request(common),
 
             (Role::Leader(leader), Input::Transfer(to)) => {
-                let cause = match common.wants_to_lead {
-                    Willingness::Drained | Willingness::Witness => TransferCause::Idle,
-                    _ => TransferCause::Api,
-                };
-                leader.transfer(common, to.as_ref(), cause)
+                leader.transfer_on_request(common, to.as_ref(), HandoverReason::Request)
+            }
+            (Role::Leader(leader), Input::TransferFor(to, reason)) => {
+                leader.transfer_on_request(common, Some(to), *reason)
             }
             (Role::Leader(leader), Input::Resign) => leader.revoke(common, Revocation::Resigning),
             (Role::Leader(leader), Input::Revoke(cause)) => leader.revoke(common, *cause),
+            (Role::Leader(leader), Input::RevokeFor(cause, reason)) => {
+                leader.revoke_for(common, *cause, Some(*reason))
+            }
             (Role::Leader(leader), Input::DrainExpired) => leader.expire_drain(common),
             (Role::Leader(leader), Input::WorkStarted) => return leader.start_work(common),
             (Role::Leader(leader), Input::Heartbeat) => return leader.send_heartbeats(common),

@@ -175,7 +175,7 @@ number!(
 );
 number!(
     /// A random id drawn at each process start. It distinguishes two processes that run on copies
-    /// of one disk, and so have the same incarnation. Earlier releases send 0, which means unknown.
+    /// of one disk, and so have the same incarnation. In a journal, 0 means unknown.
     StartId, ""
 );
 number!(

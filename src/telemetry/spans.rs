@@ -328,9 +328,6 @@ impl Observer for Spans {
             Notice::Routine(events) => {
                 self.with_group(&events.who.group, |group| group.announce_routine(events));
             }
-            Notice::Timing(timing) => {
-                self.with_group(&timing.group, |group| group.announce_timing(timing));
-            }
             Notice::LateRequest(request) => {
                 self.with_group(&request.group, |group| group.announce_late(request));
             }

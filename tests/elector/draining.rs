@@ -191,8 +191,7 @@ async fn a_higher_term_ends_the_lease_before_the_leader_answers() {
         timing: None,
     };
     let term = Term(job.lead.fence().get() + 1);
-    let request =
-        Request { from, to: node(job.at), id: RequestId(1), term, body, newer_start: None };
+    let request = Request::new(from, node(job.at), RequestId(1), term, body);
     let leader = &jobs.cluster.electors[job.at];
     leader.handle(request, TraceContext::NONE, Some(other)).await.expect("an answer");
     assert!(!job.lead.holds_lease());

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, StartWhen};
+use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, };
 use hustings::event::Role;
 use hustings::types::TraceContext;
 use tokio::time::{sleep, timeout};
@@ -32,7 +32,7 @@ enum Limit {
     Shutdown,
 }
 
-const CALLS: [(&str, Limit); 24] = [
+const CALLS: [(&str, Limit); 23] = [
     ("status", Limit::AtOnce),
     ("collective_state", Limit::AtOnce),
     ("handle", Limit::AtOnce),

@@ -1,7 +1,7 @@
 //! Tests `Elector::handle`, by which an application passes on requests that it received itself.
 
 use hustings::elector::{Elector, ElectorBuilder};
-use hustings::message::{Request, RequestBody, Verdict};
+use hustings::message::{RequestBody, Verdict};
 use hustings::transport::HandleError;
 use hustings::types::{NodeId, TraceContext};
 
@@ -10,7 +10,11 @@ use crate::support::virtual_time::single;
 
 /// Returns the elector's verdict on a request from the non-member `b`.
 async fn ask(elector: &Elector, peer: Option<&str>) -> Result<Verdict, HandleError> {
-    let request = Request { body: RequestBody::Resign, ..request("test", "b", 0) };
+    let request = {
+        let mut request = request("test", "b", 0);
+        request.body = RequestBody::Resign;
+        request
+    };
     let peer = peer.map(|name| NodeId::new(name).expect("a name"));
     Ok(elector.handle(request, TraceContext::NONE, peer).await?.verdict)
 }

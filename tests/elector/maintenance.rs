@@ -134,7 +134,7 @@ async fn a_drained_leader_ends_its_work_hands_over_and_raises_no_condition() {
     assert!(scenario.take().is_empty() && a.readiness().is_ready());
     assert!(a.conditions().is_empty() && leading.conditions().is_empty());
     let says = leading.status().await.member(&name(A)).and_then(|it| it.says.clone());
-    assert_eq!(says, Some(format!("[drained] {}", "x".repeat(246))));
+    assert_eq!(says, Some("x".repeat(250) + "ééé"));
 
     a.undrain().await.expect("undrained");
     scenario.move_to(A).await;

@@ -312,8 +312,11 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
         lapsed += seen
             .iter()
             .filter(|(term, kind)| {
-                let revoked =
-                    EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, work_running: true };
+                let revoked = EventKind::GuardRevoked {
+                    cause: Revocation::LeaseLapsed,
+                    work_running: true,
+                    handover: None,
+                };
                 *term == fence && *kind == revoked
             })
             .count();

@@ -100,6 +100,7 @@ impl Feeder {
                 previous,
                 last_contact,
                 call: None,
+                timing: None,
             },
         );
     }

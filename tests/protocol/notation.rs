@@ -171,6 +171,7 @@ fn a_campaign_line_gives_its_trigger() {
             previous,
             last_contact,
             call: None,
+            timing: None,
         })
     };
     let n1 = Some((node("n1"), Term(3)));
@@ -426,7 +427,8 @@ fn leadership_events_have_their_lines() {
         "leadership ended: lease lapsed, led for 1000ms, \
          not acknowledged by n1 (last heard 153ms ago), n2 (never heard)"
     );
-    let revoked = |cause, work_running| text(EventKind::GuardRevoked { cause, work_running });
+    let revoked =
+        |cause, work_running| text(EventKind::GuardRevoked { cause, work_running, handover: None });
     assert_eq!(revoked(Revocation::Resigning, true), "guard revoked, work still runs");
     assert_eq!(
         revoked(Revocation::LeaseLapsed, true),

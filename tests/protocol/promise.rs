@@ -61,9 +61,9 @@ fn a_copy_of_the_leader_is_refused_like_any_other_candidate() {
     promises.release(&twin, Term(1));
     assert_eq!(promises.forbids(at(40), &instance("b", 1)), 60 * MS);
 
-    // Older versions send no start id, so 0 matches any.
+    // No start id stands for every other.
     let without_start_id = Instance { start_id: StartId(0), ..one };
-    assert_eq!(promises.forbids(at(40), &without_start_id), Duration::ZERO);
+    assert_eq!(promises.forbids(at(40), &without_start_id), 60 * MS);
 }
 
 #[test]

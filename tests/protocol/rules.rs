@@ -4,6 +4,7 @@
 //! exclusiveness, V liveness.
 
 mod contention;
+mod controls;
 mod disks;
 mod distance;
 mod durability;

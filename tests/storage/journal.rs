@@ -106,6 +106,7 @@ fn election_samples() -> Vec<EventKind> {
             previous,
             last_contact,
             call,
+            timing: None,
         }
     };
     let (leader, unanswered) = (node("n1"), vec![node("n3")]);
@@ -254,7 +255,11 @@ fn leadership_samples() -> Vec<EventKind> {
             work_running: true,
             missing: Vec::new(),
         },
-        EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, work_running: false },
+        EventKind::GuardRevoked {
+            cause: Revocation::LeaseLapsed,
+            work_running: false,
+            handover: None,
+        },
         EventKind::Resigned { resigned_term: term },
         EventKind::LeaderResigned { leader: node("n1"), resigned_term: term },
         EventKind::WorkStarted,

@@ -331,14 +331,7 @@ impl Bench {
     pub(crate) fn request(&mut self, from: &Peer, term: u64, body: RequestBody) -> Request {
         self.next_request += 1;
         let from = Arc::new(from.0.clone());
-        Request {
-            from,
-            to: node("a"),
-            id: RequestId(self.next_request),
-            term: Term(term),
-            body,
-            newer_start: None,
-        }
+        Request::new(from, node("a"), RequestId(self.next_request), Term(term), body)
     }
 
     pub(crate) fn receive(&mut self, request: Request, peer: Option<&str>) -> Output {
@@ -387,17 +380,15 @@ impl Bench {
         body: ReplyBody,
     ) -> Reply {
         let from = self.peer(request.to.as_str());
-        Reply {
-            from: Arc::new(from.0),
-            to: request.from.instance(),
-            id: request.id,
-            kind: request.body.kind(),
-            term: Term(term),
+        Reply::new(
+            Arc::new(from.0),
+            request.from.instance(),
+            request.id,
+            request.body.kind(),
+            Term(term),
             verdict,
-            processing_time: Duration::ZERO,
             body,
-            newer_start: None,
-        }
+        )
     }
 
     /// Grants a vote or pre-vote, from a voter with no outstanding promise.

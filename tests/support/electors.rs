@@ -109,5 +109,5 @@ pub(crate) fn request(cluster: &str, from: &str, to: usize) -> Request {
         amnesiac: false,
     });
     let body = RequestBody::PreVote { last: None };
-    Request { from, to: node(to), id: RequestId(1), term: Term(1), body, newer_start: None }
+    Request::new(from, node(to), RequestId(1), Term(1), body)
 }

@@ -425,6 +425,7 @@ fn a_command_without_effect_is_not_linked_to_a_later_election() {
             previous: None,
             last_contact: None,
             call: None,
+            timing: None,
         };
         a.emit(30, kind);
         a.start_round(30, Ballot::PreVote, 1, 5);

@@ -486,6 +486,7 @@ pub(crate) fn an_election_by_transfer_links_to_the_timeout_now_request() {
         previous: Some((node("a"), Term(4))),
         last_contact: Some(Time::ZERO + us(10)),
         call: Some(call),
+        timing: None,
     };
     b.emit(30, ordered);
     b.advance_term(30, 5);

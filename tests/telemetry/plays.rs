@@ -58,7 +58,11 @@ pub(crate) fn rare_events() {
             outcome: ChangeOutcome::Completed,
         },
         EventKind::BecameExclusive { after: us(140_000) },
-        EventKind::GuardRevoked { cause: Revocation::Resigning, work_running: true },
+        EventKind::GuardRevoked {
+            cause: Revocation::Resigning,
+            work_running: true,
+            handover: None,
+        },
         EventKind::WorkStarted,
         EventKind::WorkEnded { work_term: Term(4) },
         EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 },
@@ -205,6 +209,7 @@ pub(crate) fn application_commands() {
                 previous: Some((node("a"), Term(5))),
                 last_contact: Some(Time::ZERO),
                 call: None,
+                timing: None,
             },
         );
         b.start_round(at, Ballot::Vote, 1, 6);

@@ -465,6 +465,7 @@ impl Player {
             previous: Some((node("z"), Term(self.term))),
             last_contact: Some(Time::ZERO + us(at.saturating_sub(153_200))),
             call: None,
+            timing: None,
         };
         self.emit(at, kind);
         self.become_role(at, Role::PreCandidate);

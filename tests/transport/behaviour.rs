@@ -33,6 +33,7 @@ macro_rules! on_every_transport {
 on_every_transport! {
     probes_and_status_cover_every_member
     a_drain_moves_the_work_and_is_known_to_the_next_leader
+    a_status_text_is_only_text
     a_member_whose_work_failed_ranks_last
     a_transfer_to_a_restarted_member_is_refused_and_the_work_goes_on
     followers_learn_the_address_of_an_added_member
@@ -62,6 +63,23 @@ async fn a_drain_moves_the_work_and_is_known_to_the_next_leader(kind: Kind) {
 
     let refusal = cluster.cli(follower, &format!("transfer --to-member n{leader}")).await;
     assert!(refusal.as_ref().is_err_and(|text| text.contains("drained")), "{refusal:?}");
+}
+
+async fn a_status_text_is_only_text(kind: Kind) {
+    let (cluster, leader, [follower, other]) = TransportCluster::start(kind).await;
+    let unreached = format!("up [followers_disconnected n{other}=tls]");
+
+    for text in ["[drained]", "[work_absent] x", &unreached, "ends in [restart_quarantine]"] {
+        cluster.elector(follower).set_status(text).unwrap();
+        until_told("the leader has the whole text", async || {
+            let status = cluster.elector(leader).status().await;
+            status.member(&node(follower)).unwrap().says.as_deref() == Some(text)
+        })
+        .await;
+
+        let report = cluster.cli(leader, "status --alone").await;
+        assert!(report.as_ref().is_ok_and(|it| it.contains("spare 1")), "{text}: {report:?}");
+    }
 }
 
 async fn a_member_whose_work_failed_ranks_last(kind: Kind) {

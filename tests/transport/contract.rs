@@ -79,14 +79,7 @@ mod faults {
             priority: 100,
             amnesiac: false,
         };
-        Request {
-            from: from.into(),
-            to: node(to),
-            id: RequestId(1),
-            term: Term(1),
-            body: RequestBody::Resign,
-            newer_start: None,
-        }
+        Request::new(from.into(), node(to), RequestId(1), Term(1), RequestBody::Resign)
     }
 
     async fn start(network: &MemoryNetwork, name: &str) -> (MemoryTransport, Receiver) {
@@ -103,17 +96,15 @@ mod faults {
             if let Arrival::Request(arrived) = arrival {
                 requests += 1;
                 let request = &arrived.request;
-                let answer = Reply {
-                    from: request.from.clone(),
-                    to: request.from.instance(),
-                    id: request.id,
-                    kind: request.body.kind(),
-                    term: request.term,
-                    verdict: Verdict::Granted,
-                    processing_time: Duration::ZERO,
-                    body: ReplyBody::None,
-                    newer_start: None,
-                };
+                let answer = Reply::new(
+                    request.from.clone(),
+                    request.from.instance(),
+                    request.id,
+                    request.body.kind(),
+                    request.term,
+                    Verdict::Granted,
+                    ReplyBody::None,
+                );
                 arrived.answer(answer);
             }
         }

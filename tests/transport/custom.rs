@@ -1,9 +1,9 @@
-//! A member with a custom transport: bad bytes, authentication, its admin port, and serde.
+//! A member with a custom transport: bad bytes, authentication, and its admin port.
 #![cfg(feature = "grpc")]
 
 use std::time::Duration;
 
-use hustings::message::{CallError, Reply, ReplyBody, Request, Verdict, Willingness};
+use hustings::message::{CallError, Reply, ReplyBody, Request, Verdict};
 use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::transport::{ByteTransport, HandleError, ReceiveError, Transport, contract};
 use hustings::types::TraceContext;
@@ -23,25 +23,23 @@ fn builder(transport: &ByteTransport) -> ElectorBuilder {
     builder.volatile().timing(shipped()).transport(transport.clone())
 }
 
-/// A request as a transport of release 0.1.1 encodes it.
-fn released_bytes() -> Vec<u8> {
+/// A request as a transport that uses `wire` encodes it.
+fn plain_bytes() -> Vec<u8> {
     let mut bytes = Vec::new();
     wire::encode_request(&request("test", "n1", 0), &mut bytes);
     bytes
 }
 
 fn reply_to(request: &Request, body: ReplyBody) -> Reply {
-    Reply {
-        from: request.from.clone(),
-        to: request.from.instance(),
-        id: request.id,
-        kind: request.body.kind(),
-        term: request.term,
-        verdict: Verdict::Granted,
-        processing_time: Duration::ZERO,
+    Reply::new(
+        request.from.clone(),
+        request.from.instance(),
+        request.id,
+        request.body.kind(),
+        request.term,
+        Verdict::Granted,
         body,
-        newer_start: None,
-    }
+    )
 }
 
 #[tokio::test]
@@ -49,7 +47,7 @@ async fn bad_bytes_get_a_typed_error_and_never_reach_the_member() {
     let transport = offline();
     let (inbox, mut receiver) = contract::inbox();
     transport.start(inbox).await.unwrap();
-    let valid = released_bytes();
+    let valid = plain_bytes();
     // Field 65, with 5,000 bytes.
     let long_addresses = [&valid[..], &[0x8a, 0x04, 0x88, 0x27], &[b'a'; 5000]].concat();
 
@@ -73,14 +71,14 @@ async fn earlier_and_later_encodings_are_answered() {
 
     // No further field, the unknown field 100, and an unknown reason for a handover.
     for suffix in [&b""[..], b"\xa2\x06\x03new", b"\x92\x04\x03new"] {
-        let bytes = [&released_bytes(), suffix].concat();
+        let bytes = [&plain_bytes(), suffix].concat();
         let answer = transport.receive(&bytes, Some(node(1))).await.unwrap();
         assert_eq!(wire::decode_reply(&answer).unwrap().from.node, node(0));
     }
 }
 
 #[tokio::test]
-async fn the_released_decoder_reads_an_envelope() {
+async fn wire_decodes_what_a_byte_transport_sends() {
     let transport = ByteTransport::new(async |_, bytes| {
         assert_eq!(
             wire::decode_context(&bytes)?,
@@ -104,22 +102,22 @@ async fn an_unauthenticated_sender_needs_insecure_or_is_logged_once() {
     log::start();
     let warnings = || log::all().matches("accepted a request whose sender").count();
     let transport = offline();
-    let by_the_released_call = async || {
+    let by_the_inbox = async || {
         let inbox = transport.inbox().unwrap();
         inbox.handle(request("test", "n1", 0), TraceContext::NONE, None).await.unwrap();
     };
 
     let member = builder(&transport).insecure().start().await.unwrap();
-    transport.receive(&released_bytes(), None).await.unwrap();
-    by_the_released_call().await;
+    transport.receive(&plain_bytes(), None).await.unwrap();
+    by_the_inbox().await;
     assert_eq!(warnings(), 0);
     member.shutdown().await;
 
     let _member = builder(&transport).start().await.unwrap();
-    by_the_released_call().await;
-    by_the_released_call().await;
+    by_the_inbox().await;
+    by_the_inbox().await;
     assert_eq!(warnings(), 1);
-    let refused = transport.receive(&released_bytes(), None).await;
+    let refused = transport.receive(&plain_bytes(), None).await;
     assert_eq!(refused, Err(HandleError::Unauthenticated.into()));
 }
 
@@ -144,7 +142,7 @@ async fn a_transport_serves_one_member_at_a_time() {
     let error = builder(&transport).group("other").start().await.unwrap_err();
 
     assert!(error.to_string().contains("already serves a member"), "{error}");
-    transport.receive(&released_bytes(), Some(node(1))).await.unwrap();
+    transport.receive(&plain_bytes(), Some(node(1))).await.unwrap();
 }
 
 #[tokio::test]
@@ -199,42 +197,4 @@ async fn the_admin_port_lists_the_others_and_refuses_election_requests() {
 
     member.shutdown().await;
     assert!(std::net::TcpStream::connect(&address).is_err());
-}
-
-#[test]
-fn json_carries_every_willingness_and_other_readers_get_the_released_form() {
-    for &willingness in Willingness::ALL {
-        let promised = Duration::ZERO;
-        let body =
-            ReplyBody::Append { promised, durable: None, willingness, clock: None, status: None };
-        let reply = reply_to(&request("test", "n0", 1), body);
-
-        let json = serde_json::to_string(&reply).unwrap();
-        assert_eq!(serde_json::from_str::<Reply>(&json).unwrap(), reply);
-
-        // A body by itself is written and read as in 0.1.1.
-        let positional = postcard::to_allocvec(&reply).unwrap();
-        let released = postcard::to_allocvec(&(&reply.body, &reply.newer_start)).unwrap();
-        assert!(positional.ends_with(&released));
-        let body = serde_json::to_value(&reply).unwrap()["body"].take();
-        let nearest = postcard::from_bytes::<Reply>(&positional).unwrap().body;
-        assert_eq!(serde_json::from_value::<ReplyBody>(body).unwrap(), nearest);
-    }
-}
-
-#[test]
-fn json_keeps_the_other_bodies() {
-    let election = TraceContext { trace_id: u128::MAX, span_id: 2, flags: 1 };
-    let vote = ReplyBody::Vote {
-        remainder: Duration::from_secs(1),
-        record: None,
-        leader_hint: None,
-        voted_for: Some(node(2)),
-    };
-
-    for body in [ReplyBody::None, vote, ReplyBody::TimeoutNow { election }] {
-        let reply = reply_to(&request("test", "n0", 1), body);
-        let json = serde_json::to_string(&reply).unwrap();
-        assert_eq!(serde_json::from_str::<Reply>(&json).unwrap(), reply);
-    }
 }

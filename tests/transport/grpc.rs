@@ -225,34 +225,25 @@ fn identity(node: &NodeId) -> Arc<Identity> {
 }
 
 fn request(from: &NodeId, to: &str, body: RequestBody) -> Request {
-    Request {
-        from: identity(from),
-        to: name(to),
-        id: RequestId(1),
-        term: Term(1),
-        body,
-        newer_start: None,
-    }
+    Request::new(identity(from), name(to), RequestId(1), Term(1), body)
 }
 
 fn answer(me: &NodeId, request: &Request) -> Reply {
     let from = Identity { group: request.from.group.clone(), ..Identity::clone(&identity(me)) };
-    Reply {
-        from: Arc::new(from),
-        to: Instance {
+    Reply::new(
+        Arc::new(from),
+        Instance {
             node: request.from.node.clone(),
             disk: DiskId(1),
             incarnation: Incarnation(1),
             start_id: StartId(0),
         },
-        id: request.id,
-        kind: request.body.kind(),
-        term: request.term,
-        verdict: Verdict::Granted,
-        processing_time: Duration::ZERO,
-        body: ReplyBody::None,
-        newer_start: None,
-    }
+        request.id,
+        request.body.kind(),
+        request.term,
+        Verdict::Granted,
+        ReplyBody::None,
+    )
 }
 
 fn heartbeat() -> RequestBody {

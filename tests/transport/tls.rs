@@ -135,14 +135,13 @@ async fn ask(transport: &GrpcTransport, from: &str, to: &str) -> Result<Verdict,
         priority: 0,
         amnesiac: false,
     };
-    let request = Request {
-        from: Arc::new(identity),
-        to: node(to),
-        id: RequestId(1),
-        term: Term(2),
-        body: RequestBody::PreVote { last: None },
-        newer_start: None,
-    };
+    let request = Request::new(
+        Arc::new(identity),
+        node(to),
+        RequestId(1),
+        Term(2),
+        RequestBody::PreVote { last: None },
+    );
     let limit = Duration::from_secs(2);
     transport.call(request, TraceContext::NONE, limit).await.map(|reply| reply.verdict)
 }

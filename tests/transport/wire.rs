@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hustings::config::Timing;
 use hustings::message::{
     Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request, RequestBody,
-    RequestId, RequestKind, Verdict, Willingness,
+    RequestId, RequestKind, SentAt, Verdict, Willingness,
 };
 use hustings::record::{MEMBERS_MAX, Member, PROCLAIMED_LEN_MAX, Record, RecordId};
 use hustings::types::{
@@ -21,6 +21,8 @@ use hustings::wire::{
 };
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 fn bytes_of_request(request: &Request) -> Vec<u8> {
     let mut buffer = Vec::new();
@@ -190,14 +192,17 @@ impl Generator {
             _ => RequestBody::Resign,
         };
         let (from, to) = (self.identity(), self.node());
-        Request {
-            from,
-            to,
-            id: RequestId(self.number()),
-            term: Term(self.number()),
-            body,
-            newer_start: self.newer_start(),
-        }
+        let mut request =
+            Request::new(from, to, RequestId(self.number()), Term(self.number()), body);
+        request.newer_start = self.newer_start();
+        request.addresses = self.chance().then(|| "d=host:7300,@17".into());
+        request.handover = self.one_of(&[
+            json!({ "reason": "commit_stalled", "has_stalled": false }),
+            json!({ "reason": "failure", "has_stalled": true }),
+        ]);
+        request.sent_at = self.chance().then(|| SentAt(self.number()));
+        request.asks_standing = self.chance();
+        request
     }
 
     fn reply(&mut self) -> Reply {
@@ -232,17 +237,31 @@ impl Generator {
         let (from, to, kind) = (self.identity(), self.instance(), KINDS[self.below(KINDS.len())]);
         let (id, term, processing_time) =
             (RequestId(self.number()), Term(self.number()), self.duration());
-        Reply {
-            from,
-            to,
-            id,
-            kind,
-            term,
-            verdict,
-            processing_time,
-            body,
-            newer_start: self.newer_start(),
-        }
+        let mut reply = Reply::new(from, to, id, kind, term, verdict, body);
+        reply.processing_time = processing_time;
+        reply.newer_start = self.newer_start();
+        reply.health = self.one_of(&[
+            json!({ "unreached": [], "has_long_quarantine": false }),
+            json!({
+                "fault": { "kind": "worker_killed", "detail": "x".repeat(256) },
+                "undeclared_jobs": "job backup",
+                "unreached": [{ "node": "b", "error": "tls" }, { "node": "c" }],
+                "has_long_quarantine": true,
+            }),
+        ]);
+        let stuck = json!({ "stuck": { "term": self.number(), "restarts": self.chance() } });
+        let abilities =
+            [json!("able"), json!("starting"), json!("barred"), json!("witness"), stuck];
+        let is_ready = self.chance();
+        reply.standing =
+            self.one_of(&abilities.map(|work| json!({ "is_ready": is_ready, "work": work })));
+        reply
+    }
+
+    /// Returns one of these values, or `None`.
+    fn one_of<T: DeserializeOwned>(&mut self, values: &[Value]) -> Option<T> {
+        let value = values.get(self.below(values.len() + 1))?;
+        Some(serde_json::from_value(value.clone()).unwrap())
     }
 }
 
@@ -273,6 +292,37 @@ fn arbitrary_messages_survive_the_round_trip() {
 
     assert!(longest > PROCLAIMED_LEN_MAX, "the extremes were met: {longest}");
     assert!(longest <= FRAME_LEN_MAX, "the largest messages fit: {longest}");
+}
+
+#[test]
+fn a_transport_that_uses_serde_loses_nothing() {
+    let mut generator = Generator::new(2);
+    for _ in 0..300 {
+        let sent = (generator.request(), generator.reply());
+
+        let json = serde_json::to_string(&sent).unwrap();
+        assert_eq!(serde_json::from_str::<(Request, Reply)>(&json).unwrap(), sent);
+        let positional = postcard::to_allocvec(&sent).unwrap();
+        assert_eq!(postcard::from_bytes::<(Request, Reply)>(&positional).unwrap(), sent);
+    }
+}
+
+#[test]
+fn json_may_lack_the_optional_fields() {
+    let sent = (golden_append(), golden_reply(golden_vote_body()));
+    let mut json = serde_json::to_value(&sent).unwrap();
+    for (at, field) in [
+        (0, "addresses"),
+        (0, "handover"),
+        (0, "sent_at"),
+        (0, "asks_standing"),
+        (1, "health"),
+        (1, "standing"),
+    ] {
+        json[at].as_object_mut().unwrap().remove(field).expect(field);
+    }
+
+    assert_eq!(serde_json::from_str::<(Request, Reply)>(&json.to_string()).unwrap(), sent);
 }
 
 #[test]
@@ -585,14 +635,7 @@ fn golden_identity() -> Arc<Identity> {
 
 fn golden_request(body: RequestBody) -> Request {
     let to = NodeId::new("n2").expect("a name");
-    Request {
-        from: golden_identity(),
-        to,
-        id: RequestId(7),
-        term: Term(u64::MAX),
-        body,
-        newer_start: None,
-    }
+    Request::new(golden_identity(), to, RequestId(7), Term(u64::MAX), body)
 }
 
 fn golden_record() -> Arc<Record> {
@@ -621,17 +664,17 @@ fn golden_append() -> Request {
 }
 
 fn golden_reply(body: ReplyBody) -> Reply {
-    Reply {
-        from: golden_identity(),
-        to: golden_instance(),
-        id: RequestId(7),
-        kind: RequestKind::PreVote,
-        term: Term(8),
-        verdict: Verdict::Granted,
-        processing_time: Duration::from_micros(90),
+    let mut reply = Reply::new(
+        golden_identity(),
+        golden_instance(),
+        RequestId(7),
+        RequestKind::PreVote,
+        Term(8),
+        Verdict::Granted,
         body,
-        newer_start: None,
-    }
+    );
+    reply.processing_time = Duration::from_micros(90);
+    reply
 }
 
 fn golden_vote_body() -> ReplyBody {
@@ -695,7 +738,11 @@ fn the_bytes_of_one_message_of_each_kind_are_pinned() {
 #[test]
 fn the_numbers_of_the_verdicts_are_pinned() {
     let number = |verdict| {
-        let bytes = bytes_of_reply(&Reply { verdict, ..golden_reply(ReplyBody::None) });
+        let bytes = bytes_of_reply(&{
+            let mut reply = golden_reply(ReplyBody::None);
+            reply.verdict = verdict;
+            reply
+        });
         let at = bytes
             .windows(3)
             .position(|window| window[..2] == [8, 0x30])
@@ -748,21 +795,4 @@ fn missing_willingness_reads_as_willing_and_unknown_as_idle() {
     let mut from_later_version = encode(Willingness::StorageStalled);
     *from_later_version.last_mut().expect("its number") = 9;
     assert_eq!(decode(&from_later_version), Willingness::Idle);
-}
-
-#[test]
-fn serde_writes_only_the_willingness_that_every_release_reads() {
-    // The last four variants are unknown to older releases. `WorkFailed` is written as `willing`,
-    // and `Quarantined`, `Drained` and `Witness` as `idle`.
-    let written = Willingness::ALL.iter().map(|&willingness| {
-        let (promised, durable) = (Duration::ZERO, None);
-        let body = ReplyBody::Append { promised, durable, willingness, clock: None, status: None };
-        serde_json::to_value(body).expect("JSON")["Append"]["willingness"].take()
-    });
-
-    let released = ["willing", "idle", "unfit", "work_running", "storage_stalled"];
-    assert_eq!(
-        written.collect::<Vec<_>>(),
-        [&released[..], &["willing", "idle", "idle", "idle"]].concat()
-    );
 }

@@ -1,7 +1,7 @@
 //! Counts the failed and lost attempts of a task's steps, and stores the counts with the task.
 //!
 //! Counts are entries of the stored task's context, because a new field would break formats without
-//! field names, such as bincode. Earlier releases ignore the entries that they do not know.
+//! field names, such as bincode. A reader ignores the entries that it does not know.
 //!
 //! `stored_attempt.rs` runs the attempts.
 

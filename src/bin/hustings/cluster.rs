@@ -7,5 +7,6 @@
 pub(crate) mod admin;
 pub(crate) mod health;
 pub(crate) mod jobs;
+pub(crate) mod note;
 pub(crate) mod summary;
 pub(crate) mod survey;

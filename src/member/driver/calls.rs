@@ -20,7 +20,9 @@ use crate::observe::observer::condition::NO_SUCH_GROUP;
 use crate::observe::observer::{Gauges, PeerCause};
 use crate::raft::config::Timing;
 use crate::raft::event::Ballot;
-use crate::raft::message::{CallError, Identity, Reason, Reply, Request, RequestBody, Verdict};
+use crate::raft::message::{
+    CallError, Identity, Reason, Reply, Request, RequestBody, SentAt, Verdict,
+};
 use crate::raft::node::Input;
 use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{NodeId, Time, TraceContext};
@@ -38,6 +40,8 @@ pub(super) struct Calls {
     transport: Arc<dyn AnyTransport>,
     mail: MailSender,
     clock: Clock,
+    /// The addresses of added and moved members, which every request carries.
+    pub(super) addresses: Option<Arc<str>>,
     /// By group and peer. Each call in flight holds a clone, so the reference count counts them.
     tokens: Vec<ByNode<Arc<()>>>,
     /// Each group's poll of its voters, while its calls are in flight.
@@ -58,7 +62,16 @@ impl Calls {
         let resignations = (0..groups).map(|_| (CancellationToken::new(), Weak::new())).collect();
         let tokens = vec![ByNode::new(); groups];
         let polls = (0..groups).map(|_| Weak::new()).collect();
-        Calls { transport, mail, clock, tokens, polls, unanswered: Arc::default(), resignations }
+        Calls {
+            transport,
+            mail,
+            clock,
+            addresses: None,
+            tokens,
+            polls,
+            unanswered: Arc::default(),
+            resignations,
+        }
     }
 
     /// Whether so many polls are unanswered that new campaigns should wait.
@@ -70,11 +83,12 @@ impl Calls {
     pub(super) fn send(
         &mut self,
         route: &Arc<ReplyRoute>,
-        request: Request,
+        mut request: Request,
         contexts: Option<PendingContexts>,
         now: Time,
         timing: &Timing,
     ) {
+        request.addresses.clone_from(&self.addresses);
         let is_heartbeat = request.is_heartbeat();
         let deadline = deadline(&request.body, timing);
 
@@ -142,6 +156,9 @@ impl Calls {
                 if let RequestBody::AppendEntries { election, .. } = &mut request.body {
                     *election = contexts.election;
                 }
+                if context.is_valid() && context.is_sampled() {
+                    request.sent_at = SentAt::of(clock.date());
+                }
             }
 
             // Only a pre-vote has a timer. It outlasts its deadline, to measure a late reply.
@@ -188,7 +205,8 @@ impl Calls {
     }
 
     /// Sends a request that the core did not ask for. The core sees neither reply nor failure.
-    pub(super) fn probe(&mut self, group: usize, request: Request, timing: &Timing) {
+    pub(super) fn probe(&mut self, group: usize, mut request: Request, timing: &Timing) {
+        request.addresses.clone_from(&self.addresses);
         let Some(token) = self.token(group, &request.to) else { return };
         let deadline = deadline(&request.body, timing);
         let transport = self.transport.clone();
@@ -200,19 +218,21 @@ impl Calls {
             let _token = token;
             let asked = request.to.clone();
             let me = request.from.clone();
+            let asked_standing = request.asks_standing;
             let call = transport.call(request, TraceContext::NONE, deadline);
             let Some(Ok(reply)) = clock.timeout(deadline + GRACE, call).await else { return };
 
             poll.mark_answered();
             mail.send(match PeerCause::of_wrong_identity(&me, &asked, &reply.from) {
                 Some(_) => Mail::Stray { group, asked, who: reply.from },
-                None => Mail::ProbeReply(group, Box::new(reply)),
+                None => Mail::ProbeReply { group, reply: Box::new(reply), asked_standing },
             });
         });
     }
 
     /// Sends a probe only to learn whether the connection works (`connections.rs`).
-    pub(super) fn check_connection(&mut self, group: usize, request: Request, timing: &Timing) {
+    pub(super) fn check_connection(&mut self, group: usize, mut request: Request, timing: &Timing) {
+        request.addresses.clone_from(&self.addresses);
         let Some(token) = self.token(group, &request.to) else { return };
         let deadline = deadline(&request.body, timing);
         let transport = self.transport.clone();

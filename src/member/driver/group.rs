@@ -20,7 +20,6 @@ use super::lease::guard::Guard;
 use super::lease::lease_cell::LeaseCell;
 use super::lease::waiter::Waiter;
 use super::monitor::diagnosis::Diagnosis;
-use super::monitor::handovers::Handovers;
 use super::monitor::heartbeats::HeartbeatSampler;
 use super::monitor::members::MemberMonitor;
 use super::monitor::observers::{Observed, Observers};
@@ -39,8 +38,9 @@ use super::run_gate::RunGate;
 use crate::host::clock::Clock;
 use crate::raft::config::Timing;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
+use crate::raft::message::HandoverNote;
 use crate::raft::message::Willingness;
-use crate::raft::node::{Input, Node, Output};
+use crate::raft::node::{Control, Input, Node, Output};
 use crate::raft::record::{Member, RecordId};
 use crate::raft::types::{GroupId, NodeId, Term, Time};
 
@@ -121,7 +121,8 @@ pub(super) struct Group {
     /// The other members' states, while work is stuck here or the runtime is blocked.
     pub(super) survey: Option<Box<Survey>>,
     /// The reason for each handover, which the core's events do not carry.
-    pub(super) handovers: Handovers,
+    /// The newest change of leader whose reason is known: the term that it ends, and why.
+    pub(super) handover: Option<(Term, HandoverNote)>,
     pub(super) pace: Option<Pace>,
     pub(super) stalls: Stalls,
     pub(super) steady: Option<Steady>,
@@ -193,7 +194,7 @@ impl Group {
             runtime_blocked_for: None,
             failed_runtime: None,
             survey: None,
-            handovers: Handovers::default(),
+            handover: None,
             heartbeats,
             peers: Peers::new(setup.addresses.clone()),
             diagnosis,
@@ -476,9 +477,7 @@ impl Group {
     /// Sets whether an operator has barred this member from work. A witness runs none either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;
-        let standby = self.maintenance.standby();
-        self.willingness.set_standby(standby);
-        self.members.set_standby(standby);
+        self.willingness.set_standby(self.maintenance.standby());
     }
 
     /// Returns the input that updates the core's willingness to lead, if that has changed.
@@ -514,10 +513,16 @@ impl Group {
         departed
     }
 
+    /// Steps the core with an input that has no output.
+    pub(super) fn control(&mut self, now: Time, control: Control) {
+        self.node.step(now, Input::Control(control), &mut Output::default());
+    }
+
     /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
     pub(super) fn begin_shutdown(&mut self, now: Time, signalled_at: Time) {
         // A follower stays while the leader's work needs its lease grants (`raft/node/linger.rs`).
-        self.node.linger_at_shutdown(signalled_at, now + self.drain_limit);
+        let signalled_ago = now.since(signalled_at);
+        self.control(now, Control::Linger { signalled_ago, limit: self.drain_limit });
 
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;

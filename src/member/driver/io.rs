@@ -17,7 +17,6 @@ use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
 use crate::host::clock::Clock;
 use crate::net::transport::{Health, Inbox, Responder};
-use crate::net::wire::SentAt;
 use crate::observe::observer::DriverGauges;
 use crate::raft::event::CallId;
 use crate::raft::node::Output;
@@ -64,7 +63,6 @@ pub(super) struct OpenRequest {
     pub(super) reply: Responder,
     /// The sender traces the request, and so wants this node's wall clock.
     pub(super) is_traced: bool,
-    pub(super) sent_at: Option<SentAt>,
 }
 
 pub(super) struct IoParts {
@@ -215,7 +213,8 @@ impl Io {
     /// Sets the addresses that outgoing requests carry.
     pub(super) fn attach_addresses(&mut self) {
         let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().is_listed(node));
-        self.inbox.set_addresses(text);
+        self.calls.addresses = (!text.is_empty()).then(|| text.into());
+        self.inbox.set_moved(self.addresses.has_own());
 
         if !left_out.is_empty() {
             self.observers.log(move || {

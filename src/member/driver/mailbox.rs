@@ -33,7 +33,11 @@ pub(crate) enum Mail {
     Input(usize, Input),
     Command(usize, Command),
     /// The reply to a probe: a pre-vote that the driver sent by itself, and the core does not see.
-    ProbeReply(usize, Box<Reply>),
+    ProbeReply {
+        group: usize,
+        reply: Box<Reply>,
+        asked_standing: bool,
+    },
     /// The outcome of a check of the connection to that peer.
     ConnectionChecked(NodeId, Box<PeerCause>),
     /// The round trip of a pre-vote to that member.
@@ -213,20 +217,15 @@ mod tests {
         let config = Config::new(cluster, node.clone(), vec![node.clone()]);
         let state = HardState::new(DiskId(1), config.timing.promise_max);
 
-        let request = Request {
-            from: Arc::new(Identity::of(&config, &state, StartId(1))),
-            to: node,
-            id: RequestId(1),
-            term: Term(1),
-            body: RequestBody::Resign,
-            newer_start: None,
-        };
+        let request = Request::new(
+            Arc::new(Identity::of(&config, &state, StartId(1))),
+            node,
+            RequestId(1),
+            Term(1),
+            RequestBody::Resign,
+        );
         let (reply, _) = Responder::oneshot();
-        InboundRequest {
-            envelope: crate::net::wire::Envelope::bare(request, TraceContext::NONE),
-            peer: None,
-            reply,
-        }
+        InboundRequest { request, context: TraceContext::NONE, peer: None, reply }
     }
 
     /// Input that a lease depends on comes first, and each limited lane gets its quota.

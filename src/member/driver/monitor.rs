@@ -2,7 +2,6 @@
 
 pub(super) mod backlog;
 pub(super) mod diagnosis;
-pub(super) mod handovers;
 pub(super) mod heartbeats;
 pub(super) mod lost_followers;
 pub(super) mod members;

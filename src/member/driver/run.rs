@@ -26,8 +26,7 @@ use super::{Setup, Started, StopGuard};
 use crate::host::clock::{Clock, Timer};
 use crate::host::panics::catch_panic;
 use crate::net::transport::{AnyTransport, HandleError, InboundRequest, Inbox};
-use crate::net::wire::Envelope;
-use crate::raft::message::Identity;
+use crate::raft::message::{Identity, Request};
 use crate::raft::node::{Input, Node};
 use crate::raft::types::{GroupId, NodeId, Time};
 
@@ -170,8 +169,8 @@ impl Driver {
                 // If the group has stopped, the caller learns it from the dropped channel.
                 self.with_group(at, |group| group.receive_command(command));
             }
-            Mail::ProbeReply(at, reply) => self.with_group(at, |group| {
-                group.receive_probe_reply(&reply);
+            Mail::ProbeReply { group, reply, asked_standing } => self.with_group(group, |group| {
+                group.receive_probe_reply(&reply, asked_standing);
                 Ok(())
             }),
             // A request for the node `asked` was answered by `who`.
@@ -221,8 +220,8 @@ impl Driver {
 
     /// Receives a non-member's request, without any addresses or handover reason that it carries.
     fn receive_stranger_request(&mut self, inbound: InboundRequest) {
-        let envelope = Envelope::bare(inbound.envelope.request, inbound.envelope.context);
-        let inbound = InboundRequest { envelope, ..inbound };
+        let request = Request { addresses: None, handover: None, sent_at: None, ..inbound.request };
+        let inbound = InboundRequest { request, ..inbound };
         self.receive_request(self.group_of(&inbound), inbound);
         self.log_refusals();
     }
@@ -254,23 +253,23 @@ impl Driver {
 
     /// Returns the request's group. If that does not run here, another one, which refuses it.
     fn group_of(&self, inbound: &InboundRequest) -> usize {
-        let named = self.by_name.get(&inbound.envelope.request.from.group).copied();
+        let named = self.by_name.get(&inbound.request.from.group).copied();
         named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
     }
 
     /// Passes the request to its group, or holds it while a reconnect may change the reply.
     fn receive_member_request(&mut self, inbound: InboundRequest) {
-        let at = self.by_name.get(&inbound.envelope.request.from.group).copied();
+        let at = self.by_name.get(&inbound.request.from.group).copied();
         if let Some(at) = at
             && let Some(group) = self.group(at)
-            && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.envelope.request)
+            && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.request)
             && self.io.clock.now() < until
         {
             return self.reconnect.hold(inbound, until);
         }
 
         // The inbox limits each member's queued requests. This one no longer counts.
-        self.io.inbox.admission().release(&inbound.envelope.request.from.node);
+        self.io.inbox.admission().release(&inbound.request.from.node);
         match at {
             Some(at) => self.receive_request(at, inbound),
             // Its group stopped while it was queued. Another group would raise an alarm.
@@ -286,26 +285,25 @@ impl Driver {
     }
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
-        let InboundRequest { envelope, peer, reply } = inbound;
-        let Envelope { request, context, addresses, handover, sent_at } = envelope;
+        let InboundRequest { request, context, peer, reply } = inbound;
         self.with_steady_group(at, |group| {
             // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
                 return Ok(());
             }
 
-            if let Some(encoded) = &addresses
+            if let Some(encoded) = &request.addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {
                 group.io.receive_addresses(&request.from.node, encoded);
             }
-            if let Some(note) = handover {
+            if let Some(note) = request.handover {
                 group.report_received_handover(&request, peer.as_ref(), note);
             }
 
             let group_index = group.group.index;
             let is_traced = context.is_valid();
-            let open = OpenRequest { group: group_index, reply, is_traced, sent_at };
+            let open = OpenRequest { group: group_index, reply, is_traced };
             let call = group.io.open_request(open);
             group.receive_any(Input::Request { call, request, context, peer })
         });

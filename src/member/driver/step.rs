@@ -1,6 +1,7 @@
 //! One step of a group: passes an input to the core, and executes its output.
 
 mod commands;
+mod controls;
 mod drive;
 mod maintenance;
 mod membership;
@@ -9,8 +10,6 @@ mod steady;
 mod stuck;
 mod transfer;
 mod work;
-
-use std::sync::Arc;
 
 use super::disk_check::DiskCheck;
 use super::group::Group;
@@ -21,9 +20,9 @@ use super::peers::members;
 use super::policy::advertisement::Advertisement;
 use super::writer::Job;
 use crate::observe::observer::HandoverReason;
-use crate::raft::event::{Event, EventKind, Role, StopCause};
+use crate::raft::event::{Event, EventKind, Revocation, Role, StopCause};
 use crate::raft::message::{ReplyBody, RequestBody};
-use crate::raft::node::{Input, Output, Persist};
+use crate::raft::node::{Control, Input, Output, Persist};
 use crate::raft::types::Time;
 
 /// One group, borrowed together with the I/O that all groups share.
@@ -57,18 +56,17 @@ impl GroupMut<'_> {
         self.step_once(input)
     }
 
-    /// A step whose input is a transfer or a resignation. The handover's report gets `reason`.
-    fn step_for(&mut self, input: Input, reason: HandoverReason) -> Result<(), HasLeft> {
-        self.revoke_lapsed()?;
-        self.group.handovers.plan(reason);
-        self.step_once(input)
-    }
-
     /// Tells the core if the work has already seen its lease end, which ends the leadership.
     fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
             // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
-            self.step_once(Input::Revoke(cause))?;
+            let has_failed = self.group.lifecycle.has_failed_in(self.group.node.term());
+            self.step_once(match cause {
+                Revocation::WorkEnded if has_failed => {
+                    Input::RevokeFor(cause, HandoverReason::Failure)
+                }
+                _ => Input::Revoke(cause),
+            })?;
         }
         Ok(())
     }
@@ -90,22 +88,16 @@ impl GroupMut<'_> {
 
     /// Returns the time of the step. The caller must process the output.
     fn step_core(&mut self, input: Input) -> Time {
-        let GroupMut { group, io } = self;
         // Read once, after the input was taken and before any send (rule E9, src/properties.md).
-        let now = io.clock.now();
+        let now = self.io.clock.now();
+        self.update_work_activity(now);
+
+        let GroupMut { group, io } = self;
         io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
         self.record_input(now, &input);
-        self.update_consent(now);
+        self.update_controls(now, &input);
 
         let GroupMut { group, io } = self;
-        if matches!(input, Input::PeerLost { .. }) || group.node.suspects_leader() {
-            group.node.set_early_election(group.wants_early_election());
-        }
-
-        if group.node.lease().is_some() {
-            group.node.defer_stall_resignation(group.defers_stall_handover(now));
-        }
-
         // The text that the leader's application advertises, if this input carries it.
         let announcement = Advertisement::announced_in(&input);
         // After a pause of its process, a follower first listens for the next heartbeat. A tick
@@ -118,25 +110,11 @@ impl GroupMut<'_> {
         now
     }
 
-    /// Tells a core without a record whether it may bootstrap.
-    fn update_consent(&mut self, now: Time) {
-        let Group { node, diagnosis, .. } = &mut *self.group;
-        if node.hard_state().record.is_none() {
-            let has_unheard_caller = self.io.inbox.admission().has_unheard_caller();
-            self.io.bootstrap.extend_listening(now, has_unheard_caller);
-
-            let holders = diagnosis.record_holders();
-            let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
-            node.set_consent(now, consent);
-        }
-    }
-
     /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
         // Discard what the shorter step for heartbeats (`step/steady.rs`) has cached.
         self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
-        self.group.correct_work_running(&mut out.events);
 
         // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);
@@ -184,25 +162,25 @@ impl GroupMut<'_> {
     /// has lost nothing, so the core treats it as stalled: the member still grants leases, and as
     /// leader stays unless it can be replaced.
     pub(super) fn receive_disk_check(&mut self, check: DiskCheck) -> Result<(), HasLeft> {
-        let Group { index, node, diagnosis, .. } = &mut *self.group;
-        diagnosis.record_disk_check(node, check);
+        let (now, index) = (self.io.clock.now(), self.group.index);
+        self.group.diagnosis.record_disk_check(&self.group.node, check);
 
         match check {
             DiskCheck::Took(_) => return Ok(()),
             DiskCheck::Hangs(_) => {
-                node.set_storage_blocked(self.io.clock.now(), true);
-                self.io.note_storage_failed(*index);
+                self.group.control(now, Control::StorageBlocked(true));
+                self.io.note_storage_failed(index);
 
                 // The other disks may hang too. A leader finds out by proclaiming its value again,
                 // which makes every follower write.
-                if let Some(value) = node.newest_proposal().cloned() {
+                if let Some(value) = self.group.node.newest_proposal().cloned() {
                     self.step(Input::Proclaim(value))?;
                 }
             }
             DiskCheck::Resumed => {
-                node.set_storage_blocked(self.io.clock.now(), false);
-                if !node.has_failed_storage() {
-                    self.io.note_storage_healed(*index);
+                self.group.control(now, Control::StorageBlocked(false));
+                if !self.group.node.has_failed_storage() {
+                    self.io.note_storage_healed(index);
                 }
             }
         }
@@ -227,6 +205,11 @@ impl GroupMut<'_> {
                 *election = io.observers.election(group.index);
             }
             group.advertisement.attach(&mut request);
+            if let (Some((_, ended)), Some((term, note))) =
+                (request.ended_leadership(), group.handover)
+            {
+                request.handover = (ended == term).then_some(note);
+            }
 
             // The observer thread builds the spans, so a request gets its trace context from ids
             // that were reserved in advance, or else asks that thread. An unsampled heartbeat needs
@@ -249,6 +232,8 @@ impl GroupMut<'_> {
         io.observers.flush_if_awaited();
     }
 
+    /// Stamps replies with what the core cannot read, a trace context and the wall clock, and sends
+    /// them.
     fn transmit_replies(&mut self, now: Time, out: &mut Output) {
         for (call, mut reply) in out.replies.drain(..) {
             if let ReplyBody::TimeoutNow { election } = &mut reply.body {
@@ -256,20 +241,11 @@ impl GroupMut<'_> {
             }
 
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
-            if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
+            if let ReplyBody::Append { clock, .. } = &mut reply.body {
                 self.review_links(now);
-                *status = self.group.members.status_to_send(now);
                 if self.group.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();
                 }
-            }
-            self.answer_stuck_member(now, &mut reply);
-
-            // The leader then prefers other successors, but can still choose this member.
-            if self.group.diagnosis.has_slow_disk(&self.group.node)
-                || self.group.commits.has_resigned_recently(now)
-            {
-                Arc::make_mut(&mut reply.from).priority = 0;
             }
             request.reply.send(Ok(reply));
         }

@@ -237,7 +237,7 @@ async fn an_expired_heartbeat_is_not_resent() {
         let body = RequestBody::heartbeat(promise);
         let to = NodeId::new("b").expect("a name");
         let id = RequestId(1);
-        let request = Request { from, to, id, term: Term(1), body, newer_start: None };
+        let request = Request::new(from, to, id, Term(1), body);
         let timing = Timing { promise, ..Timing::default() };
 
         let route = Arc::new(ReplyRoute { mail, group: 0, gauges });

@@ -75,8 +75,6 @@ impl Elector {
     /// Runs, retries, pauses, resumes or cancels one job. Call it on the leader. Returns the order's
     /// record once a quorum has it on disk, or an error after at most ten seconds and one lease.
     ///
-    /// A leader of release 0.1.2 or earlier ignores pauses and ordered runs for as long as it leads.
-    ///
     /// ```no_run
     /// # async fn example(elector: hustings::Elector) -> Result<(), hustings::BoxError> {
     /// use hustings::jobs::JobOrder;

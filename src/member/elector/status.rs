@@ -12,8 +12,8 @@ use crate::observe::observer::{
     Condition, Connection, DiskState, FailedRun, JobSummary, RunningWork,
 };
 use crate::observe::status::{
-    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobOrderStatus, JobStatus,
-    MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,
+    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
+    JobStatus, MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -126,8 +126,7 @@ impl Elector {
     ///
     /// The text appears in this node's entry of [`Elector::collective_state`], here and within
     /// about a second on the leader. A change emits the trace event `raft.collective_state`, at
-    /// most once a second. A drained member prefixes it with `[drained]`, and a witness with
-    /// `[witness]`.
+    /// most once a second.
     ///
     /// A status that is set inside the work of [`while_leader`](Elector::while_leader) ends with
     /// that work, and the previous status is restored. In a task that the work has spawned, use
@@ -265,6 +264,12 @@ fn member_status(shared: &Shared, member: &MemberState) -> MemberStatus {
         lag: member.lag,
         willingness: member.willingness.map(|willingness| willingness.code().to_owned()),
         says: member.status.as_deref().map(str::to_owned),
+        fault: member.health.fault.as_ref().map(|fault| FaultStatus {
+            kind: fault.kind.code().to_owned(),
+            detail: fault.detail.clone(),
+        }),
+        undeclared_jobs: member.health.undeclared_jobs.clone(),
+        long_quarantine: member.health.has_long_quarantine,
     }
 }
 

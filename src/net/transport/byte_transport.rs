@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::{Boxed, HandleError, Inbox, Transport, TransportError};
 use crate::host::sync::{Arc, Mutex};
-use crate::net::wire::{self, Envelope, WireError};
+use crate::net::wire::{self, WireError};
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::error_marker::{Marker, chain};
 use crate::raft::types::{NodeId, Time, TraceContext, error_text};
@@ -109,9 +109,9 @@ impl ByteTransport {
             return Err(HandleError::Unauthenticated.into());
         }
 
-        let envelope = Envelope::decode(bytes)?;
+        let (request, context) = wire::decode_traced(bytes)?;
         inbox.traffic().count_received(bytes.len());
-        let reply = inbox.deliver(envelope, sender).await?;
+        let reply = inbox.deliver(request, context, sender).await?;
 
         let mut answer = Vec::new();
         wire::encode_reply(&reply, &mut answer);
@@ -143,7 +143,7 @@ impl ByteTransport {
         let address = address.unwrap_or_else(|| node.to_string());
         let recipient = Recipient { node: node.clone(), address };
 
-        let bytes = inbox.seal(request, context).encode();
+        let bytes = wire::encode_traced(&request, &context);
         inbox.traffic().count_sent(bytes.len());
         let sent = (self.send)(recipient, bytes.into());
         let answer = inbox.admission().clock().timeout(deadline, sent).await;

@@ -433,26 +433,17 @@ fn identity(node: &NodeId) -> Arc<Identity> {
 
 fn request(from: &NodeId, to: &NodeId, id: u64) -> Request {
     let body = RequestBody::Resign;
-    Request {
-        from: identity(from),
-        to: to.clone(),
-        id: RequestId(id),
-        term: Term(1),
-        body,
-        newer_start: None,
-    }
+    Request::new(identity(from), to.clone(), RequestId(id), Term(1), body)
 }
 
 fn answer(me: &NodeId, request: &Request) -> Reply {
-    Reply {
-        from: identity(me),
-        to: request.from.instance(),
-        id: request.id,
-        kind: request.body.kind(),
-        term: request.term,
-        verdict: Verdict::Granted,
-        processing_time: Duration::ZERO,
-        body: ReplyBody::None,
-        newer_start: None,
-    }
+    Reply::new(
+        identity(me),
+        request.from.instance(),
+        request.id,
+        request.body.kind(),
+        request.term,
+        Verdict::Granted,
+        ReplyBody::None,
+    )
 }

@@ -1,7 +1,7 @@
 //! The gRPC transport: one listening port, and one eager, persistent connection to each peer.
 //!
 //! Directly connected members negotiate a compact framing, with or without TLS: the same messages
-//! without HTTP/2, and 23 bytes per heartbeat. With an earlier release, or through an HTTP/2 proxy,
+//! without HTTP/2, and 23 bytes per heartbeat. Through an HTTP/2 proxy,
 //! each request is a gRPC call.
 //!
 //! The port also serves `grpc.health.v1.Health`:

@@ -14,12 +14,11 @@ use tokio::sync::{mpsc, watch};
 use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
-use crate::host::sync::{Arc, Mutex, OnceLock};
-use crate::net::wire::{Envelope, SentAt};
-use crate::observe::observer::{DriverGauges, HandoverNote, Traffic};
+use crate::host::sync::{Arc, OnceLock};
+use crate::observe::observer::{DriverGauges, Traffic};
 use crate::raft::message::{Reply, Request};
 use crate::raft::node::Input;
-use crate::raft::types::{GroupId, NodeId, Term, TraceContext};
+use crate::raft::types::{NodeId, TraceContext};
 
 mod admission;
 mod responder;
@@ -50,7 +49,8 @@ pub struct Inbox {
     admission: Arc<Admission>,
     health: Arc<HealthCell>,
     handler: Arc<HandlerSlot>,
-    outgoing: Arc<Mutex<Outgoing>>,
+    /// This member was added or moved, so that its peers' configured lists may lack its address.
+    has_moved: Arc<AtomicBool>,
     /// For each peer, how often the driver has asked for a new connection to it.
     redials: Arc<watch::Sender<BTreeMap<NodeId, u64>>>,
     setup: Arc<CustomSetup>,
@@ -59,16 +59,6 @@ pub struct Inbox {
 }
 
 debug_in_one_line!(Inbox);
-
-/// The data that travels with this member's requests, in their [`Envelope`]. It is kept here, so
-/// that it also reaches a built-in transport which an application has wrapped in its own.
-#[derive(Debug, Default)]
-struct Outgoing {
-    /// The addresses of added and moved members, as `name=address` with commas between.
-    addresses: Option<Arc<str>>,
-    /// Each group's newest planned change of leader: the term it ends, and why.
-    handovers: BTreeMap<GroupId, (Term, HandoverNote)>,
-}
 
 /// Holds the handler of probes, status requests and admin commands, once it is set.
 #[derive(Default)]
@@ -83,7 +73,9 @@ impl fmt::Debug for HandlerSlot {
 /// A request on its way to the driver. Dropped unanswered, it ends the call without a reply.
 #[derive(Debug)]
 pub(crate) struct InboundRequest {
-    pub(crate) envelope: Envelope,
+    pub(crate) request: Request,
+    /// The sender's trace context, or [`TraceContext::NONE`] if the request is not traced.
+    pub(crate) context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
     pub(crate) reply: Responder,
@@ -114,7 +106,7 @@ impl Inbox {
             admission,
             health,
             handler: Arc::default(),
-            outgoing: Arc::default(),
+            has_moved: Arc::default(),
             redials: Arc::default(),
             setup: Arc::default(),
             has_warned: Arc::default(),
@@ -204,17 +196,18 @@ impl Inbox {
         if peer.is_none() && self.setup.needs_authentication {
             self.warn_of_unauthenticated("accepted");
         }
-        self.deliver(Envelope::bare(request, context), peer).await
+        self.deliver(request, context, peer).await
     }
 
-    /// Like [`Inbox::handle`], for a whole envelope.
+    /// Like [`Inbox::handle`], for a built-in transport, which applies its own rule on authentication.
     pub(super) async fn deliver(
         &self,
-        envelope: Envelope,
+        request: Request,
+        context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
         let (reply, answer) = Responder::oneshot();
-        self.enqueue(envelope, peer, reply);
+        self.enqueue(request, context, peer, reply);
         answer.await
     }
 
@@ -233,46 +226,24 @@ impl Inbox {
         });
     }
 
-    /// Puts a request of this member in its envelope.
-    pub(super) fn seal(&self, request: Request, context: TraceContext) -> Envelope {
-        let is_sampled = context.is_valid() && context.is_sampled();
-        let sent_at = if is_sampled { SentAt::of(self.admission.clock().date()) } else { None };
-
-        let outgoing = self.outgoing.lock();
-        let handover = request.ended_leadership().and_then(|(_, ended)| {
-            let (term, note) = outgoing.handovers.get(&request.from.group)?;
-            (*term == ended).then_some(*note)
-        });
-        Envelope { request, context, addresses: outgoing.addresses.clone(), handover, sent_at }
+    pub(crate) fn set_moved(&self, has_moved: bool) {
+        self.has_moved.store(has_moved, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_addresses(&self, text: String) {
-        self.outgoing.lock().addresses = if text.is_empty() { None } else { Some(text.into()) };
-    }
-
-    /// The addresses that this member's requests carry, if any.
     #[cfg(feature = "grpc")]
-    pub(super) fn addresses(&self) -> Option<Arc<str>> {
-        self.outgoing.lock().addresses.clone()
-    }
-
-    /// Whether those addresses include one of `node`. They include this member's own only if it was
-    /// added or moved.
-    #[cfg(feature = "grpc")]
-    pub(super) fn has_address_of(&self, node: &NodeId) -> bool {
-        let Some(text) = self.addresses() else { return false };
-        let prefix = format!("{node}=");
-        text.split(',').any(|entry| entry.starts_with(&prefix))
-    }
-
-    /// Sets the handover reason to send with requests that end the leadership of `term`.
-    pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
-        self.outgoing.lock().handovers.insert(group, (term, note));
+    pub(super) fn has_moved(&self) -> bool {
+        self.has_moved.load(Ordering::Relaxed)
     }
 
     /// Queues or refuses a request without waiting. The outcome goes to `reply`.
-    pub(super) fn enqueue(&self, envelope: Envelope, peer: Option<NodeId>, reply: Responder) {
-        let lane = self.admission.lane(&envelope.request, peer.as_ref());
+    pub(super) fn enqueue(
+        &self,
+        request: Request,
+        context: TraceContext,
+        peer: Option<NodeId>,
+        reply: Responder,
+    ) {
+        let lane = self.admission.lane(&request, peer.as_ref());
         let queue = match &lane {
             Lane::Member(queued) => {
                 if !queued.try_acquire(PER_MEMBER_MAX) {
@@ -295,7 +266,7 @@ impl Inbox {
 
         let error = match queue.try_reserve() {
             Ok(permit) => {
-                return permit.send(InboundRequest { envelope, peer, reply });
+                return permit.send(InboundRequest { request, context, peer, reply });
             }
             Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
@@ -367,6 +338,7 @@ mod tests {
     use crate::raft::message::{Identity, RequestBody, RequestId, Verdict};
     use crate::raft::record::HardState;
     use crate::raft::types::{ClusterId, DiskId, StartId, Term};
+    use crate::raft::types::GroupId;
 
     fn identity(cluster: &str, node: &str) -> Arc<Identity> {
         let name = |name| NodeId::new(name).expect("a name");
@@ -380,14 +352,13 @@ mod tests {
     }
 
     fn request(cluster: &str, from: &str, to: &str) -> Request {
-        Request {
-            from: identity(cluster, from),
-            to: NodeId::new(to).expect("a name"),
-            id: RequestId(1),
-            term: Term(1),
-            body: RequestBody::PreVote { last: None },
-            newer_start: None,
-        }
+        Request::new(
+            identity(cluster, from),
+            NodeId::new(to).expect("a name"),
+            RequestId(1),
+            Term(1),
+            RequestBody::PreVote { last: None },
+        )
     }
 
     fn inbox() -> (Inbox, Arrivals) {
@@ -424,7 +395,7 @@ mod tests {
         assert!(arrivals.connections.try_recv().is_ok());
         // A request that was taken makes room for the next under that name.
         let taken = arrivals.members.try_recv().expect("it waits");
-        inbox.admission().release(&taken.envelope.request.from.node);
+        inbox.admission().release(&taken.request.from.node);
         assert!(try_handle(&inbox, request("test", "b", "a")).is_none());
         assert_eq!(
             try_handle(&inbox, request("test", "b", "a")),

@@ -15,7 +15,7 @@ use super::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
-use crate::net::wire::{self, Envelope, WireError};
+use crate::net::wire::{self, WireError};
 use crate::observe::observer::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::node::Input;
@@ -251,20 +251,13 @@ impl MemoryTransport {
         !state.link(peer, &self.node).cut && self.is_alive(&state)
     }
 
-    fn seal(&self, request: Request, context: TraceContext) -> Envelope {
-        match self.network.state.lock().listeners.get(&self.node) {
-            Some(listener) => listener.inbox.seal(request, context),
-            None => Envelope::bare(request, context),
-        }
-    }
-
     async fn send_request(
         &self,
         request: Request,
         context: TraceContext,
     ) -> Result<Reply, CallError> {
         let to = request.to.clone();
-        let frame = self.seal(request, context).encode();
+        let frame = wire::encode_traced(&request, &context);
         let traffic = self.network.state.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
 
@@ -311,18 +304,19 @@ impl MemoryTransport {
 
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
-            Envelope::decode(frame).map_err(|error| malformed(&error))
+            wire::decode_traced(frame).map_err(|error| malformed(&error))
         };
         if outbound.is_duplicated {
             let inbox = listener.inbox.clone();
-            let envelope = arrived()?;
+            let (request, context) = arrived()?;
             let peer = self.node.clone();
             self.network
                 .clock
-                .spawn(async move { drop(inbox.deliver(envelope, Some(peer)).await) });
+                .spawn(async move { drop(inbox.deliver(request, context, Some(peer)).await) });
         }
 
-        match listener.inbox.deliver(arrived()?, Some(self.node.clone())).await {
+        let (request, context) = arrived()?;
+        match listener.inbox.deliver(request, context, Some(self.node.clone())).await {
             Ok(reply) => {
                 let mut frame = Vec::new();
                 wire::encode_reply(&reply, &mut frame);

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::proto::{self, reply, request};
-use super::{UnknownRequest, WireError};
+use super::{UnknownRequest, WireError, health, parse_addresses};
 use crate::raft::config::Timing;
 use crate::raft::message::{
-    Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request, RequestBody,
-    RequestId, RequestKind, Verdict, Willingness,
+    HandoverNote, Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request,
+    RequestBody, RequestId, RequestKind, SentAt, Verdict, Willingness,
 };
 use crate::raft::record::{Member, Record, RecordId};
 use crate::raft::types::{
@@ -19,6 +19,17 @@ use crate::raft::types::{
     TraceContext, nanos,
 };
 
+pub(super) fn whole_request(request: &Request, context: &TraceContext) -> proto::Request {
+    proto::Request {
+        context: context_to_wire(context),
+        addresses: request.addresses.as_deref().unwrap_or_default().to_owned(),
+        handover: request.handover.map_or("", HandoverNote::code).to_owned(),
+        sent_at_unix_us: request.sent_at.map(|at| at.0),
+        ..request.into()
+    }
+}
+
+/// Leaves out the fields that frames and gRPC carry apart from the message.
 impl From<&Request> for proto::Request {
     fn from(request: &Request) -> Self {
         let body = match &request.body {
@@ -60,7 +71,9 @@ impl From<&Request> for proto::Request {
             id: request.id.0,
             term: request.term.0,
             newer_start: request.newer_start.as_deref().map(Into::into),
+            asks_standing: request.asks_standing,
             body: Some(body),
+            ..proto::Request::default()
         }
     }
 }
@@ -73,8 +86,15 @@ pub(super) fn read_request(request: proto::Request) -> Result<Request, WireError
     let Some(body) = request.body else {
         return Err(WireError::UnknownKind(Box::new(UnknownRequest { from, to, id, term })));
     };
-    let newer_start = read_newer_start(request.newer_start)?;
-    Ok(Request { from: Arc::new(from), to, id, term, body: read_request_body(body)?, newer_start })
+
+    Ok(Request {
+        newer_start: read_newer_start(request.newer_start)?,
+        addresses: parse_addresses(request.addresses.as_bytes()),
+        handover: HandoverNote::parse(request.handover.as_bytes()),
+        sent_at: request.sent_at_unix_us.map(SentAt),
+        asks_standing: request.asks_standing,
+        ..Request::new(Arc::new(from), to, id, term, read_request_body(body)?)
+    })
 }
 
 fn read_request_body(body: request::Body) -> Result<RequestBody, WireError> {
@@ -180,6 +200,8 @@ impl From<&Reply> for proto::Reply {
             verdict: verdict_to_wire(&reply.verdict).into(),
             processing_time: nanos(reply.processing_time),
             newer_start: reply.newer_start.as_deref().map(Into::into),
+            health: reply.health.as_deref().map(Into::into),
+            standing: reply.standing.as_deref().map(Into::into),
             body,
         }
     }
@@ -198,6 +220,8 @@ pub(super) fn read_reply(reply: proto::Reply) -> Result<Reply, WireError> {
         processing_time: Duration::from_nanos(reply.processing_time),
         body: reply.body.map_or(Ok(ReplyBody::None), read_reply_body)?,
         newer_start: read_newer_start(reply.newer_start)?,
+        health: reply.health.map(health::read_health).transpose()?,
+        standing: reply.standing.map(|standing| Box::new(standing.into())),
     })
 }
 
@@ -488,7 +512,7 @@ fn required<T>(value: Option<T>, field: &str) -> Result<T, WireError> {
     value.ok_or_else(|| WireError::Missing { field: field.to_owned() })
 }
 
-fn node(name: &str, field: &str) -> Result<NodeId, WireError> {
+pub(super) fn node(name: &str, field: &str) -> Result<NodeId, WireError> {
     NodeId::new(name).map_err(|reason| name_error(field, reason))
 }
 

@@ -52,12 +52,10 @@ pub(super) const REQUEST: Message = (
         ),
         message(11, "timeout_now", &[]),
         message(12, "resign", &[]),
+        message(64, "context", &[]),
+        text(65, "addresses", ADDRESSES_LEN_MAX),
+        name(66, "handover"),
     ],
-);
-
-pub(super) const ENVELOPE: Message = (
-    "envelope",
-    &[message(64, "context", &[]), text(65, "addresses", ADDRESSES_LEN_MAX), name(66, "handover")],
 );
 
 pub(super) const REPLY: Message = (
@@ -77,6 +75,8 @@ pub(super) const REPLY: Message = (
         message(9, "append", &[message(2, "durable", &[]), text(5, "status", STATUS_LEN_MAX)]),
         message(10, "timeout_now", &[message(1, "election", &[])]),
         message(11, "outlived", NEWER_START),
+        message(12, "health", HEALTH),
+        message(13, "standing", &[]),
     ],
 );
 
@@ -84,6 +84,17 @@ const IDENTITY: &[Field] =
     &[name(2, "cluster"), name(4, "group"), name(5, "node"), message(6, "disk", &[])];
 const INSTANCE: &[Field] = &[name(1, "node"), message(2, "disk", &[])];
 const NEWER_START: &[Field] = &[message(1, "by", INSTANCE)];
+const HEALTH: &[Field] = &[
+    name(1, "fault"),
+    text(2, "fault_detail", STATUS_LEN_MAX),
+    text(3, "undeclared_jobs", STATUS_LEN_MAX),
+    Field {
+        number: 4,
+        name: "unreached",
+        count_max: MEMBERS_MAX,
+        content: Content::Fields(&[name(1, "node"), name(2, "error")]),
+    },
+];
 const RECORD: &[Field] = &[
     message(1, "id", &[]),
     message(2, "parent", &[]),
@@ -97,7 +108,7 @@ const RECORD: &[Field] = &[
 ];
 
 /// The maximum number of length-delimited fields in one message.
-const FIELDS_MAX: usize = 8;
+const FIELDS_MAX: usize = 11;
 
 const fn text(number: u64, name: &'static str, len_max: usize) -> Field {
     Field { number, name, count_max: 1, content: Content::Bytes(len_max) }

@@ -27,7 +27,7 @@ pub struct Identity {
     pub priority: u32,
     #[prost(bool, tag = "10")]
     pub amnesiac: bool,
-    /// The random id of this start; 0 from an earlier release.
+    /// The random id of this start.
     #[prost(fixed64, tag = "11")]
     pub start_id: u64,
 }
@@ -48,7 +48,7 @@ pub struct Instance {
     pub disk: ::core::option::Option<DiskId>,
     #[prost(uint64, tag = "3")]
     pub incarnation: u64,
-    /// The random id of that start; 0 if unknown.
+    /// The random id of that start.
     #[prost(fixed64, tag = "4")]
     pub start_id: u64,
 }
@@ -108,6 +108,22 @@ pub struct Request {
     /// Set if the sender knows of a later start of the receiver's disk.
     #[prost(message, optional, tag = "5")]
     pub newer_start: ::core::option::Option<NewerStart>,
+    /// Whether the sender's work is stuck, so that it asks for the receiver's `Standing`.
+    #[prost(bool, tag = "6")]
+    pub asks_standing: bool,
+    /// Frames and gRPC carry the following fields apart from the message.
+    /// The sender's trace context.
+    #[prost(message, optional, tag = "64")]
+    pub context: ::core::option::Option<TraceContext>,
+    /// The addresses of added and moved members.
+    #[prost(string, tag = "65")]
+    pub addresses: ::prost::alloc::string::String,
+    /// The reason for the change of leader that the request announces.
+    #[prost(string, tag = "66")]
+    pub handover: ::prost::alloc::string::String,
+    /// The sender's wall clock when it sent the request, if the request's trace is sampled.
+    #[prost(uint64, optional, tag = "67")]
+    pub sent_at_unix_us: ::core::option::Option<u64>,
     /// A kind that the receiver does not know leaves this empty: it answers `unsupported`.
     #[prost(oneof = "request::Body", tags = "8, 9, 10, 11, 12")]
     pub body: ::core::option::Option<request::Body>,
@@ -128,21 +144,6 @@ pub mod request {
         #[prost(message, tag = "12")]
         Resign(super::Resign),
     }
-}
-/// The fields that follow those of a `Request`, in the bytes that a custom transport carries.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Envelope {
-    #[prost(message, optional, tag = "64")]
-    pub context: ::core::option::Option<TraceContext>,
-    /// The addresses of added and moved members.
-    #[prost(string, tag = "65")]
-    pub addresses: ::prost::alloc::string::String,
-    /// The reason for the change of leader that the request announces.
-    #[prost(string, tag = "66")]
-    pub handover: ::prost::alloc::string::String,
-    /// The sender's wall clock when it sent the request, if the request's trace is sampled.
-    #[prost(uint64, optional, tag = "67")]
-    pub sent_at_unix_us: ::core::option::Option<u64>,
 }
 /// Tells a node that a later start of its disk exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -251,6 +252,12 @@ pub struct Reply {
     /// With DUPLICATE_NODE: the later start of the requester's disk.
     #[prost(message, optional, tag = "11")]
     pub newer_start: ::core::option::Option<NewerStart>,
+    /// Once the sender has had a problem: sent about once a second, with the reply to a heartbeat.
+    #[prost(message, optional, tag = "12")]
+    pub health: ::core::option::Option<Health>,
+    /// The answer to `asks_standing`.
+    #[prost(message, optional, tag = "13")]
+    pub standing: ::core::option::Option<Standing>,
     /// Empty where the kind of request calls for nothing more.
     #[prost(oneof = "reply::Body", tags = "8, 9, 10")]
     pub body: ::core::option::Option<reply::Body>,
@@ -267,6 +274,46 @@ pub mod reply {
         #[prost(message, tag = "10")]
         TimeoutNow(super::TimeoutNowReply),
     }
+}
+/// The problems that a follower reports to its leader.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Health {
+    /// The fault of its application: `command_failing`, `work_absent`, `worker_killed`, or empty.
+    #[prost(string, tag = "1")]
+    pub fault: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub fault_detail: ::prost::alloc::string::String,
+    /// The jobs that it declares and its leader lacks, as a phrase; may be empty.
+    #[prost(string, tag = "3")]
+    pub undeclared_jobs: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "4")]
+    pub unreached: ::prost::alloc::vec::Vec<Unreached>,
+    /// Whether its restart quarantine outlasts the present lease.
+    #[prost(bool, tag = "5")]
+    pub has_long_quarantine: bool,
+}
+/// A follower that the sender has long been unable to reach.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Unreached {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The code of the error; absent if a process on an unlisted disk answers.
+    #[prost(string, optional, tag = "2")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A member's answer to a member with stuck work.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Standing {
+    /// Whether a quorum can rely on its vote.
+    #[prost(bool, tag = "1")]
+    pub is_ready: bool,
+    #[prost(enumeration = "Ability", tag = "2")]
+    pub work: i32,
+    /// With STUCK: the term of that work, and whether its turn fails the liveness probe.
+    #[prost(uint64, tag = "3")]
+    pub stuck_term: u64,
+    #[prost(bool, tag = "4")]
+    pub restarts: bool,
 }
 /// The reply to PreVote and RequestVote.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -313,7 +360,7 @@ pub struct AppendReply {
     /// The status text of the sender's application. Sent about once a second, and otherwise absent.
     #[prost(string, optional, tag = "5")]
     pub status: ::core::option::Option<::prost::alloc::string::String>,
-    /// With WILLING: its work failed recently. Not a value of Willingness, which an older reader would take for idle.
+    /// With WILLING: its work failed recently.
     #[prost(bool, tag = "6")]
     pub work_failed: bool,
 }
@@ -359,6 +406,42 @@ impl RequestKind {
             "REQUEST_KIND_APPEND_ENTRIES" => Some(Self::AppendEntries),
             "REQUEST_KIND_TIMEOUT_NOW" => Some(Self::TimeoutNow),
             "REQUEST_KIND_RESIGN" => Some(Self::Resign),
+            _ => None,
+        }
+    }
+}
+/// Whether a member can run the work, and if not, why. An unknown value means barred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Ability {
+    Barred = 0,
+    Able = 1,
+    Starting = 2,
+    Witness = 3,
+    Stuck = 4,
+}
+impl Ability {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Barred => "ABILITY_BARRED",
+            Self::Able => "ABILITY_ABLE",
+            Self::Starting => "ABILITY_STARTING",
+            Self::Witness => "ABILITY_WITNESS",
+            Self::Stuck => "ABILITY_STUCK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ABILITY_BARRED" => Some(Self::Barred),
+            "ABILITY_ABLE" => Some(Self::Able),
+            "ABILITY_STARTING" => Some(Self::Starting),
+            "ABILITY_WITNESS" => Some(Self::Witness),
+            "ABILITY_STUCK" => Some(Self::Stuck),
             _ => None,
         }
     }

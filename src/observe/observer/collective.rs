@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::PeerCause;
 use crate::raft::event::Role;
-use crate::raft::message::{Identity, Willingness};
+use crate::raft::message::{Identity, MemberHealth, Willingness};
 use crate::raft::record::RecordId;
 use crate::raft::types::{NodeId, Term, Time};
 
@@ -81,6 +81,8 @@ pub struct MemberState {
     /// The application's status text (`Elector::set_status`). Known for this node, and on a leader
     /// for every member.
     pub status: Option<Arc<str>>,
+    /// The problems that the member reports. Known for this node, and on a leader for every member.
+    pub health: Arc<MemberHealth>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,6 +152,9 @@ impl fmt::Display for MemberState {
         }
         if self.role == Some(Role::Leader) && self.works == Some(false) {
             f.write_str(" no_work")?;
+        }
+        if let Some(fault) = &self.health.fault {
+            write!(f, " fault={}", fault.kind.code())?;
         }
         match &self.status {
             Some(status) => write!(f, " status={status:?}"),

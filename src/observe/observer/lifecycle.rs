@@ -168,117 +168,6 @@ fn signal_name(signal: i32) -> Option<&'static str> {
     })
 }
 
-/// The reason for which a leader gives up leadership that it could have kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum HandoverReason {
-    /// Its work failed or stalled.
-    Failure,
-    /// Its work ended without an error, or its `Leadership` was dropped.
-    Finished,
-    /// An operator drained the leader: told it to run no work.
-    Drain,
-    /// The leader is a witness: a member that votes, and never runs work.
-    Witness,
-    /// A member with a higher priority is back.
-    Failback,
-    /// The leader is about to be removed from the cluster.
-    Removal,
-    /// The leader is shutting down.
-    Shutdown,
-    /// An operator or the application asked for a transfer or a resignation.
-    Request,
-    /// The application is not waiting to lead on this member, but is on another.
-    Idle,
-    /// The application reports that it is not healthy enough to lead.
-    Unfit,
-    /// A write to its storage hangs.
-    Storage,
-    /// The member leads more than its share of the groups.
-    Balance,
-    /// A client of the socket of `hustings run` left unasked, as a recycled worker does.
-    Released,
-    /// Its records do not reach the voters, although its heartbeats do.
-    CommitStalled,
-}
-
-codes! {
-    impl HandoverReason {
-        Failure => "failure",
-        Finished => "finished",
-        Drain => "drain",
-        Witness => "witness",
-        Failback => "failback",
-        Removal => "removal",
-        Shutdown => "shutdown",
-        Request => "request",
-        Idle => "idle",
-        Unfit => "unfit",
-        Storage => "storage",
-        Balance => "balance",
-        Released => "released",
-        CommitStalled => "commit_stalled",
-    }
-}
-
-impl HandoverReason {
-    #[cfg(feature = "telemetry")]
-    pub(crate) const CODES: &[&str] = &[
-        "failure",
-        "finished",
-        "drain",
-        "witness",
-        "failback",
-        "removal",
-        "shutdown",
-        "request",
-        "idle",
-        "unfit",
-        "storage",
-        "balance",
-        "released",
-        "commit_stalled",
-    ];
-}
-
-/// The reason for a handover, as a leader sends it to its followers. They record it, so that it is
-/// known when the leader's own journal is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct HandoverNote {
-    pub(crate) reason: HandoverReason,
-    /// Whether the failure was a stall.
-    pub(crate) has_stalled: bool,
-}
-
-impl HandoverNote {
-    const STALL: &str = "stall";
-
-    pub(crate) fn code(self) -> &'static str {
-        if self.has_stalled { Self::STALL } else { self.reason.code() }
-    }
-
-    /// Returns `None` for an unknown code, which a later release may send.
-    pub(crate) fn parse(code: &[u8]) -> Option<HandoverNote> {
-        use HandoverReason as R;
-        let planned = [R::Drain, R::Witness, R::Failback, R::Removal, R::Shutdown, R::Request];
-        let others = [
-            R::Failure,
-            R::Finished,
-            R::Idle,
-            R::Unfit,
-            R::Storage,
-            R::Balance,
-            R::Released,
-            R::CommitStalled,
-        ];
-        let notes = planned.into_iter().chain(others).map(|reason| (reason, false));
-        let mut notes = notes
-            .chain([(R::Failure, true)])
-            .map(|(reason, has_stalled)| HandoverNote { reason, has_stalled });
-        notes.find(|note| note.code().as_bytes() == code)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -295,16 +184,6 @@ mod tests {
                 assert!(!failure.to_string().contains(":h"), "{failure}");
             }
         }
-    }
-
-    #[cfg(all(feature = "grpc", feature = "telemetry"))]
-    #[test]
-    fn every_handover_code_is_parsed_and_unknown_ones_are_not() {
-        let parsed = |code: &str| HandoverNote::parse(code.as_bytes()).map(HandoverNote::code);
-        for &code in HandoverReason::CODES.iter().chain(&["stall"]) {
-            assert_eq!(parsed(code), Some(code));
-        }
-        assert_eq!(parsed("later"), None);
     }
 
     #[test]

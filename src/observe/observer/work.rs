@@ -503,11 +503,6 @@ impl ApplicationFault {
             ApplicationFault::SocketLost => "its socket cannot be made again".to_owned(),
         }
     }
-
-    /// `[command_failing] exit status 1`
-    pub(crate) fn status_text(&self) -> Arc<str> {
-        truncated(&format!("[{}] {}", self.kind(), self.detail()), STATUS_LEN_MAX).into()
-    }
 }
 
 impl Liveness {

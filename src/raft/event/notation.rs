@@ -380,7 +380,7 @@ impl fmt::Display for Description<'_> {
                     MissingAcks { voters: missing, now: self.event.map(|event| event.at) };
                 write!(f, "leadership ended: {cause}, {led}{missing}{}", WorkRunning(*work_running))
             }
-            E::GuardRevoked { cause, work_running } => {
+            E::GuardRevoked { cause, work_running, .. } => {
                 write!(f, "guard revoked{}{}", InvoluntaryCause(*cause), WorkRunning(*work_running))
             }
             E::Resigned { resigned_term } => write!(f, "resigned {resigned_term}"),
@@ -504,7 +504,7 @@ impl Description<'_> {
             retry_after,
             previous,
             last_contact,
-            call: _,
+            ..
         } = self.kind
         else {
             return Ok(());

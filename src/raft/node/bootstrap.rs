@@ -30,7 +30,8 @@ const ROUNDS_KEPT: usize = 8;
 
 /// Whether a node without a record takes part in a bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Consent {
+#[non_exhaustive]
+pub enum Consent {
     /// The node only probes for an existing cluster: its configured members, and these nodes, whose
     /// addresses are configured elsewhere.
     Withheld(Vec<NodeId>),

@@ -10,6 +10,7 @@ use rand::{RngExt, SeedableRng};
 use super::hint::ReceivedHint;
 use super::io::Output;
 use super::linger::Linger;
+use super::report::Report;
 use super::slow_vote::VoteWrite;
 use super::storage::Storage;
 use crate::raft::config::{Config, Timing};
@@ -66,6 +67,8 @@ pub(super) struct Common {
     pub(super) admitting_record: Option<RecordId>,
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
+    /// That work is a scheduler which runs no job.
+    pub(super) is_work_idle: bool,
     /// The term of work for which a shutdown does not wait.
     pub(super) abandoned_work: Option<Term>,
     /// A leader does not resign for a stalled disk, because the work has runs to finish.
@@ -76,6 +79,7 @@ pub(super) struct Common {
     pub(super) failed_successors: Vec<NodeId>,
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
+    pub(super) report: Report,
     pub(super) stopping: bool,
     /// Set while a follower delays its shutdown because the leader needs its grants (`linger.rs`).
     pub(super) linger: Option<Linger>,
@@ -194,6 +198,8 @@ impl Common {
             storage: Storage::holding(&hard),
             unlisted: Vec::new(),
             first_place: None,
+            is_work_idle: false,
+            report: Report::default(),
             committed: None,
             promises: Promises::after_start(now, longest),
             voted_instance: None,
@@ -289,7 +295,7 @@ impl Common {
         // If an outdated start of the receiver's disk was recently active, report the newer one.
         let newer_start = self.newer_start_of(&to);
         let from = self.identity.clone();
-        self.out.requests.push(Request { from, to, id, term, body, newer_start });
+        self.out.requests.push(Request { newer_start, ..Request::new(from, to, id, term, body) });
         id
     }
 

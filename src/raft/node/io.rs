@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::Control;
 use crate::raft::event::{CallId, Event, Revocation, WriteId};
-use crate::raft::message::{CallError, Reply, Request, RequestId, Willingness};
+use crate::raft::message::{CallError, HandoverReason, Reply, Request, RequestId, Willingness};
 use crate::raft::record::HardState;
 use crate::raft::types::{NodeId, TraceContext};
 
 /// An input to a node: a command, or an external event. No input makes a node panic.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub enum Input {
     /// The time that `Node::deadline` returned was reached.
     Tick,
@@ -58,12 +60,16 @@ pub enum Input {
     /// The driver has revoked the lease guard for this reason, and told the user's work to stop.
     /// Leadership ends when the work does, regardless of later acknowledgements.
     Revoke(Revocation),
+    /// Like [`Input::Revoke`], for a handover whose reason the revocation does not tell.
+    RevokeFor(Revocation, HandoverReason),
     /// The user's work did not end in the time allowed for stopping. The leader steps down without
     /// sending `Resign`, so the followers' lease grants expire on their own.
     DrainExpired,
     /// Transfer leadership to this member, or with `None` to the best successor. Ignored unless
     /// this node leads: ask [`Node::can_transfer`](super::Node::can_transfer).
     Transfer(Option<NodeId>),
+    /// Like [`Input::Transfer`], for this reason instead of the user's request.
+    TransferFor(NodeId, HandoverReason),
     /// Replace the small value that is replicated to all members. Ignored unless this node leads.
     Proclaim(Bytes),
     /// Add a node as a voter: the leader first learns its disk, then makes it a member without a
@@ -90,6 +96,8 @@ pub enum Input {
     /// As leader, send heartbeats at this interval from now on, at most the configured one. The
     /// term's other timing values scale in proportion.
     Pace(Duration),
+    /// Set what only the driver knows. This step has no output: the next acts on the change.
+    Control(Control),
 }
 
 /// The effects of a step, for the driver to carry out.
@@ -98,6 +106,7 @@ pub enum Input {
 /// application (so that it sees a lost lease first), start the write in `persist`, pass the events
 /// to the observers, and send the requests and replies.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct Output {
     /// A state to write; the answer is [`Input::Persisted`]. At most one write is in flight.
     pub persist: Option<Persist>,
@@ -125,6 +134,7 @@ impl Output {
 
 /// A request to the driver to write the node's persistent state to disk.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Persist {
     /// The id to pass to `Input::Persisted` or `Input::PersistFailed`.
     pub write: WriteId,

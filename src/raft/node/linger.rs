@@ -13,7 +13,7 @@
 //! |---|---|---|
 //! | `WorkRunning` | The quorum needs it, and the work is stopping. | stays, up to its own drain limit |
 //! | `LeaderAlive` | The quorum needs it, and the work goes on. | stays until the leader's own signal is overdue |
-//! | any other | It is not needed, or the leader is of release 0.1.1. | leaves |
+//! | any other | It is not needed. | leaves |
 //!
 //! Members that are stopped together get their signals at slightly different times. So
 //! `LeaderAlive` is final only in reply to a question sent after `SIGNAL_SPREAD`: the leader is

@@ -61,7 +61,7 @@ impl Common {
             Verdict::Refused(Reason::DuplicateNode) => self.newer_start_of(&request.from.node),
             _ => None,
         };
-        let reply = Reply {
+        let mut reply = Reply {
             from: self.identity_for(request),
             to: request.sender(),
             id: request.id,
@@ -72,7 +72,10 @@ impl Common {
             verdict,
             processing_time: self.now.since(request.received),
             body,
+            health: None,
+            standing: None,
         };
+        self.report.add_to(self.now, request, &mut reply);
         self.out.replies.push((request.call, reply));
     }
 

@@ -21,6 +21,7 @@ pub(super) struct PendingRequest {
     pub(super) announced: bool,
     /// The sender is a member, so the reply may reveal this node's full identity and term.
     pub(super) from_member: bool,
+    pub(super) asks_standing: bool,
 }
 
 impl PendingRequest {
@@ -34,6 +35,7 @@ impl PendingRequest {
             received,
             announced: false,
             from_member: true,
+            asks_standing: request.asks_standing,
         }
     }
 

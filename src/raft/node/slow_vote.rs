@@ -107,8 +107,7 @@ impl Common {
             return Some(Wait { until: wait.until + delay, ..wait });
         }
 
-        // If no other candidate waits for the vote, campaign after a short random delay. That
-        // matters with candidates of release 0.1.1, which never wait for a slow vote. Otherwise
+        // If no other candidate waits for the vote, campaign after a short random delay. Otherwise
         // give the candidate a whole election timeout to win.
         let is_own = self.hard.voted_for.as_ref() == Some(&self.config.node);
         if is_abandoned || is_own {

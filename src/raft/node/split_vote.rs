@@ -52,8 +52,8 @@ impl Rivals {
         let step = (took * 2).min(election_timeout / 2);
         let delay = step * u32::try_from(place).unwrap_or(u32::MAX);
 
-        // If the vote splits again, the rivals disagree on the order, as with a member of an older
-        // release. Chance separates them then, in a range that grows with each split.
+        // If the vote splits again, the rivals disagree on the order.
+        // Chance separates them then, in a range that grows with each split.
         let spread = step.saturating_mul(common.history.splits).min(election_timeout);
         common.history.splits += 1;
         delay.min(election_timeout * 2) + common.draw(Duration::ZERO, spread)

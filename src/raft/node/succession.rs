@@ -16,9 +16,9 @@
 
 use std::time::Duration;
 
-use super::Node;
 use super::common::Common;
 use crate::raft::config::Timing;
+use crate::raft::event::CampaignTiming;
 use crate::raft::event::{Role, Trigger};
 use crate::raft::message::{Identity, Reason, Willingness};
 use crate::raft::types::{Term, Time};
@@ -41,14 +41,19 @@ impl Wait {
     }
 }
 
-impl Node {
-    /// Returns how long this node waited for the last election deadline that it reached.
-    pub(crate) fn last_wait(&self) -> Duration {
-        self.common.history.waited
-    }
-}
-
 impl Common {
+    pub(super) fn campaign_timing(&self) -> CampaignTiming {
+        // While a rolling restart changes the timing, a member follows that of its leader.
+        let is_own = self.timing.election_timeout_min == self.config.timing.election_timeout_min;
+        CampaignTiming {
+            heartbeat: self.timing.heartbeat,
+            timeout_min: self.timing.election_timeout_min,
+            timeout_max: self.timing.election_timeout_max,
+            tolerance: self.config.timing.tolerance.filter(|_| is_own),
+            waited: self.history.waited,
+        }
+    }
+
     /// Whether this node is eligible to campaign (etcd: `promotable`). Temporary delays, such as a
     /// quarantine or an [`obstacle`](Common::obstacle), are not considered.
     pub(super) fn is_promotable(&self) -> bool {

@@ -66,8 +66,8 @@ impl Fold {
         for cause in LeadershipEnd::ALL {
             to.leadership_ends.add(0, &self.leadership_end_attributes(*cause));
         }
-        for reason in HandoverReason::CODES {
-            to.handovers.add(0, &self.with([keys::code("raft.handover.reason", reason)]));
+        for reason in HandoverReason::ALL {
+            to.handovers.add(0, &self.with([keys::code("raft.handover.reason", reason.code())]));
         }
         for alarm in Alarm::ALL {
             to.alarms.add(0, &self.alarm_attributes(*alarm));

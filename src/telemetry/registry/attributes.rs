@@ -374,7 +374,7 @@ const TABLE: &[Attribute] = &[
     text("raft.work.error", "the work's error, exit status or signal as text"),
     int("raft.work.exit_status", "", "the exit status of the command"),
     int("raft.work.signal", "", "the number of the signal that ended the command"),
-    one_of("raft.handover.reason", HandoverReason::CODES, "why the leader gives up leadership"),
+    one_of("raft.handover.reason", &HandoverReason::CODES, "why the leader gives up leadership"),
     one_of(
         "raft.contention",
         &[

@@ -25,8 +25,8 @@ use super::tree::{Key, Tree};
 use super::waits::Waits;
 use super::writes::Writes;
 use crate::observe::observer::{
-    CampaignTiming, CollectiveState, HeartbeatSample, LateRequest, MemberReport, ReportKind,
-    UserCommand, UserCommandKind,
+    CollectiveState, HeartbeatSample, LateRequest, MemberReport, ReportKind, UserCommand,
+    UserCommandKind,
 };
 use crate::raft::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::raft::message::{RequestId, RequestKind};
@@ -103,10 +103,6 @@ impl Group {
 
     pub(super) fn set_reservation(&mut self, ids: Option<crate::observe::observer::Reservation>) {
         self.trace.reserved = ids;
-    }
-
-    pub(super) fn announce_timing(&mut self, timing: &CampaignTiming) {
-        self.waits.announced = Some(timing.clone());
     }
 
     pub(super) fn announce_late(&mut self, request: &LateRequest) {

@@ -4,15 +4,12 @@ use std::time::Duration;
 
 use opentelemetry::KeyValue;
 
-use crate::observe::observer::CampaignTiming;
 use crate::raft::event::{Event, EventKind, LossOfLeader, Trigger};
 use crate::raft::types::Time;
 use crate::telemetry::keys;
 
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    /// The driver's notice of the next campaign. It is missing if an observer does not pass it on.
-    pub(super) announced: Option<CampaignTiming>,
     /// The time of the last *evidence* of the leader's crash: a failed reconnect to it.
     evidence_at: Option<Time>,
     /// Kept until a leader is known, because the campaign that wins may be a retry.
@@ -44,12 +41,14 @@ impl Waits {
         }
     }
 
-    /// Returns the attributes that an `ElectionStarted` lacks. Unknown values are left out.
+    /// Returns the attributes of the wait that an `ElectionStarted` ends. Unknown values are left out.
     pub(super) fn describe(&self, event: &Event) -> Vec<KeyValue> {
-        let EventKind::ElectionStarted { trigger, waited, retry_after, .. } = event.kind else {
+        let EventKind::ElectionStarted { trigger, waited, retry_after, ref timing, .. } =
+            event.kind
+        else {
             return Vec::new();
         };
-        let timing = self.announced.as_ref().filter(|timing| timing.sequence == event.sequence);
+        let timing = timing.as_deref();
         let tolerated = self.crash.map(|crash| crash.tolerated);
 
         let (cause, lasted) = match (trigger, waited, retry_after) {

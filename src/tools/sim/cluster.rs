@@ -33,7 +33,7 @@ use crate::observe::observer::{Observer, Propagator};
 use crate::raft::config::{Config, Timing};
 use crate::raft::event::{Event, Role};
 use crate::raft::message::Willingness;
-use crate::raft::node::{Input, Node, Output};
+use crate::raft::node::{Control, Input, Node, Output};
 use crate::raft::record::HardState;
 use crate::raft::types::{ClusterId, NameError, NodeId, Term, Time};
 
@@ -320,7 +320,7 @@ impl Cluster {
         let seed = Rng::stream(self.seed, &format!("node {at} start {}", host.starts)).next_u64();
         let mut out = std::mem::take(&mut self.spare_output);
         let mut node = Node::new(host.config.clone(), state.clone(), seed, local, &mut out);
-        node.set_early_election(host.elects_early);
+        node.step(local, Input::Control(Control::EarlyElection(host.elects_early)), &mut out);
         host.user.forget();
         host.process = Some(Process::new(start_id, node));
         self.log.note(self.now, &host.name, "starts");
@@ -414,6 +414,10 @@ impl Cluster {
             Some(paused) => paused.backlog.push(input),
             None => self.step(at, input),
         }
+    }
+
+    pub(crate) fn elects_early(&self, at: usize) -> bool {
+        self.hosts[at].elects_early
     }
 
     /// Simulates `duration` of virtual time. Stops early if a protocol rule is violated.

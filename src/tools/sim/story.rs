@@ -124,6 +124,9 @@ impl Story {
     ///   500 ms after it is cancelled), `work a elected hold 0ms..1s after 0ms..50ms for 2s`
     ///   (`elected` does not wait for former leases, `after` delays the start, and `for` ends the
     ///   work by itself), `idle a` (runs no work).
+    /// - What a driver tells its node ([`Control`](crate::node::Control)): `set a early_election off`,
+    ///   and likewise `defer_stall`, `storage_blocked` and `avoid_succession`; `set a abandon_commit`,
+    ///   `set a abandon_work`, `set a linger 1s`, `set a limit_linger 1s`, `set a successor b`.
     /// - Other: `version a 2` (the protocol version in a's messages), `faults crash=0.01
     ///   absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s` (for all
     ///   processes and links; `absence` is the downtime after a crash, and `stray` the probability

@@ -11,6 +11,7 @@ use std::fmt;
 use std::time::Duration;
 
 mod chaos;
+mod controls;
 mod draw;
 mod mistakes;
 mod mix;

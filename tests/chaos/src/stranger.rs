@@ -268,7 +268,7 @@ impl Stranger {
         let id = RequestId(u64::try_from(round).unwrap_or(0) + 1);
         let from = self.identity.clone();
         let to = to.clone();
-        Request { from, to, id, term, body, newer_start: None }
+        Request::new(from, to, id, term, body)
     }
 
     fn term_and_body(&self, round: usize) -> (Term, RequestBody) {

@@ -155,35 +155,30 @@ fn messages() -> Vec<Vec<u8>> {
 
     let request = |body| {
         let mut bytes = Vec::new();
-        let request = Request {
-            from: from.clone(),
-            to: node("b"),
-            id: RequestId(300),
-            term: Term(5),
-            body,
-            newer_start: None,
-        };
+        let request = Request::new(from.clone(), node("b"), RequestId(300), Term(5), body);
         encode_request(&request, &mut bytes);
         bytes
     };
 
     let reply = |body| {
         let mut bytes = Vec::new();
-        let reply = Reply {
-            from: from.clone(),
-            to: Instance {
-                node: node("b"),
-                disk: DiskId(2),
-                incarnation: Incarnation(1),
-                start_id: StartId(0),
-            },
-            id: RequestId(300),
-            kind: RequestKind::RequestVote,
-            term: Term(5),
-            verdict: Verdict::Refused(Reason::RecordBehind),
-            processing_time: Duration::from_micros(80),
-            body,
-            newer_start: None,
+        let reply = {
+            let mut reply = Reply::new(
+                from.clone(),
+                Instance {
+                    node: node("b"),
+                    disk: DiskId(2),
+                    incarnation: Incarnation(1),
+                    start_id: StartId(0),
+                },
+                RequestId(300),
+                RequestKind::RequestVote,
+                Term(5),
+                Verdict::Refused(Reason::RecordBehind),
+                body,
+            );
+            reply.processing_time = Duration::from_micros(80);
+            reply
         };
         encode_reply(&reply, &mut bytes);
         bytes

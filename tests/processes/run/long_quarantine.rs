@@ -42,7 +42,7 @@ fn a_voter_whose_tolerance_was_lowered_is_not_spare() {
     restart(&mut cluster, &[]);
 
     wait_for("the leader's row", || {
-        cluster.get("a", "/status").1["members"][2]["says"] == "[restart_quarantine]"
+        cluster.get("a", "/status").1["members"][2]["long_quarantine"] == true
     });
     assert_eq!(scrape(&cluster, "raft_members_can_vote"), Some(2.0));
     for report in reports(&cluster) {

@@ -137,11 +137,10 @@ impl Generator {
         };
 
         let (from, term) = (self.peer(a), self.term(a));
-        Request {
-            id: RequestId(self.number()),
-            newer_start: self.newer_start(a),
-            ..a.request(&from, term.0, body)
-        }
+        let mut request = a.request(&from, term.0, body);
+        request.id = RequestId(self.number());
+        request.newer_start = self.newer_start(a);
+        request
     }
 
     fn reply(&mut self, a: &Bench, sent: &[Request]) -> Reply {
@@ -173,17 +172,18 @@ impl Generator {
         };
 
         let refusal = Verdict::Refused(self.pick(Reason::ALL));
-        Reply {
-            from: Arc::new(self.peer(a).0),
-            to: self.instance(a),
+        let mut reply = Reply::new(
+            Arc::new(self.peer(a).0),
+            self.instance(a),
             id,
             kind,
-            term: self.term(a),
-            verdict: self.pick(&[Verdict::Granted, Verdict::Granted, refusal]),
-            processing_time: self.duration(),
-            body: self.pick(&[vote.clone(), vote, ack.clone(), ack, ReplyBody::None]),
-            newer_start: self.newer_start(a),
-        }
+            self.term(a),
+            self.pick(&[Verdict::Granted, Verdict::Granted, refusal]),
+            self.pick(&[vote.clone(), vote, ack.clone(), ack, ReplyBody::None]),
+        );
+        reply.processing_time = self.duration();
+        reply.newer_start = self.newer_start(a);
+        reply
     }
 
     fn other_input(&mut self, sent: &[Request]) -> Input {

@@ -58,7 +58,9 @@ fn newer_start_report(a: &Bench, twin: bool) -> NewerStart {
 
 fn refusal(a: &Bench, request: &Request, newer_start: NewerStart) -> Reply {
     let reply = a.reply(request, 2, refused(Reason::DuplicateNode), ReplyBody::None);
-    Reply { newer_start: Some(Box::new(newer_start)), ..reply }
+    let mut reply = reply;
+    reply.newer_start = Some(Box::new(newer_start));
+    reply
 }
 
 /// Delivers a heartbeat in which the leader `b` reports a later start of `a`'s disk.

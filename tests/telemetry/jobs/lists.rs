@@ -19,15 +19,15 @@ async fn a_job_that_only_followers_declare_is_reported_until_a_leader_has_it() {
     for member in &followers {
         assert_eq!(detail(&cluster, member, JobUndeclared).unwrap(), "job backup");
         assert!(cluster.elector(member).readiness().is_ready());
-        let says = of_leader.member(member).unwrap().says.as_deref();
-        assert_eq!(says, Some("[job_undeclared] job backup"));
+        let jobs = of_leader.member(member).unwrap().undeclared_jobs.as_deref();
+        assert_eq!(jobs, Some("job backup"));
     }
 
     cluster.elector(&leader).resign().await.unwrap();
     sleep(2 * SECOND).await;
     assert_never(&cluster, JobUndeclared, 40).await;
     let status = cluster.elector(cluster.leader().await).status().await;
-    assert!(!status.to_json().contains("job_undeclared"));
+    assert!(!status.to_json().contains("undeclared"));
 }
 
 #[tokio::test(start_paused = true)]

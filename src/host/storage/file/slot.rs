@@ -12,7 +12,7 @@
 //!
 //! Numbers are little-endian. The body holds the owner, then the state. The body and each nested
 //! part carry their length, and bytes after the known fields are ignored, so a release may append
-//! fields and keep the version. The version rises when older releases must not read the file.
+//! fields and keep the version. The version rises when a reader that lacks them must refuse the file.
 
 use std::fmt;
 use std::path::Path;

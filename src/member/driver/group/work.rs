@@ -14,7 +14,6 @@ use crate::member::driver::lease::waiter::Waiter;
 use crate::member::driver::mailbox::MailSender;
 use crate::member::driver::policy::lifecycle::Activity;
 use crate::member::driver::policy::standby::NoWork;
-use crate::raft::event::{Event, EventKind};
 use crate::raft::types::{Term, Time};
 
 impl Group {
@@ -154,18 +153,6 @@ impl Group {
     /// Ends the work of `term`. Returns whether there was any, so that the core must be informed.
     pub(in crate::member::driver) fn end_work(&mut self, term: Term) -> bool {
         self.work.take_if(|work| work.lease.term == term).is_some()
-    }
-
-    /// Clears `work_running` in the events if the application runs nothing. The core sets it while
-    /// the guard is held, even if only by the scheduler of jobs.
-    pub(in crate::member::driver) fn correct_work_running(&self, events: &mut [Event]) {
-        for event in events {
-            if let EventKind::GuardRevoked { work_running, .. }
-            | EventKind::LeadershipEnded { work_running, .. } = &mut event.kind
-            {
-                *work_running &= self.heartbeats.gauges().running_work().runs_application();
-            }
-        }
     }
 
     /// The lease of the running work, which may be of an earlier term.

@@ -18,7 +18,6 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -278,8 +277,8 @@ impl Diagnosis {
         }
     }
 
-    pub(crate) fn jobs_status_text(&self) -> Option<Arc<str>> {
-        self.jobs.status_text()
+    pub(crate) fn undeclared_jobs(&self) -> Option<&str> {
+        self.jobs.undeclared()
     }
 
     /// Whether [`Diagnosis::unready`] may have changed. If not, the caller skips computing it.

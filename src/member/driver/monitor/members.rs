@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::driver::lease::guard::SessionId;
-use crate::member::driver::peers::{Admission, Peers, links, members};
-use crate::member::driver::policy::standby::Standby;
-use crate::observe::conditions::LONG_QUARANTINE_MARK;
+use crate::member::driver::peers::{Admission, Peers, members};
 use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
 use crate::raft::event::{Event, EventKind, Role};
+use crate::raft::message::{Fault, MemberHealth, STATUS_LEN_MAX, Unreached};
 use crate::raft::node::Node;
 use crate::raft::record::RecordId;
-use crate::raft::types::{NodeId, Time};
+use crate::raft::types::{NodeId, Time, truncated};
 
 /// The minimum interval between publications, so that a flapping member causes no flood.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
@@ -21,7 +20,7 @@ pub(crate) struct MemberMonitor {
     own: OwnState,
     published: Vec<Summary>,
     published_at: Option<Time>,
-    /// This node's status text has changed since the last publication.
+    /// This node's status text or fault has changed since the last publication.
     status_is_new: bool,
     running_work: Arc<RunningWork>,
 }
@@ -33,18 +32,13 @@ struct OwnState {
     app_status: Option<Arc<str>>,
     /// The texts that running work has set or cleared. The last hides the others, and `app_status`.
     work_statuses: Vec<(SessionId, Option<Arc<str>>)>,
-    /// The text to send if neither the application nor its work has set one.
-    fallback: Option<Arc<str>>,
-    standby: Option<Standby>,
-    /// The restart quarantine outlasts the present lease, so that a failover would wait for it.
-    has_long_quarantine: bool,
-    /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
+    /// The text that results from these.
     status: Option<Arc<str>>,
-    /// Follows `status` on its way to the leader, and names the voters that cannot be reached.
-    link_mark: Option<String>,
+    health: Arc<MemberHealth>,
+    /// The core, which sends them to the leader, does not have the latest status or health yet.
+    is_status_unsent: bool,
+    is_health_unsent: bool,
     links_reviewed: Option<Time>,
-    /// When `status` was last sent to the leader.
-    status_sent: Option<Time>,
 }
 
 /// The fields whose change causes a publication. Not the lag, which each record raises briefly.
@@ -55,12 +49,6 @@ struct Summary {
     role: Option<Role>,
     in_contact: Option<bool>,
     disk: DiskState,
-}
-
-impl OwnState {
-    fn status(&self) -> Option<&Arc<str>> {
-        self.status.as_ref().filter(|status| !status.is_empty())
-    }
 }
 
 impl Summary {
@@ -114,42 +102,49 @@ impl MemberMonitor {
         self.update_status();
     }
 
-    /// Sets whether this member is drained or a witness, which its status then begins with.
-    pub(crate) fn set_standby(&mut self, standby: Option<Standby>) {
-        self.own.standby = standby;
-        self.update_status();
+    /// Updates the text in force. A new one is due for the leader and the observers.
+    fn update_status(&mut self) {
+        let text = self.own.work_statuses.last().map_or(&self.own.app_status, |(_, text)| text);
+        if self.own.status != *text {
+            self.own.status = text.clone();
+            self.own.is_status_unsent = true;
+            self.status_is_new = true;
+        }
     }
 
-    pub(crate) fn set_fallback_status(&mut self, status: Option<Arc<str>>) {
-        self.own.fallback = status;
-        self.update_status();
+    pub(crate) fn set_fault(&mut self, fault: Option<Fault>) {
+        if self.own.health.fault != fault {
+            self.change_health().fault = fault;
+            self.status_is_new = true;
+        }
     }
 
-    /// Marks the status text while the quarantine is too long for this voter to count as spare. That
-    /// follows a restart with a lower `tolerate_pauses`. A member that has no leader reports nothing.
+    pub(crate) fn set_undeclared_jobs(&mut self, jobs: Option<&str>) {
+        let jobs = jobs.map(|jobs| truncated(jobs, STATUS_LEN_MAX));
+        if self.own.health.undeclared_jobs.as_deref() != jobs {
+            self.change_health().undeclared_jobs = jobs.map(str::to_owned);
+        }
+    }
+
+    pub(crate) fn set_unreached(&mut self, unreached: Vec<Unreached>) {
+        if self.own.health.unreached != unreached {
+            self.change_health().unreached = unreached;
+        }
+    }
+
+    /// Reports a quarantine that is too long for this voter to count as spare. That follows a restart
+    /// with a lower `tolerate_pauses`. A member that has no leader reports nothing.
     pub(crate) fn review_quarantine(&mut self, now: Time, node: &Node) {
         let is_long =
             node.leader().is_some() && node.promises().quarantine(now) > node.timing().promise_max;
-        if std::mem::replace(&mut self.own.has_long_quarantine, is_long) != is_long {
-            self.update_status();
+        if self.own.health.has_long_quarantine != is_long {
+            self.change_health().has_long_quarantine = is_long;
         }
     }
 
-    /// Rebuilds the text to send. A new one is due for the leader and the observers.
-    fn update_status(&mut self) {
-        let text = self.own.work_statuses.last().map_or(&self.own.app_status, |(_, text)| text);
-        let mut status =
-            Standby::status(self.own.standby, text.as_ref().or(self.own.fallback.as_ref()));
-        if self.own.has_long_quarantine {
-            status = Some(links::with_mark(&status.unwrap_or_default(), LONG_QUARANTINE_MARK));
-        }
-        if self.own.status() == status.as_ref() {
-            return;
-        }
-
-        self.status_is_new = true;
-        self.own.status = Some(status.unwrap_or_default());
-        self.own.status_sent = None;
+    fn change_health(&mut self) -> &mut MemberHealth {
+        self.own.is_health_unsent = true;
+        Arc::make_mut(&mut self.own.health)
     }
 
     /// Returns whether the links to the other followers are due for review, and notes that.
@@ -161,27 +156,15 @@ impl MemberMonitor {
         is_due
     }
 
-    pub(crate) fn set_link_mark(&mut self, mark: Option<String>) {
-        if self.own.link_mark != mark {
-            self.own.link_mark = mark;
-            self.own.status.get_or_insert_default();
-            self.own.status_sent = None;
-        }
+    /// Returns the status text if it has changed since the last call: empty if it was removed.
+    pub(crate) fn take_new_status(&mut self) -> Option<Arc<str>> {
+        let is_new = std::mem::take(&mut self.own.is_status_unsent);
+        is_new.then(|| self.own.status.clone().unwrap_or_default())
     }
 
-    /// Returns the status text if it is due to be sent to the leader. It is resent each second,
-    /// since replies get lost and leaders change. A member on standby sends it with every reply: a
-    /// new leader that runs release 0.1.0 has no other way to recognise it.
-    pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
-        let status = self.own.status.as_ref()?;
-        let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);
-        if was_sent && self.own.standby.is_none() {
-            return None;
-        }
-
-        self.own.status_sent = Some(now);
-        let mark = self.own.link_mark.as_ref();
-        Some(mark.map_or_else(|| status.clone(), |mark| links::with_mark(status, mark)))
+    /// Returns this member's health, if it has changed since the last call.
+    pub(crate) fn take_new_health(&mut self) -> Option<Arc<MemberHealth>> {
+        std::mem::take(&mut self.own.is_health_unsent).then(|| self.own.health.clone())
     }
 
     /// Returns the state to publish, if the status text or, on a leader, any member has changed.
@@ -293,6 +276,7 @@ impl MemberMonitor {
             works: None,
             work_age: None,
             status: last.and_then(|last| last.status.clone()),
+            health: last.map(|last| last.health.clone()).unwrap_or_default(),
         };
         if !own {
             return reported;
@@ -305,7 +289,8 @@ impl MemberMonitor {
             disk_latency: self.own.disk_latency,
             works: Some(node.role() == Role::Leader && node.working() == Some(node.term())),
             work_age: self.running_work.silent_since().map(|since| now.since(since)),
-            status: self.own.status().cloned(),
+            status: self.own.status.clone(),
+            health: self.own.health.clone(),
             ..reported
         }
     }

@@ -27,9 +27,8 @@ use crate::host::clock::Clock;
 use crate::member::driver::lease::lease_cell::LeaseCell;
 use crate::member::driver::peers::Peers;
 use crate::observe::observer::{
-    CampaignTiming, CollectiveState, ConditionNews, DriverGauges, Gauges, LateRequest,
-    MemberReport, Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
-    UserCommand,
+    CollectiveState, ConditionNews, DriverGauges, Gauges, LateRequest, MemberReport, Notice,
+    Observer, Propagator, Reservation, Reserver, UnlistedAddresses, UserCommand,
 };
 use crate::raft::config::Timing;
 use crate::raft::event::{Ballot, Event, EventKind};
@@ -84,23 +83,6 @@ pub(crate) struct Observed<'a> {
     pub(crate) lease: Option<&'a Arc<LeaseCell>>,
     pub(crate) members: &'a mut MemberMonitor,
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
-}
-
-impl Observed<'_> {
-    fn campaign_timing(&self, started: &Event) -> CampaignTiming {
-        let timing = self.node.timing();
-        // While a rolling restart changes the timing, a member follows that of its leader.
-        let is_own = timing.election_timeout_min == self.node.config().timing.election_timeout_min;
-        CampaignTiming {
-            group: started.who.group.clone(),
-            sequence: started.sequence,
-            heartbeat: timing.heartbeat,
-            timeout_min: timing.election_timeout_min,
-            timeout_max: timing.election_timeout_max,
-            tolerance: self.node.config().timing.tolerance.filter(|_| is_own),
-            waited: self.node.last_wait(),
-        }
-    }
 }
 
 /// One entry in the queue to the observer thread.
@@ -240,9 +222,6 @@ impl Observers {
         out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
             self.follow_reservation(group.index, event);
-            if let EventKind::ElectionStarted { .. } = event.kind {
-                self.push(|| Item::Notice(Notice::Timing(group.campaign_timing(event))));
-            }
             self.push(|| Item::Event(event.clone()));
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);

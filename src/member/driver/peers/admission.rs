@@ -16,7 +16,7 @@ pub(crate) enum Admission {
     /// The member calls its disk amnesiac, which asks the leader to admit it.
     Pending,
     /// The disk had a vote, and the record has since named another. No leader admits it unless the
-    /// member takes a new disk id, which release 0.1.6 and earlier never do.
+    /// member takes a new disk id.
     Replaced,
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::{Admission, Peer, Peers, is_member, members};
 use crate::member::driver::policy::target::Obstacle;
-use crate::observe::conditions::LONG_QUARANTINE_MARK;
 use crate::observe::observer::{ClockOffset, Gauges};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Reply, ReplyBody, Request, Willingness};
@@ -35,8 +34,7 @@ impl Peer {
     }
 
     fn has_long_quarantine(&self) -> bool {
-        let status = self.state.as_ref().and_then(|state| state.status.as_ref());
-        status.is_some_and(|status| status.ends_with(LONG_QUARANTINE_MARK))
+        self.state.as_ref().is_some_and(|state| state.health.has_long_quarantine)
     }
 }
 

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::admission::{Admission, listed_disk};
-use super::{Peers, is_member, links, other_members};
+use super::{Peers, is_member, other_members};
 use crate::member::driver::policy::backoff::RECENT;
 use crate::observe::observer::DiskState;
 use crate::raft::event::Role;
 use crate::raft::message::{
-    Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
-    Willingness,
+    Identity, MemberHealth, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind,
+    Verdict, Willingness,
 };
 use crate::raft::node::{Input, Node};
 use crate::raft::record::{MEMBERS_MAX, RecordId};
@@ -38,8 +38,7 @@ pub(crate) struct LastState {
     has_disk_failed: bool,
     pub(crate) disk_latency: Option<Duration>,
     pub(crate) status: Option<Arc<str>>,
-    /// The voters that it cannot reach: the entries of its mark (`links.rs`).
-    pub(super) unreached: Option<Box<str>>,
+    pub(crate) health: Arc<MemberHealth>,
     /// The `AppendEntries` that the member replied to last.
     replied_to: Option<RequestId>,
     failed_at: Option<Time>,
@@ -65,18 +64,6 @@ impl LastState {
 
     pub(super) fn is_heard(&self, now: Time, node: &Node) -> bool {
         !self.is_lost && now.since(self.received_at) <= node.config().timing.election_timeout_max
-    }
-
-    /// Returns whether the voters that it cannot reach have changed. An empty text is no status.
-    fn set_status(&mut self, status: &Arc<str>) -> bool {
-        let marked = links::split_mark(status);
-        let own = marked.map_or_else(|| status.clone(), |(own, _)| own.into());
-        self.status = (!own.is_empty()).then_some(own);
-
-        let unreached = marked.map(|(_, entries)| entries);
-        let has_changed = self.unreached.as_deref() != unreached;
-        self.unreached = unreached.map(Into::into);
-        has_changed
     }
 }
 
@@ -190,11 +177,15 @@ impl Peers {
             _ => {}
         }
 
-        let mut has_other_links = false;
         if let ReplyBody::Append { durable, status, .. } = &reply.body {
             state.durable = durable.or(state.durable);
-            has_other_links = status.as_ref().is_some_and(|status| state.set_status(status));
+            if let Some(status) = status {
+                state.status = (!status.is_empty()).then(|| status.clone());
+            }
         }
+        let has_other_links = reply.health.as_ref().is_some_and(|health| {
+            std::mem::replace(&mut state.health, health.clone()).unreached != health.unreached
+        });
         if reply.kind == RequestKind::AppendEntries {
             state.replied_to = Some(reply.id);
         }
@@ -239,7 +230,7 @@ impl Peers {
         let has_changed = !is_steady || former_admission != Some(admission);
         self.contact_changed |= has_changed && node.role() == Role::Leader;
 
-        let state = self.row_or_insert(&from.node).state.get_or_insert(LastState {
+        let state = self.row_or_insert(&from.node).state.get_or_insert_with(|| LastState {
             received_at: now,
             heard_since: now,
             is_lost: false,
@@ -255,7 +246,7 @@ impl Peers {
             has_disk_failed: false,
             disk_latency: None,
             status: None,
-            unreached: None,
+            health: Arc::default(),
             replied_to: None,
             failed_at: None,
             restarted_at: None,
@@ -265,7 +256,7 @@ impl Peers {
             // Only a restart or a granted request (see `record_reply`) clears a disk failure.
             state.has_disk_failed = false;
             state.status = None;
-            state.unreached = None;
+            state.health = Arc::default();
             state.restarted_at = Some(now);
         }
         if has_changed {

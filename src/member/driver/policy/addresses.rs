@@ -206,8 +206,8 @@ impl Addresses {
         self.learned.remove(node).is_some()
     }
 
-    /// Encodes the addresses for requests, newest first: `d=host:port,@version,b=host:port`. Older
-    /// releases skip the versions. Empty until one is learned. Also returns the nodes left out.
+    /// Encodes the addresses for requests, newest first: `d=host:port,@version,b=host:port`.
+    /// Empty until one is learned. Also returns the nodes left out.
     pub(crate) fn encode(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
         let mut text = String::new();
         let mut left_out = Vec::new();

@@ -103,14 +103,13 @@ mod tests {
             start_id: StartId(7),
             ..Identity::clone(node.identity())
         };
-        Request {
-            from: Arc::new(from),
-            to: name("a"),
-            id: RequestId(1),
-            term: Term(1),
-            body: RequestBody::PreVote { last: None },
-            newer_start: None,
-        }
+        Request::new(
+            Arc::new(from),
+            name("a"),
+            RequestId(1),
+            Term(1),
+            RequestBody::PreVote { last: None },
+        )
     }
 
     fn send(applicants: &mut Applicants, node: &Node, request: Request, peer: Option<&str>) {

@@ -67,8 +67,7 @@ struct Streak {
     /// its own backoff. This time is deducted from `backoff`.
     credit: Duration,
     /// This member may hand over to one without a failure instead of backing off. Only once per
-    /// failure: a peer on an older release, or behind a transport that uses serde, cannot report
-    /// its failures, and so always looks healthy.
+    /// failure: a peer that has restarted has forgotten its failures, and so looks healthy.
     may_yield: bool,
     /// The time that one leader must last to end the streak.
     recovery: Duration,

@@ -10,8 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
+use crate::raft::message::{Ability, Standing};
 use crate::raft::quorum::quorum;
 use crate::raft::types::{NodeId, Term, Time};
 
@@ -25,31 +24,6 @@ const TIE_WAIT: Duration = Duration::from_secs(2);
 const RETURN_LIMIT: Duration = Duration::from_secs(300);
 /// The limit while no member can run the work, and another replica would still serve requests.
 const RETURN_LIMIT_IN_OUTAGE: Duration = Duration::from_secs(30);
-
-/// A member's reply to a state query. It is sent as JSON.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Answer {
-    /// A quorum can rely on its vote.
-    pub(crate) is_ready: bool,
-    pub(crate) work: Ability,
-}
-
-/// Whether a member can run the work, and if not, why.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Ability {
-    Able,
-    /// It has just started, or its application does not ask for leadership.
-    Starting,
-    /// Its application is up, but the member is drained or its disk hangs.
-    Barred,
-    Witness,
-    /// Its work of `term` still runs. `restarts`: its turn fails the liveness probe.
-    Stuck {
-        term: Term,
-        restarts: bool,
-    },
-}
 
 /// A runtime that has run no task for `after`, and was found in `term` to have failed the work.
 #[derive(Debug, Clone, Copy)]
@@ -94,7 +68,7 @@ pub(crate) enum Wait {
 pub(crate) struct Survey {
     began: Time,
     ask_at: Time,
-    answers: BTreeMap<NodeId, (Time, Answer)>,
+    answers: BTreeMap<NodeId, (Time, Standing)>,
     /// The members that are probably being restarted if they do not answer.
     restarting: BTreeSet<NodeId>,
     /// Since when this member has waited for one of them to return.
@@ -121,7 +95,7 @@ impl Survey {
         is_due
     }
 
-    pub(crate) fn record(&mut self, now: Time, node: &NodeId, answer: Answer) {
+    pub(crate) fn record(&mut self, now: Time, node: &NodeId, answer: Standing) {
         if matches!(answer.work, Ability::Starting | Ability::Stuck { .. }) {
             self.restarting.insert(node.clone());
         } else {
@@ -207,7 +181,7 @@ impl Survey {
         self.answers().any(|answer| answer.work == Ability::Able)
     }
 
-    fn answers(&self) -> impl Iterator<Item = &Answer> {
+    fn answers(&self) -> impl Iterator<Item = &Standing> {
         self.answers.values().map(|(_, answer)| answer)
     }
 }
@@ -251,7 +225,7 @@ mod tests {
             let now = Time::ZERO + Duration::from_secs(*second);
             for (node, peer) in named() {
                 if let Up(work) = *peer {
-                    survey.record(now, node, Answer { is_ready: true, work });
+                    survey.record(now, node, Standing { is_ready: true, work });
                 }
             }
             survey.check_turn(now, &own).is_ok()

@@ -73,14 +73,13 @@ pub(crate) fn can_work(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) > Some(Suitability::Idle)
 }
 
-fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
-    let Some(state) = peers.last_state(name) else { return false };
-    Standby::read(node.willingness_of(name), state.status.as_deref()).is_some()
+fn is_on_standby(node: &Node, name: &NodeId) -> bool {
+    Standby::of(node.willingness_of(name)).is_some()
 }
 
 /// Returns `None` if the member cannot take over, or is on standby (drained or a witness).
 fn suitability(node: &Node, peers: &Peers, name: &NodeId) -> Option<Suitability> {
-    if !peers.can_lead(node, name) || is_on_standby(node, peers, name) {
+    if !peers.can_lead(node, name) || is_on_standby(node, name) {
         return None;
     }
 

@@ -56,7 +56,7 @@ impl Obstacle {
     /// Returns the member's obstacle to running work, or `None` if it could run work now. Unlike
     /// `of`, this looks at the member alone, and makes no exception for the state of the cluster.
     pub(crate) fn to_work(member: &MemberState) -> Option<Obstacle> {
-        if let Some(standby) = Standby::of(member) {
+        if let Some(standby) = Standby::of(member.willingness) {
             return Some(Obstacle::Standby(standby));
         }
         if member.in_contact != Some(true) {

@@ -21,7 +21,7 @@ use crate::member::driver::{Handle, Setup};
 use crate::net::transport::{Arrivals, Inbox};
 use crate::observe::observer::Gauges;
 use crate::raft::config::Config;
-use crate::raft::node::Node;
+use crate::raft::node::{Control, Input, Node};
 use crate::raft::record::HardState;
 
 impl Driver {
@@ -153,7 +153,7 @@ impl Driver {
         // The core must not bootstrap a cluster until `policy/bootstrap.rs` consents.
         let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
         if setup.groups > 1 {
-            node.set_first_place(place);
+            node.step(now, Input::Control(Control::FirstPlace(place)), &mut io.out);
         }
 
         // The loop may be this late before the health check counts it as stalled.

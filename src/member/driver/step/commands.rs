@@ -19,6 +19,7 @@ use crate::observe::job_table::is_table;
 use crate::observe::observer::{
     CollectiveState, Connection, HandoverReason, UserCommand, UserCommandKind,
 };
+use crate::raft::event::Revocation;
 use crate::raft::node::Input;
 use crate::raft::types::{Term, TraceContext};
 
@@ -236,9 +237,7 @@ impl GroupMut<'_> {
             self.group.wait(Waiter::Resign { lease, caller });
         }
 
-        self.revoke_lapsed()?;
-        self.group.handovers.plan(reason);
-        self.receive(Input::Resign)
+        self.receive(Input::RevokeFor(Revocation::Resigning, reason))
     }
 
     fn campaign(&mut self, context: TraceContext) -> Result<(), HasLeft> {

@@ -145,7 +145,7 @@ impl GroupMut<'_> {
         }
 
         let Group { node, peers, members, .. } = &mut *self.group;
-        members.set_link_mark(links::mark(now, node, peers, &self.io.connections));
+        members.set_unreached(links::unreached(now, node, peers, &self.io.connections));
         members.review_quarantine(now, node);
     }
 
@@ -157,9 +157,9 @@ impl GroupMut<'_> {
 
     pub(super) fn probe_request(&self, to: &NodeId) -> Option<Request> {
         let term = self.group.node.term().next()?;
-        // This changes no state, is not part of an election, and older releases accept it.
+        // This changes no state, and is not part of an election.
         let body = RequestBody::PreVote { last: None };
         let from = self.group.node.identity().clone();
-        Some(Request { from, to: to.clone(), id: PROBE, term, body, newer_start: None })
+        Some(Request::new(from, to.clone(), PROBE, term, body))
     }
 }

@@ -10,7 +10,8 @@ use crate::member::driver::group::Group;
 use crate::member::driver::policy::standby::Standby;
 use crate::member::driver::policy::succession::{self, all_are_reachable, voters_in_rotation};
 use crate::observe::observer::HandoverReason;
-use crate::raft::node::Input;
+use crate::raft::event::Revocation;
+use crate::raft::node::{Control, Input};
 use crate::raft::types::NodeId;
 
 /// After a cancelled transfer, a leader on standby waits this many maximum election timeouts. That
@@ -84,8 +85,8 @@ impl GroupMut<'_> {
 
         // A transfer needs the last record to be committed, so this leader can only resign.
         self.group.commits.record_resignation(now, &self.group.node);
-        self.group.node.abandon_commit();
-        self.step_for(Input::Resign, HandoverReason::CommitStalled)?;
+        self.group.control(now, Control::AbandonCommit);
+        self.step(Input::RevokeFor(Revocation::Resigning, HandoverReason::CommitStalled))?;
         self.group.limit_stall_drain();
         Ok(())
     }
@@ -97,7 +98,7 @@ impl GroupMut<'_> {
             return Ok(());
         }
 
-        self.group.node.set_successor_after_failure(successor);
+        self.group.control(self.io.clock.now(), Control::SuccessorAfterFailure(successor));
         if let Some(lease) = self.group.lease_in(None) {
             lease.revoke(LossCause::WorkEnded);
         }
@@ -144,7 +145,7 @@ impl GroupMut<'_> {
                 self.group.maintenance.handed_over = Some((term, now));
                 self.hand_over(to, standby.reason())
             }
-            _ if works => self.step_for(Input::Resign, standby.reason()),
+            _ if works => self.step(Input::RevokeFor(Revocation::Resigning, standby.reason())),
             _ => Ok(()),
         }
     }
@@ -182,6 +183,6 @@ impl GroupMut<'_> {
             tracing::info!(target: "hustings::election", %group, %node, "handing leadership to {successor}: {}", reason.code());
         });
 
-        self.step_for(Input::Transfer(Some(to)), reason)
+        self.step(Input::TransferFor(to, reason))
     }
 }

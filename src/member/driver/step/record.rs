@@ -61,10 +61,8 @@ impl GroupMut<'_> {
     /// Tells the observers if the input is a traced request that waited during a pause.
     fn announce_if_late(&mut self, now: Time, input: &Input) {
         let GroupMut { group, io } = self;
-        let Input::Request { call, request, context, .. } = input else { return };
-        let Some(sent_at) = io.open_requests.get(call).and_then(|open| open.sent_at) else {
-            return;
-        };
+        let Input::Request { request, context, .. } = input else { return };
+        let Some(sent_at) = request.sent_at else { return };
 
         // This may be the first step after the pause, in any group.
         let timing = group.node.timing();
@@ -202,7 +200,7 @@ impl GroupMut<'_> {
 
         if diagnosis.is_due(now) {
             peers.expire_distances(now, diagnosis.leader_stable_at(node));
-            members.set_fallback_status(diagnosis.jobs_status_text());
+            members.set_undeclared_jobs(diagnosis.undeclared_jobs());
             members.review_quarantine(now, node);
         }
         diagnosis.update_conditions(now, node, peers, idle_reason)
@@ -247,13 +245,19 @@ impl GroupMut<'_> {
         }
     }
 
-    pub(in crate::member::driver) fn receive_probe_reply(&mut self, reply: &Reply) {
+    pub(in crate::member::driver) fn receive_probe_reply(
+        &mut self,
+        reply: &Reply,
+        asked_standing: bool,
+    ) {
         let now = self.io.clock.now();
         if reply.to == self.group.node.identity().instance() {
             self.group.diagnosis.record_probe_reply(&self.group.node, reply);
             // A peer withholds its cluster hash from a node that asked without a record.
             if reply.from.cluster_hash != ClusterHash::WITHHELD {
-                self.record_answer(now, reply);
+                if asked_standing {
+                    self.record_answer(now, reply);
+                }
                 self.record_reply_outcome(now, reply);
             }
         }

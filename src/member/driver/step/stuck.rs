@@ -1,8 +1,5 @@
 //! Acts on stuck work: raises the condition, asks the other members for their state, and fails the
 //! health checks when `policy/restart.rs` says that it is this member's turn to restart.
-//!
-//! The state query is a pre-vote probe with a reserved id. Its answer is JSON in the status field
-//! of a heartbeat reply, which every transport carries. An older release sends a plain vote reply.
 
 use std::time::Duration;
 
@@ -10,17 +7,12 @@ use super::{GroupMut, HasLeft};
 use crate::member::driver::command::RuntimeState;
 use crate::member::driver::lease::lease_cell::CUT_OFF_LIMIT;
 use crate::member::driver::peers::{is_member, members};
-use crate::member::driver::policy::restart::{
-    Ability, Answer, FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait,
-};
+use crate::member::driver::policy::restart::{FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait};
 use crate::net::transport::StuckProbes;
 use crate::observe::observer::Severity;
-use crate::raft::message::{Reply, ReplyBody, Request, RequestId, Willingness};
-use crate::raft::node::Input;
-use crate::raft::types::{Term, Time};
-
-/// The request id of a state query. The core never uses it.
-const STATE_QUERY: RequestId = RequestId(u64::MAX - 1);
+use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing, Willingness};
+use crate::raft::node::{Control, Input};
+use crate::raft::types::{NodeId, Term, Time};
 
 impl GroupMut<'_> {
     /// Async work cannot finish without its runtime, so the handover for a failed one does not wait
@@ -40,10 +32,11 @@ impl GroupMut<'_> {
                 }
             }
             RuntimeState::ShutDown => {
-                self.group.node.limit_linger(self.io.clock.now() + CUT_OFF_LIMIT);
+                let now = self.io.clock.now();
+                self.group.control(now, Control::LimitLinger(CUT_OFF_LIMIT));
                 if let Some(lease) = self.group.work_lease() {
                     lease.cut_off_for_exit();
-                    self.group.node.abandon_work(lease.term);
+                    self.group.control(now, Control::AbandonWork);
                 }
             }
         }
@@ -87,10 +80,8 @@ impl GroupMut<'_> {
         self.group.diagnosis.record_stuck(Some((Severity::Page, detail)));
 
         // The work will not end, and a wait for the drain limit would only delay the restart.
-        if self.is_service()
-            && let Some(term) = self.former_work()
-        {
-            self.group.node.abandon_work(term);
+        if self.is_service() && self.former_work().is_some() {
+            self.group.control(now, Control::AbandonWork);
         }
     }
 
@@ -135,25 +126,23 @@ impl GroupMut<'_> {
         if survey.take_due(now) {
             for voter in &own.other_voters {
                 let Some(probe) = self.probe_request(voter) else { continue };
-                let query = Request { id: STATE_QUERY, ..probe };
+                let query = Request { asks_standing: true, ..probe };
                 self.io.calls.probe(self.group.index, query, self.group.node.timing());
             }
         }
         turn
     }
 
-    /// Puts this member's state into the reply, if a stuck member has asked for it.
-    pub(super) fn answer_stuck_member(&mut self, now: Time, reply: &mut Reply) {
-        let is_query = reply.id == STATE_QUERY && matches!(reply.body, ReplyBody::Vote { .. });
-        if !is_query || !is_member(&self.group.node, &reply.to.node) {
+    /// Gives the core this member's standing, for its reply to the stuck member `asker`.
+    pub(super) fn answer_stuck_member(&mut self, now: Time, asker: &NodeId) {
+        if !is_member(&self.group.node, asker) {
             return;
         }
 
         // The sender stepped down without a message, so only its query shows that its work failed.
-        self.group.peers.record_failed_work(now, &reply.to.node);
+        self.group.peers.record_failed_work(now, asker);
 
-        let willingness = self.group.node.willingness();
-        let work = match (self.stuck_term(), willingness) {
+        let work = match (self.stuck_term(), self.group.node.willingness()) {
             (Some(term), _) => Ability::Stuck { term, restarts: self.is_service() },
             (_, Willingness::Witness) => Ability::Witness,
             (_, Willingness::Idle | Willingness::Quarantined) => Ability::Starting,
@@ -162,28 +151,22 @@ impl GroupMut<'_> {
             _ => Ability::Barred,
         };
 
-        let answer = Answer { is_ready: self.io.inbox.health().unready().is_none(), work };
-        let status = serde_json::to_string(&answer).ok().map(Into::into);
-        let promised = Duration::ZERO;
-        reply.body =
-            ReplyBody::Append { promised, durable: None, willingness, clock: None, status };
+        let is_ready = self.io.inbox.health().unready().is_none();
+        self.group.control(now, Control::Standing(Standing { is_ready, work }));
     }
 
-    /// Records the reply to a probe, if that was this member's state query.
+    /// Records the reply to this member's question for another's standing.
     pub(super) fn record_answer(&mut self, now: Time, reply: &Reply) {
-        let (Some(survey), STATE_QUERY) = (&mut self.group.survey, reply.id) else { return };
-        let answer = match &reply.body {
-            ReplyBody::Append { status: Some(json), .. } => serde_json::from_str(json).ok(),
-            ReplyBody::Vote { .. } => None,
-            // The member has stopped, or does not accept this one.
-            _ => return,
+        // With another body, the member has stopped, or does not accept this one.
+        let (Some(survey), ReplyBody::Vote { .. }) = (&mut self.group.survey, &reply.body) else {
+            return;
         };
 
-        // Another release may send no readable state. Assume that it can work only if it leads.
+        // A member that does not tell is taken as able to work only if it leads.
         let leads = self.group.node.leader() == Some(&reply.from.node);
         let work = if leads { Ability::Able } else { Ability::Barred };
-        let assumed = Answer { is_ready: !reply.from.amnesiac, work };
-        survey.record(now, &reply.from.node, answer.unwrap_or(assumed));
+        let assumed = Standing { is_ready: !reply.from.amnesiac, work };
+        survey.record(now, &reply.from.node, reply.standing.as_deref().copied().unwrap_or(assumed));
     }
 
     /// The term that decides this member's turn. `None` while work runs under its leadership.

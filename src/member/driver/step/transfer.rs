@@ -112,7 +112,7 @@ impl GroupMut<'_> {
         // `None` selects the current lease, whatever its term. The caller waits for the outcome.
         let lease = self.group.lease_in(None);
         self.group.wait(Waiter::Transfer { lease, caller });
-        self.step_for(Input::Transfer(Some(successor)), reason)
+        self.step(Input::TransferFor(successor, reason))
     }
 
     /// Returns the refusals that do not depend on the state of the target.

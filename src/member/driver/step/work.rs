@@ -20,10 +20,10 @@ use crate::member::driver::lease::guard::Guard;
 use crate::member::driver::monitor::diagnosis;
 use crate::member::driver::peers::other_members;
 use crate::member::driver::policy::backoff::RETRY_MAX;
-use crate::observe::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::observe::observer::{HandoverReason, ReportKind, WorkFailure};
 use crate::raft::event::{Event, EventKind, Revocation};
-use crate::raft::message::{Request, Willingness};
-use crate::raft::node::Input;
+use crate::raft::message::{HandoverNote, Request, Willingness};
+use crate::raft::node::{Control, Input};
 use crate::raft::types::{Millis, NodeId, Term, Time};
 
 impl GroupMut<'_> {
@@ -80,7 +80,7 @@ impl GroupMut<'_> {
 
     /// Updates the work's published state (waiting, running, failed, ...). Then checks whether the
     /// application is there to run work. If that verdict has changed, passes it to the probe
-    /// `/ready/work`, the member's status text and its conditions.
+    /// `/ready/work`, the member's report to its leader, and its conditions.
     pub(super) fn update_lifecycle(&mut self, now: Time) {
         self.group.update_lifecycle(now);
 
@@ -96,11 +96,9 @@ impl GroupMut<'_> {
         };
         self.io.inbox.condition().set_work_unready(self.group.index, verdict.unready);
 
-        // An operator may be able to reach only the leader. Heartbeat replies carry no conditions,
-        // but they do carry the status text, so the fault goes there: `[command_failing] exit
-        // status 1`. This applies only if the work comes from socket clients.
         if self.group.lifecycle.application.has_clients() {
-            self.set_status(verdict.status_text(), None);
+            self.group.members.set_fault(verdict.reported_fault());
+            self.io.observers.push_status(now, &mut self.group.observed());
         }
         self.group.diagnosis.record_application(verdict.fault);
     }
@@ -166,7 +164,7 @@ impl GroupMut<'_> {
             // unless the work stalled and has lost its lease already.
             Some((WorkEnd::Failed(_), _)) => {
                 let successor = self.successor_after_failure();
-                self.group.node.set_successor_after_failure(successor);
+                self.group.control(self.io.clock.now(), Control::SuccessorAfterFailure(successor));
             }
             Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => self.revoke_after_work(term),
         }
@@ -235,15 +233,16 @@ impl GroupMut<'_> {
 
     /// If the events begin a handover, gives its reason to the observers, the log and the peers.
     pub(super) fn report_handover(&mut self, events: &[Event]) {
-        let has_failed =
-            events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
-        let Some(reason) = self.group.handovers.record(events, has_failed) else { return };
+        let begun = events.iter().find_map(|event| match event.kind {
+            EventKind::GuardRevoked { cause, handover, .. } => Some((event.term, cause, handover?)),
+            _ => None,
+        });
+        let Some((term, cause, reason)) = begun else { return };
         self.report(ReportKind::Handover { reason });
         self.log_handover(reason);
 
-        let Some(term) = events.first().map(|event| event.term) else { return };
         let has_stalled = match (reason, self.group.lifecycle.end_in(term)) {
-            _ if events.iter().any(is_stall) => true,
+            _ if cause == Revocation::WorkStalled => true,
             (HandoverReason::Failure, Some((WorkEnd::Failed(failure), _))) => {
                 *failure == WorkFailure::Stalled
             }
@@ -252,9 +251,8 @@ impl GroupMut<'_> {
             _ => false,
         };
 
-        // The transport attaches the note to the requests that announce the end of this leadership.
-        let note = HandoverNote { reason, has_stalled };
-        self.io.inbox.set_handover(self.group.id.clone(), term, note);
+        // The requests that announce the end of this leadership carry the note.
+        self.group.handover = Some((term, HandoverNote { reason, has_stalled }));
     }
 
     /// Logs the reasons that the core's own lines do not show.
@@ -295,7 +293,7 @@ impl GroupMut<'_> {
             && peer.is_none_or(|peer| *peer == sender.node)
         {
             // A successor passes the reason on with its vote requests.
-            self.io.inbox.set_handover(self.group.id.clone(), term, note);
+            self.group.handover = Some((term, note));
 
             let HandoverNote { reason, has_stalled } = note;
             self.group.maintenance.record_handover(reason);
@@ -317,8 +315,4 @@ impl GroupMut<'_> {
         let now = self.io.clock.now();
         self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
     }
-}
-
-fn is_stall(event: &Event) -> bool {
-    matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
 }

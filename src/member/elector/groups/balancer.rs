@@ -274,7 +274,7 @@ impl Balancer {
             self.extend_first_start();
         }
 
-        // An earlier member may never move: it may lack the option, or run an older release.
+        // An earlier member may never move: it may lack the option.
         let now = self.clock.now();
         let timeout = TURN_MAX * u32::try_from(earlier.len()).unwrap_or(u32::MAX);
         self.turn_wait.take_if(|wait| wait.donors != earlier || wait.load != load);

@@ -3,7 +3,6 @@
 use tokio::sync::mpsc;
 
 use crate::net::transport::inbox::{InboundRequest, Inbox, Responder};
-use crate::net::wire::Envelope;
 use crate::raft::message::{Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, TraceContext};
@@ -74,7 +73,7 @@ impl Receiver {
 
 impl From<InboundRequest> for Arrival {
     fn from(arrived: InboundRequest) -> Arrival {
-        let InboundRequest { envelope: Envelope { request, context, .. }, peer, reply } = arrived;
+        let InboundRequest { request, context, peer, reply } = arrived;
         Arrival::Request(PendingRequest { request, context, peer, reply })
     }
 }

@@ -160,17 +160,15 @@ mod tests {
     /// Records `times` replies from `b` with cluster hash `hash`. The local hash is 7.
     fn answer(activity: &Activity, times: u32, hash: u64, verdict: Verdict) {
         let (me, from) = (identity("a", 7), Arc::new(identity("b", hash)));
-        let reply = Reply {
-            from: from.clone(),
-            to: me.instance(),
-            id: RequestId(1),
-            kind: RequestKind::AppendEntries,
-            term: Term(0),
+        let reply = Reply::new(
+            from.clone(),
+            me.instance(),
+            RequestId(1),
+            RequestKind::AppendEntries,
+            Term(0),
             verdict,
-            processing_time: Duration::ZERO,
-            body: ReplyBody::None,
-            newer_start: None,
-        };
+            ReplyBody::None,
+        );
         (0..times).for_each(|_| activity.check_responder(&me, &from.node, &reply));
     }
 

@@ -20,9 +20,7 @@ use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::net::transport::PendingHeartbeat;
-use crate::net::wire::{Envelope, SentAt};
-use crate::observe::observer::HandoverNote;
-use crate::raft::message::{CallError, Reply, Request};
+use crate::raft::message::{CallError, Reply, Request, SentAt};
 use crate::raft::types::TraceContext;
 
 /// The maximum bytes buffered for a peer that does not read: a request for each of many groups.
@@ -82,21 +80,21 @@ impl FrameClient {
     }
 
     /// Sends a request and waits for the reply, without a timeout.
-    pub(super) async fn call(&self, envelope: &Envelope) -> Outcome {
-        // `send` writes each field as a separate frame, which is how earlier releases read them.
-        let Envelope { request, context, addresses, handover, sent_at } = envelope;
+    pub(super) async fn call(&self, mut request: Request, context: TraceContext) -> Outcome {
+        // A traced heartbeat then differs from the last only in its id, and keeps its short frame.
+        let sent_at = request.sent_at.take();
 
         let (sender, outcome) = oneshot::channel();
         let _guard = {
             let mut calls = self.lock();
-            let call = calls.send(request, *context, addresses.as_ref(), *handover, *sent_at)?;
+            let call = calls.send(&request, context, sent_at)?;
             calls.waiters.insert(call, sender);
             CallGuard { client: self, call }
         };
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
 
-    /// Tests the connection with an empty message, which the server of every release rejects at
+    /// Tests the connection with an empty message, which the server rejects at
     /// once. Returns on that rejection, or when the connection ends.
     pub(super) async fn ping(&self) {
         let (sender, outcome) = oneshot::channel();
@@ -121,13 +119,12 @@ impl FrameClient {
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
-        added_peers: Option<&Arc<str>>,
         now: Instant,
         deadline: Duration,
     ) {
         let mut calls = self.lock();
         calls.expire_heartbeats(now);
-        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers, None, None) {
+        match calls.send(heartbeat.request(), TraceContext::NONE, None) {
             Ok(call) => {
                 let expires_at = now + deadline;
                 calls.heartbeats.push_back(SentHeartbeat { call, expires_at, heartbeat });
@@ -153,8 +150,6 @@ impl Calls {
         &mut self,
         request: &Request,
         context: TraceContext,
-        added_peers: Option<&Arc<str>>,
-        handover: Option<HandoverNote>,
         sent_at: Option<SentAt>,
     ) -> Result<u64, CallError> {
         if self.is_closed {
@@ -165,6 +160,7 @@ impl Calls {
         }
 
         // The addresses hold for all later requests, so only a change is sent.
+        let added_peers = request.addresses.as_ref();
         if self.added_peers.as_ref() != added_peers {
             self.added_peers = added_peers.cloned();
             Header::of(Kind::ADDED)
@@ -176,7 +172,7 @@ impl Calls {
         if let Some(traceparent) = context.to_traceparent() {
             Header::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.send_buffer);
         }
-        if let Some(note) = handover {
+        if let Some(note) = request.handover {
             Header::of(Kind::HANDOVER).write(note.code().as_bytes(), &mut self.send_buffer);
         }
         if let Some(SentAt(micros)) = sent_at {

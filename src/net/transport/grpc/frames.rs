@@ -1,8 +1,8 @@
-//! The compact framing that replaces gRPC between members that both support it.
+//! The compact framing that replaces gRPC on a direct connection between members.
 //!
 //! The client sends [`OFFER`], an HTTP/2 preface with a private setting that other servers must
-//! ignore (RFC 9113, §6.5.2). A member that supports frames replies [`ACCEPT`]. An earlier release
-//! or an HTTP/2 proxy replies with HTTP/2, and the client reconnects with gRPC.
+//! ignore (RFC 9113, §6.5.2). A member replies [`ACCEPT`]. An HTTP/2 proxy
+//! replies with HTTP/2, and the client reconnects with gRPC.
 //!
 //! | bytes, big-endian | header field |
 //! |---|---|

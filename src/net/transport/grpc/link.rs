@@ -34,10 +34,11 @@ use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, SENT_AT, TRACEPARENT};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::grpc_details::{CleanBody, without_malformed_details};
-use crate::net::wire::{Envelope, FRAME_LEN_MAX};
+use crate::net::wire::FRAME_LEN_MAX;
 use crate::observe::observer::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::NodeId;
+use crate::raft::types::TraceContext;
 
 /// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
@@ -78,11 +79,15 @@ pub(super) enum Protocol {
 
 impl Protocol {
     /// Sends a request and waits for the reply, without a timeout.
-    pub(super) async fn call(self, envelope: Envelope) -> Result<Reply, CallError> {
+    pub(super) async fn call(
+        self,
+        request: Request,
+        context: TraceContext,
+    ) -> Result<Reply, CallError> {
         match self {
-            Protocol::Frames(frame_client) => frame_client.call(&envelope).await,
+            Protocol::Frames(frame_client) => frame_client.call(request, context).await,
             // Boxed: this future has several kilobytes, which would enlarge every call's future.
-            Protocol::Grpc(client) => Box::pin(call_by_grpc(*client, envelope)).await,
+            Protocol::Grpc(client) => Box::pin(call_by_grpc(*client, request, context)).await,
         }
     }
 
@@ -112,9 +117,13 @@ async fn ping_by_grpc(mut client: Grpc<Channel>) {
     }
 }
 
-async fn call_by_grpc(mut client: Grpc<Channel>, envelope: Envelope) -> Result<Reply, CallError> {
-    // Earlier releases read these fields as metadata.
-    let Envelope { request, context, addresses, handover, sent_at } = envelope;
+async fn call_by_grpc(
+    mut client: Grpc<Channel>,
+    request: Request,
+    context: TraceContext,
+) -> Result<Reply, CallError> {
+    let Request { handover, sent_at, .. } = request;
+    let addresses = request.addresses.clone();
     let path = http::uri::PathAndQuery::from_static(path_of(request.body.kind()));
     let mut request = tonic::Request::new(request);
 

@@ -52,7 +52,6 @@ use super::peers::PeerContext;
 use super::resolver::{Resolver, resolve_once};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
-use crate::net::wire::Envelope;
 use crate::raft::message::{CallError, Reply, Request, RequestBody};
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -147,7 +146,7 @@ impl Peer {
 
         let Connection { protocol, activity } = self.state.lock().connection()?.clone();
         let sender = request.from.clone();
-        let call = pin!(protocol.call(self.inbox.seal(request, context)));
+        let call = pin!(protocol.call(request, context));
         let reply =
             self.await_reply(call, &activity, watch::overdue_after(deadline), limit).await?;
 
@@ -172,7 +171,7 @@ impl Peer {
         let call = async {
             let link = self.attempt(addresses, deadline, Arc::default()).await;
             let link = link.map_err(|error| first_connect_error(&error))?;
-            link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
+            link.connection.protocol.clone().call(request, TraceContext::NONE).await
         };
         tokio::time::timeout(deadline, call).await.unwrap_or(Err(CallError::Timeout))
     }
@@ -191,7 +190,7 @@ impl Peer {
         let Protocol::Frames(frame_client) = protocol else { return };
 
         activity.record_request(now);
-        frame_client.send_heartbeat(heartbeat, self.inbox.addresses().as_ref(), now, limit);
+        frame_client.send_heartbeat(heartbeat, now, limit);
 
         // No task waits for a heartbeat, so each one checks whether earlier ones are overdue.
         if activity.is_wrong_peer() || activity.silence(now) > watch::overdue_after(deadline) {

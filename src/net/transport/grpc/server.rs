@@ -53,8 +53,8 @@ use super::{health, response, routes};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::inbox::RateLimit;
 use crate::net::transport::{HandleError, Inbox};
-use crate::net::wire::{Envelope, FRAME_LEN_MAX, SentAt, parse_addresses};
-use crate::observe::observer::HandoverNote;
+use crate::net::wire::{FRAME_LEN_MAX, parse_addresses};
+use crate::raft::message::{HandoverNote, SentAt};
 use crate::raft::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -385,8 +385,8 @@ impl Session {
         }
 
         let sender = self.authenticate(&request)?;
-        let envelope = Envelope { request, context, addresses, handover, sent_at };
-        let reply = self.inbox.deliver(envelope, sender).await;
+        let request = Request { addresses, handover, sent_at, ..request };
+        let reply = self.inbox.deliver(request, context, sender).await;
         if !self.may_reply_now(reply.as_ref()) {
             tokio::time::sleep(REFUSAL_DELAY).await;
         }

@@ -303,15 +303,14 @@ fn redacted(identity: &Identity) -> Identity {
 }
 
 fn refusal(identity: Arc<Identity>, request: &Request, reason: Reason) -> Reply {
-    Reply {
-        from: identity,
-        to: request.from.instance(),
-        id: request.id,
-        kind: request.body.kind(),
-        term: Term::default(),
-        verdict: Verdict::Refused(reason),
-        processing_time: Duration::ZERO,
-        body: ReplyBody::None,
-        newer_start: None,
-    }
+    let (to, kind) = (request.from.instance(), request.body.kind());
+    Reply::new(
+        identity,
+        to,
+        request.id,
+        kind,
+        Term::default(),
+        Verdict::Refused(reason),
+        ReplyBody::None,
+    )
 }

@@ -18,7 +18,7 @@ use crate::raft::event::{
     ChangeOutcome, EventKind, LastContact, LeadershipEnd, Outcome, Revocation, TransferCause,
     TransferOutcome,
 };
-use crate::raft::message::Willingness;
+use crate::raft::message::{HandoverReason, Willingness};
 use crate::raft::node::common::Common;
 use crate::raft::node::next::Next;
 use crate::raft::node::refused::TransferRefused;
@@ -64,31 +64,46 @@ impl Leader {
         Ok(successor.node.clone())
     }
 
+    /// Begins a transfer that the driver has asked for.
+    pub(crate) fn transfer_on_request(
+        &mut self,
+        common: &mut Common,
+        to: Option<&NodeId>,
+        reason: HandoverReason,
+    ) -> Next {
+        let cause = match common.wants_to_lead {
+            Willingness::Drained | Willingness::Witness => TransferCause::Idle,
+            _ => TransferCause::Api,
+        };
+        self.transfer(common, to, cause, reason)
+    }
+
     /// Dissertation §3.10: brings the successor up to date while still leading, then hands over.
-    pub(crate) fn transfer(
+    pub(super) fn transfer(
         &mut self,
         common: &mut Common,
         to: Option<&NodeId>,
         cause: TransferCause,
+        reason: HandoverReason,
     ) -> Next {
         let Ok(to) = self.can_transfer(common, to) else { return Next::Stay };
         let deadline = common.now + common.handover_timeout();
-        self.phase = Phase::Preparing { to: to.clone(), record: common.hard.last(), deadline };
+        self.phase =
+            Phase::Preparing { to: to.clone(), record: common.hard.last(), deadline, reason };
         common.emit(EventKind::TransferStarted { to, cause });
         self.proceed_transfer(common)
     }
 
     /// Asks the work to stop, once the successor has shown that it keeps up with the records.
     pub(super) fn proceed_transfer(&mut self, common: &mut Common) -> Next {
-        let Phase::Preparing { to, record, .. } = &self.phase else { return Next::Stay };
+        let Phase::Preparing { to, record, reason, .. } = &self.phase else { return Next::Stay };
         let settled = self.committed >= *record && common.storage.durable.last >= *record;
         let is_ready = self.followers.get(to).is_some_and(|to| to.is_ready(*record, common.now));
         if !settled || !is_ready {
             return Next::Stay;
         }
 
-        let to = to.clone();
-        self.drain(common, AfterDrain::Transfer(to))
+        self.drain(common, AfterDrain::Transfer(to.clone()), Some(*reason))
     }
 
     /// Cancels a transfer whose successor is not ready in time. The leader keeps leading.
@@ -119,10 +134,28 @@ impl Leader {
 impl Leader {
     /// Revokes the guard and begins to resign, unless the leadership is already ending.
     pub(crate) fn revoke(&mut self, common: &mut Common, cause: Revocation) -> Next {
+        let reason = match cause {
+            Revocation::Resigning | Revocation::Transferring => Some(HandoverReason::Request),
+            Revocation::WorkEnded => Some(HandoverReason::Finished),
+            Revocation::WorkStalled => Some(HandoverReason::Failure),
+            Revocation::ShuttingDown => Some(HandoverReason::Shutdown),
+            Revocation::StorageStalled => Some(HandoverReason::Storage),
+            // The leadership is lost, and not handed over.
+            Revocation::LeaseLapsed => None,
+        };
+        self.revoke_for(common, cause, reason)
+    }
+
+    pub(crate) fn revoke_for(
+        &mut self,
+        common: &mut Common,
+        cause: Revocation,
+        reason: Option<HandoverReason>,
+    ) -> Next {
         match self.phase {
             Phase::Leading | Phase::Preparing { .. } => {
                 self.call_off_transfer(common);
-                self.drain(common, AfterDrain::Resign(cause))
+                self.drain(common, AfterDrain::Resign(cause), reason)
             }
             Phase::Draining(_) | Phase::HandedOver => Next::Stay,
         }
@@ -134,13 +167,18 @@ impl Leader {
             Phase::Draining(AfterDrain::Transfer(_)) | Phase::HandedOver => Next::Stay,
             _ => {
                 self.call_off_transfer(common);
-                self.drain(common, AfterDrain::Shutdown)
+                self.drain(common, AfterDrain::Shutdown, Some(HandoverReason::Shutdown))
             }
         }
     }
 
     /// E4: revokes the guard for the rest of the term. Heartbeats go on while the work ends.
-    fn drain(&mut self, common: &mut Common, then: AfterDrain) -> Next {
+    fn drain(
+        &mut self,
+        common: &mut Common,
+        then: AfterDrain,
+        handover: Option<HandoverReason>,
+    ) -> Next {
         let cause = then.revocation();
 
         // Note the silent voters now, for `LeadershipEnded`: they may answer again during the
@@ -153,7 +191,8 @@ impl Leader {
         self.phase = Phase::Draining(then);
         let work_running = common.working.is_some();
         if !was_revoked {
-            common.emit(EventKind::GuardRevoked { cause, work_running });
+            let work_running = work_running && !common.is_work_idle;
+            common.emit(EventKind::GuardRevoked { cause, work_running, handover });
         }
 
         // E5: lease grants are released only after the work has ended.
@@ -275,7 +314,12 @@ impl Leader {
         let won_at = self.election.won_at;
         let work_running = common.working.is_some();
         let missing = self.missing_acknowledgements(common, cause);
-        common.emit(EventKind::LeadershipEnded { cause, since: won_at, work_running, missing });
+        common.emit(EventKind::LeadershipEnded {
+            cause,
+            since: won_at,
+            work_running: work_running && !common.is_work_idle,
+            missing,
+        });
 
         if work_running && self.lease.end > common.now {
             let rest = self.lease.end.since(common.now);

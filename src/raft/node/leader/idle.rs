@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::Leader;
 use super::state::Phase;
 use crate::raft::event::{EventKind, Revocation, TransferCause};
-use crate::raft::message::Willingness;
+use crate::raft::message::{HandoverReason, Willingness};
 use crate::raft::node::common::Common;
 use crate::raft::node::next::Next;
 use crate::raft::types::Time;
@@ -80,11 +80,11 @@ impl Leader {
         if willing_since == Time::NEVER {
             self.announce_idle(common, willingness, idle_since);
         } else if willing_since + idle_delay <= now {
-            let cause = match willingness {
-                Willingness::Unfit => TransferCause::Unfit,
-                _ => TransferCause::Idle,
+            let (cause, reason) = match willingness {
+                Willingness::Unfit => (TransferCause::Unfit, HandoverReason::Unfit),
+                _ => (TransferCause::Idle, HandoverReason::Idle),
             };
-            return self.transfer(common, successor.as_ref(), cause);
+            return self.transfer(common, successor.as_ref(), cause, reason);
         }
         Next::Stay
     }

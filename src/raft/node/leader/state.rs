@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::raft::event::{Change, LeadershipEnd, Revocation};
-use crate::raft::message::{RequestId, Willingness};
+use crate::raft::message::{HandoverReason, RequestId, Willingness};
 use crate::raft::record::RecordId;
 use crate::raft::types::{NodeId, Time};
 
@@ -19,6 +19,7 @@ pub(super) enum Phase {
         /// The newest record when the transfer began. The work may keep appending later ones.
         record: Option<RecordId>,
         deadline: Time,
+        reason: HandoverReason,
     },
     /// The guard is revoked, irreversibly. Heartbeats continue while the user's work ends, and
     /// until the successor has the last record.

@@ -1,6 +1,6 @@
 //! Removes one node from a failing simulator script, to try it on a smaller cluster.
 
-use crate::raft::node::Input;
+use crate::raft::node::{Control, Input};
 use crate::tools::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};
 
 /// The setting and the commands without the node at `at`; the other nodes keep their order. `None`
@@ -99,9 +99,10 @@ impl NodeRemoval {
 
     fn input(&self, input: &Input) -> Option<Input> {
         let names_removed = match input {
-            Input::Transfer(Some(to)) | Input::AddMember(to) | Input::RemoveMember(to) => {
-                to.as_str() == self.name
-            }
+            Input::Control(Control::SuccessorAfterFailure(Some(to)))
+            | Input::Transfer(Some(to))
+            | Input::AddMember(to)
+            | Input::RemoveMember(to) => to.as_str() == self.name,
             _ => false,
         };
         (!names_removed).then(|| input.clone())

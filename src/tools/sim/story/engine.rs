@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::command::{Command, DiskChange, Inject, LinkChange, Setting};
 use crate::raft::config::Timing;
 use crate::raft::message::{Identity, Request, RequestBody, RequestId};
-use crate::raft::node::Input;
+use crate::raft::node::{Control, Input};
 use crate::raft::record::{HardState, Member, Record, RecordId};
 use crate::raft::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
 use crate::tools::sim::check::arithmetic::majority;
@@ -31,6 +31,8 @@ pub(crate) struct Engine {
     /// The number of forged requests so far.
     injected: u64,
     leaving: BTreeSet<usize>,
+    /// The hosts that have had a `set` command since the last `calm`.
+    controlled: BTreeSet<usize>,
     /// Whether the disks of all bootstrap members have been admitted.
     bootstrapped: bool,
     /// The time of the last `calm`, the command that ends faults.
@@ -85,6 +87,7 @@ impl Engine {
             losses: 0,
             injected: 0,
             leaving: BTreeSet::new(),
+            controlled: BTreeSet::new(),
             bootstrapped: false,
             calm_since: None,
             links_changed: cluster.now(),
@@ -117,6 +120,9 @@ impl Engine {
             Command::Input(host, input) => {
                 if matches!(input, Input::Shutdown) {
                     self.leaving.insert(*host);
+                }
+                if matches!(input, Input::Control(_)) {
+                    self.controlled.insert(*host);
                 }
                 cluster.input(*host, input.clone());
             }
@@ -227,6 +233,21 @@ impl Engine {
             cluster.input(host, Input::AskPromise(promise));
         }
         self.leaving.clear();
+        self.undo_controls();
+    }
+
+    /// Undoes the `set` commands that would delay an election or a handover.
+    fn undo_controls(&mut self) {
+        for host in std::mem::take(&mut self.controlled) {
+            for control in [
+                Control::EarlyElection(self.cluster.elects_early(host)),
+                Control::DeferStallResignation(false),
+                Control::StorageBlocked(false),
+                Control::AvoidSuccession(false),
+            ] {
+                self.cluster.input(host, Input::Control(control));
+            }
+        }
     }
 
     /// Delivers a forged request, as if the transport had authenticated its sender.
@@ -251,14 +272,7 @@ impl Engine {
         let id = RequestId(1 << 40 | self.injected);
         let to_name = self.cluster.name(to).clone();
         let peer = identity.node.clone();
-        let request = Request {
-            from: Arc::new(identity),
-            to: to_name,
-            id,
-            term: inject.term,
-            body,
-            newer_start: None,
-        };
+        let request = Request::new(Arc::new(identity), to_name, id, inject.term, body);
         self.cluster.inject(from, to, request, peer);
     }
 

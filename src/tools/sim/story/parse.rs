@@ -18,6 +18,7 @@ use crate::raft::types::{ClusterId, NodeId, Time, nanos};
 use crate::tools::sim::Death;
 use crate::tools::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 
+mod control;
 mod inject;
 mod options;
 mod tokens;
@@ -225,6 +226,10 @@ impl Parser {
             Command::Input(self.node(tokens)?, Input::AskPromise(tokens.duration()?))
         } else if tokens.take("pace") {
             Command::Input(self.node(tokens)?, Input::Pace(tokens.duration()?))
+        } else if tokens.take("set") {
+            let node = self.node(tokens)?;
+            let named = |tokens: &mut Tokens<'_>| self.node(tokens).map(|node| self.id(node));
+            Command::Input(node, Input::Control(control::control(tokens, named)?))
         } else if tokens.take("work") {
             Command::Work(self.nodes(tokens)?, options::work(tokens)?)
         } else if tokens.take("idle") {

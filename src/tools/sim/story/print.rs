@@ -10,7 +10,7 @@ use super::keys::{Field, Key, Keyed};
 use crate::member::elector::StartWhen;
 use crate::raft::config::Timing;
 use crate::raft::message::RequestBody;
-use crate::raft::node::Input;
+use crate::raft::node::{Control, Input};
 use crate::raft::record::RecordId;
 use crate::raft::types::Term;
 use crate::tools::sim::Death;
@@ -235,6 +235,23 @@ fn input_command(name: &str, input: &Input) -> Option<String> {
         Input::Proclaim(value) => format!("proclaim {name} \"{}\"", String::from_utf8_lossy(value)),
         Input::AskPromise(promise) => format!("ask {name} {}", duration(*promise)),
         Input::Pace(heartbeat) => format!("pace {name} {}", duration(*heartbeat)),
+        Input::Control(control) => format!("set {name} {}", control_words(control)?),
+        _ => return None,
+    })
+}
+
+fn control_words(control: &Control) -> Option<String> {
+    let switch = |name: &str, is_on: bool| format!("{name} {}", if is_on { "on" } else { "off" });
+    Some(match control {
+        Control::EarlyElection(is_on) => switch("early_election", *is_on),
+        Control::DeferStallResignation(is_on) => switch("defer_stall", *is_on),
+        Control::StorageBlocked(is_on) => switch("storage_blocked", *is_on),
+        Control::AvoidSuccession(is_on) => switch("avoid_succession", *is_on),
+        Control::AbandonCommit => "abandon_commit".to_owned(),
+        Control::AbandonWork => "abandon_work".to_owned(),
+        Control::Linger { limit, .. } => format!("linger {}", duration(*limit)),
+        Control::LimitLinger(limit) => format!("limit_linger {}", duration(*limit)),
+        Control::SuccessorAfterFailure(Some(to)) => format!("successor {to}"),
         _ => return None,
     })
 }

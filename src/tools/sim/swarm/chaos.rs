@@ -141,6 +141,7 @@ pub(super) struct Chaos {
     pub(super) interval: Duration,
     pub(super) length: Duration,
     pub(super) rng: Rng,
+    pub(super) controls: Option<Rng>,
     /// Commands for later, in the order of time.
     pub(super) scheduled: BTreeMap<(Time, u64), Command>,
 }
@@ -199,6 +200,7 @@ impl Swarm {
 
             let Some(action) = self.chaos.draw_action() else { continue };
             let at = self.any_or_leader();
+            self.inject_control(at)?;
             for command in self.commands(action, at) {
                 self.execute(command)?;
             }

@@ -74,7 +74,9 @@ pub(super) fn draw(seed: u64, bias: Bias, environment: Option<&Environment>) -> 
     }
 
     let (rng, scheduled) = (Rng::stream(seed, "chaos"), BTreeMap::new());
-    let chaos = Chaos { bias, disk, delay_max, weights, interval, length, rng, scheduled };
+    let controls = super::controls::generator(seed);
+    let chaos =
+        Chaos { bias, disk, delay_max, weights, interval, length, rng, controls, scheduled };
     Mix { setting, setup, chaos }
 }
 

@@ -46,7 +46,7 @@ impl Generator<'_, '_> {
         let to = self.node.config().node.clone();
         let id = RequestId(self.bytes.number());
         let term = self.term();
-        Request { from, to, id, term, body: self.request_body(), newer_start: None }
+        Request::new(from, to, id, term, self.request_body())
     }
 
     /// Returns a request with values that the codec would reject.
@@ -176,17 +176,15 @@ impl Generator<'_, '_> {
             RequestBody::Resign => ReplyBody::None,
         };
 
-        Reply {
-            from: Arc::new(self.plain_identity(at)),
-            to: self.node.identity().instance(),
-            id: request.id,
-            kind: request.body.kind(),
-            term: request.term,
-            verdict: Verdict::Granted,
-            processing_time: std::time::Duration::ZERO,
+        Reply::new(
+            Arc::new(self.plain_identity(at)),
+            self.node.identity().instance(),
+            request.id,
+            request.body.kind(),
+            request.term,
+            Verdict::Granted,
             body,
-            newer_start: None,
-        }
+        )
     }
 
     fn answer(&mut self, from: Identity, to: Instance, id: RequestId, kind: RequestKind) -> Reply {
@@ -218,17 +216,9 @@ impl Generator<'_, '_> {
         };
 
         let processing_time = self.bytes.duration();
-        Reply {
-            from: Arc::new(from),
-            to,
-            id,
-            kind,
-            term,
-            verdict,
-            processing_time,
-            body,
-            newer_start: None,
-        }
+        let mut reply = Reply::new(Arc::new(from), to, id, kind, term, verdict, body);
+        reply.processing_time = processing_time;
+        reply
     }
 
     fn plain_identity(&self, at: usize) -> Identity {

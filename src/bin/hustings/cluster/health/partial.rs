@@ -3,7 +3,7 @@
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
-use hustings::status::{MemberStatus, Status};
+use hustings::status::{FaultStatus, MemberStatus, Status};
 use hustings::trace::printable;
 
 use super::disks;
@@ -83,22 +83,24 @@ fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
         _ if member.willingness.as_deref() == Some("work_running") => {
             format!("{node} still runs work of an earlier term: restart it if that lasts")
         }
-        _ => return marked_condition(node, member.says.as_deref()?),
+        _ => return reported_condition(member),
     };
     Some(Problem::unsettled("unready", node, text).with_remedy(UNREADY_REMEDY))
 }
 
-/// Finds the code of a condition, in brackets, in a member's status text, which the leader knows.
-fn marked_condition(node: &NodeId, says: &str) -> Option<Problem> {
-    let says = printable(says);
-    for kind in [ConditionKind::CommandFailing, ConditionKind::WorkAbsent] {
-        if says.starts_with(&format!("[{}]", kind.code())) {
-            let text = format!("{node} cannot take over the work: {says}");
-            return Some(inferred(kind, Some(node), text));
-        }
+/// Returns the condition that the member has reported to its leader.
+fn reported_condition(member: &MemberStatus) -> Option<Problem> {
+    let node = &member.node;
+    if let Some(FaultStatus { kind: code, detail, .. }) = &member.fault
+        && let Some(kind) = [ConditionKind::CommandFailing, ConditionKind::WorkAbsent]
+            .into_iter()
+            .find(|kind| kind.code() == code)
+    {
+        let text = format!("{node} cannot take over the work: [{code}] {}", printable(detail));
+        return Some(inferred(kind, Some(node), text));
     }
 
-    let (_, jobs) = says.split_once("[job_undeclared] ")?;
+    let jobs = printable(member.undeclared_jobs.as_deref()?);
     let text = format!("{node} declares a job that the leader does not run ({jobs})");
     Some(inferred(ConditionKind::JobUndeclared, Some(node), text))
 }

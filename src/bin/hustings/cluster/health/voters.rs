@@ -2,7 +2,6 @@
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
-use hustings::transport::Unready;
 
 use super::disks;
 use super::partial::{self, Contact};
@@ -85,8 +84,7 @@ fn can_vote(group: &Group, node: &NodeId) -> bool {
 /// Whether the voter's restart quarantine outlasts the present lease, and would delay a failover.
 fn has_long_quarantine(group: &Group, node: &NodeId) -> bool {
     let view = group.statuses.get(node).or(group.reporter()).and_then(|it| it.member(node));
-    let mark = format!("[{}]", Unready::RestartQuarantine.code());
-    view.and_then(|member| member.says.as_deref()).is_some_and(|says| says.ends_with(&mark))
+    view.is_some_and(|member| member.long_quarantine)
 }
 
 /// Whether the member answers this tool or, in a partial view, the member that was asked.

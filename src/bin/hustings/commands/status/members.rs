@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::health::disks;
 use crate::cluster::health::partial::{Contact, contact, member_view};
+use crate::cluster::note::note;
 use crate::cluster::summary::partial::state;
 use crate::cluster::survey::Group;
 
@@ -51,16 +52,10 @@ pub(super) fn rows(group: &Group) -> Vec<Vec<String>> {
             }
             .to_owned(),
             or_dash(status.work.as_ref().map(|work| work.state.as_str())),
-            or_dash(own.map(note).as_deref()),
+            or_dash(own.map(|own| note(own, Some(status))).as_deref()),
         ]);
     }
     rows
-}
-
-/// Returns the application's status text, after `[unfit]` if the member avoids leading for that.
-fn note(member: &MemberStatus) -> String {
-    let unfit = (member.willingness.as_deref() == Some("unfit")).then_some("[unfit]");
-    Vec::from_iter(unfit.into_iter().chain(member.says.as_deref())).join(" ")
 }
 
 /// Returns the member's cells in the columns role, term, ready, disk, traces, work and note.
@@ -70,7 +65,7 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     let role = member.and_then(|member| member.role.as_deref()).unwrap_or("-");
     let voter = if member.is_none_or(|member| member.voter) { "" } else { " (non-voter)" };
     let disk = member.map_or("-", |member| &member.disk);
-    let note_text = match member.map(note) {
+    let note_text = match member.map(|member| note(member, None)) {
         Some(note_text) if !note_text.is_empty() => format!("{note_text} ({})", state(group, node)),
         _ => format!("({})", state(group, node)),
     };

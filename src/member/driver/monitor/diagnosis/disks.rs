@@ -1,5 +1,5 @@
 //! The condition `disk_not_admitted`. A member raises it for its own disk. A leader raises it for
-//! followers on replaced disks, because release 0.1.6 and earlier do not. A member also raises it for
+//! followers on replaced disks, which may not know that they were replaced. A member also raises it for
 //! a second process under another's name, which cannot know that it was replaced.
 
 use super::conditions::Finding;
@@ -49,7 +49,7 @@ fn of_followers(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
 /// this finding blocks no rollout. By that, readers tell it from the finding for a replaced disk.
 fn of_second_processes(now: Time, node: &Node, peers: &Peers) -> Option<Finding> {
     let mut links = peers.broken_links(now, node);
-    links.retain(|link| link.leads_to_second_process() && link.counts_at <= now);
+    links.retain(|link| link.error.is_none() && link.counts_at <= now);
     let has_second = |name: &&NodeId| {
         peers.hears_second_process(now, node, name)
             || peers.calls_second_process(now, node, name)

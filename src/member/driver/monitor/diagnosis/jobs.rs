@@ -15,10 +15,9 @@ use crate::observe::job_table::{
     BACKOFF_MAX, ClockFault, Entry, Loss, Outcome, Reason, WallTime, is_table,
 };
 use crate::observe::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
-use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::node::Node;
 use crate::raft::record::RecordId;
-use crate::raft::types::{Term, Time, truncated};
+use crate::raft::types::{Term, Time};
 
 /// A scan waits this long after a commit, so that the committed run can start first.
 const SCAN_DELAY: Duration = Duration::from_millis(100);
@@ -138,11 +137,9 @@ impl Jobs {
         })
     }
 
-    /// Returns a status text such as `[job_undeclared] job backup`. Unlike a condition, it is sent
-    /// to the leader, which may be the only member that an operator can reach.
-    pub(super) fn status_text(&self) -> Option<Arc<str>> {
-        let JobProblem { kind, detail, .. } = self.summary.problem(ConditionKind::JobUndeclared)?;
-        Some(truncated(&format!("[{kind}] {detail}"), STATUS_LEN_MAX).into())
+    /// Names the jobs that this member declares and its leader lacks, as in `job backup`.
+    pub(super) fn undeclared(&self) -> Option<&str> {
+        Some(&self.summary.problem(ConditionKind::JobUndeclared)?.detail)
     }
 
     /// Publishes a new table, unparsed. Returns whether a table or its leader has changed.
@@ -410,7 +407,7 @@ fn unresolved_miss(entry: &Entry) -> Option<&Loss> {
         losses.rfind(|loss| matches!(loss.reason, Overrun | Retrying | Downtime | Delayed))?;
 
     let Some(success) = entry.last_success() else {
-        // A leader of release 0.1.2 keeps no history, and may have had a success.
+        // A stored table may lack the history, although the job has had a success.
         let is_known = entry.success.is_none() && entry.run_details().is_some();
         return is_known.then_some(loss);
     };

@@ -37,7 +37,6 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> (Option<Finding>
 }
 
 fn describe(link: &BrokenLink<'_>) -> String {
-    let cause =
-        if link.leads_to_second_process() { "a second process answers" } else { link.cause };
+    let cause = link.error.unwrap_or("a second process answers");
     format!("{} to {}: {}", link.from, link.to, cause.replace('_', " "))
 }

@@ -122,8 +122,7 @@ fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
         let body = RequestBody::Resign;
         let id = RequestId(1);
         let term = Term(1);
-        let request =
-            Request { from: Arc::new(from), to: name("a"), id, term, body, newer_start: None };
+        let request = Request::new(Arc::new(from), name("a"), id, term, body);
         let context = crate::raft::types::TraceContext::NONE;
         let input =
             Input::Request { call: crate::raft::event::CallId(1), request, context, peer: None };
@@ -148,14 +147,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
     let me = node.identity();
     let request = |from: Identity, to: &str| Input::Request {
         call: crate::raft::event::CallId(1),
-        request: Request {
-            from: Arc::new(from),
-            to: name(to),
-            id: RequestId(1),
-            term: Term(1),
-            body: RequestBody::Resign,
-            newer_start: None,
-        },
+        request: Request::new(Arc::new(from), name(to), RequestId(1), Term(1), RequestBody::Resign),
         context: crate::raft::types::TraceContext::NONE,
         peer: None,
     };
@@ -194,17 +186,15 @@ fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
     let node = first_start(&mut Output::default());
     for (start_id, differs) in [(StartId(0), false), (StartId(7), true)] {
         let from = Identity { node: name("b"), timing: 0, start_id, ..(**node.identity()).clone() };
-        let reply = Reply {
-            from: Arc::new(from),
-            to: node.identity().instance(),
-            id: RequestId(1),
-            kind: crate::raft::message::RequestKind::PreVote,
-            term: Term(0),
-            verdict: Verdict::Refused(Reason::Overloaded),
-            processing_time: Duration::ZERO,
-            body: ReplyBody::None,
-            newer_start: None,
-        };
+        let reply = Reply::new(
+            Arc::new(from),
+            node.identity().instance(),
+            RequestId(1),
+            crate::raft::message::RequestKind::PreVote,
+            Term(0),
+            Verdict::Refused(Reason::Overloaded),
+            ReplyBody::None,
+        );
 
         let mut diagnosis = Diagnosis::new(1, false);
         diagnosis.check_reply(ms(2), &node, &reply);

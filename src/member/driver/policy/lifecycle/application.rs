@@ -11,15 +11,16 @@
 //! process lived for less than `STABLE_PERIOD`, the new one must live 2 s longer than that one did.
 //! Otherwise the probe would pass between two crashes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::driver::command::ApplicationEvent;
 use crate::net::transport::Unready;
+use crate::observe::observer::ConditionKind;
 use crate::observe::observer::{
     ApplicationFault, CommandSummary, FailedRun, ReportKind, WorkFailure,
 };
-use crate::raft::types::{Term, Time, whole_millis};
+use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};
+use crate::raft::types::{Term, Time, truncated, whole_millis};
 
 /// A client has this long to ask for leadership again, before its work counts as absent.
 const RECONNECT_TIME: Duration = Duration::from_secs(2);
@@ -123,12 +124,17 @@ enum CommandHealth {
 }
 
 impl Verdict {
-    /// The member's status text. `hustings run` reads its mark on the leader, for `kill_holder`.
-    pub(crate) fn status_text(&self) -> Option<Arc<str>> {
-        match &self.fault {
-            Some(fault) => Some(fault.status_text()),
-            None => self.awaits_replacement.then(|| "[worker_killed] not replaced yet".into()),
-        }
+    /// The fault to report to the leader, which shows it and needs it for `kill_holder`.
+    pub(crate) fn reported_fault(&self) -> Option<Fault> {
+        let (kind, detail) = match &self.fault {
+            Some(fault) if fault.kind() == ConditionKind::CommandFailing => {
+                (FaultKind::CommandFailing, fault.detail())
+            }
+            Some(fault) => (FaultKind::WorkAbsent, fault.detail()),
+            None if self.awaits_replacement => (FaultKind::WorkerKilled, "not replaced yet".into()),
+            None => return None,
+        };
+        Some(Fault { kind, detail: truncated(&detail, STATUS_LEN_MAX).to_owned() })
     }
 }
 

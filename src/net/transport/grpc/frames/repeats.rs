@@ -219,7 +219,7 @@ mod tests {
             _ => RequestBody::Resign,
         };
         let term = Term(rarely());
-        Request { from, to, id: RequestId(rng.random()), term, body, newer_start: None }
+        Request::new(from, to, RequestId(rng.random()), term, body)
     }
 
     fn frame(encoder: &mut Encoder<Request>, request: &Request) -> Vec<u8> {

@@ -164,7 +164,7 @@ impl Dialler {
 
         if is_urgent {
             short
-        } else if pacing.has_joined || peer.inbox.has_address_of(&peer.from) {
+        } else if pacing.has_joined || peer.inbox.has_moved() {
             // This member was added or moved, so the peer's configured list may lack it. After
             // losing its disk the peer would not connect here, and must be reached before it
             // bootstraps a second cluster.

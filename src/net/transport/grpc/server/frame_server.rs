@@ -21,8 +21,8 @@ use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS
 use super::client::{BytePermit, Client, RequestPermit};
 use super::{KEEPALIVE, REFUSAL_DELAY, Session};
 use crate::net::transport::inbox::{NumberedReply, Responder, UnheardCaller};
-use crate::net::wire::{Envelope, SentAt, WireError, parse_addresses};
-use crate::observe::observer::HandoverNote;
+use crate::net::wire::{WireError, parse_addresses};
+use crate::raft::message::{HandoverNote, SentAt};
 use crate::raft::message::{Reply, Request};
 use crate::raft::types::TraceContext;
 
@@ -196,8 +196,8 @@ impl FrameServer {
         self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
         let addresses = self.added_peers.clone();
-        let envelope = Envelope { request, context, addresses, handover, sent_at };
-        self.session.inbox.enqueue(envelope, sender, responder);
+        let request = Request { addresses, handover, sent_at, ..request };
+        self.session.inbox.enqueue(request, context, sender, responder);
         Ok(())
     }
 

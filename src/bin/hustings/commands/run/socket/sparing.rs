@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hustings::elector::{ApplicationEvent, Elector, Leadership, WorkEvent};
 use hustings::event::Event;
-use hustings::message::Willingness;
+use hustings::message::{FaultKind, Willingness};
 use hustings::observer::{MemberState, Notice, Observer, ReportKind};
 use hustings::types::{NodeId, Time};
 use tokio::time::{sleep, timeout};
@@ -207,10 +207,9 @@ impl Application {
             return Application::Down;
         }
 
-        // Heartbeat replies carry a condition only as a mark in the status text.
-        match member.status.as_deref().and_then(|status| status.split(' ').next()) {
-            Some("[worker_killed]") => Application::Down,
-            Some("[command_failing]") => Application::Recovering,
+        match member.health.fault.as_ref().map(|fault| fault.kind) {
+            Some(FaultKind::WorkerKilled) => Application::Down,
+            Some(FaultKind::CommandFailing) => Application::Recovering,
             _ => Application::Up,
         }
     }

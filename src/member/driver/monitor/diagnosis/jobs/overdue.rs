@@ -170,7 +170,7 @@ fn unless_future(stored: Option<WallTime>, date: WallTime) -> Option<WallTime> {
     stored.filter(|at| *at <= date + GRACE_MAX)
 }
 
-/// The end of the backoff after the attempt that `ended`. An older leader does not store it.
+/// The end of the backoff after the attempt that `ended`. A stored table may lack it.
 fn retry_at(run: &Entry, ended: WallTime) -> WallTime {
     match run.attempt_details().and_then(|last| last.retry_at) {
         Some(at) => at.min(ended + BACKOFF_MAX),

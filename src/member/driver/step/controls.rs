@@ -1,0 +1,66 @@
+//! Tells the core what only the driver knows, ahead of the step that may act on it.
+
+use super::GroupMut;
+use crate::member::driver::group::Group;
+use crate::raft::node::{Control, Input};
+use crate::raft::types::Time;
+
+impl GroupMut<'_> {
+    /// Any step can end a leadership, and its event says whether the application runs anything.
+    pub(super) fn update_work_activity(&mut self, now: Time) {
+        if self.group.node.working().is_some() {
+            let is_idle = !self.group.heartbeats.gauges().running_work().runs_application();
+            self.group.control(now, Control::WorkIsIdle(is_idle));
+        }
+    }
+
+    pub(super) fn update_controls(&mut self, now: Time, input: &Input) {
+        self.update_consent(now);
+
+        let group = &mut *self.group;
+        if matches!(input, Input::PeerLost { .. }) || group.node.suspects_leader() {
+            group.control(now, Control::EarlyElection(group.wants_early_election()));
+        }
+        if group.node.lease().is_some() {
+            group.control(now, Control::DeferStallResignation(group.defers_stall_handover(now)));
+        }
+
+        // Only these inputs lead to a reply that the leader reads.
+        if matches!(input, Input::Request { .. } | Input::Persisted(_)) {
+            self.update_report(now);
+        }
+        if let Input::Request { request, .. } = input
+            && request.asks_standing
+        {
+            self.answer_stuck_member(now, &request.from.node);
+        }
+    }
+
+    /// Tells a core without a record whether it may bootstrap.
+    pub(super) fn update_consent(&mut self, now: Time) {
+        let Group { node, diagnosis, .. } = &mut *self.group;
+        if node.hard_state().record.is_none() {
+            let has_unheard_caller = self.io.inbox.admission().has_unheard_caller();
+            self.io.bootstrap.extend_listening(now, has_unheard_caller);
+
+            let holders = diagnosis.record_holders();
+            let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
+            self.group.control(now, Control::Consent(consent));
+        }
+    }
+
+    /// Updates what the core's replies tell of this member.
+    fn update_report(&mut self, now: Time) {
+        let group = &mut *self.group;
+        let avoids =
+            group.diagnosis.has_slow_disk(&group.node) || group.commits.has_resigned_recently(now);
+        group.control(now, Control::AvoidSuccession(avoids));
+
+        if let Some(status) = group.members.take_new_status() {
+            group.control(now, Control::Status(status));
+        }
+        if let Some(health) = group.members.take_new_health() {
+            group.control(now, Control::Health(health));
+        }
+    }
+}
