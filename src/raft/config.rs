@@ -28,6 +28,7 @@ pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 
 /// The configuration of one member of one group. Every entry point of the library validates it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Config {
     /// The cluster's name.
     pub cluster: ClusterId,

@@ -52,6 +52,7 @@ pub const STATUS_LEN_MAX: usize = 256;
 
 /// The sender's identity. Every message carries it, because an address does not identify a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Identity {
     /// The protocol version of the sender.
     pub version: u16,
@@ -79,6 +80,24 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// Returns the identity of `node` in the default group, in its first start. Its other numbers are 0.
+    #[must_use]
+    pub fn new(cluster: ClusterId, node: NodeId) -> Identity {
+        Identity {
+            version: PROTOCOL_VERSION,
+            cluster,
+            cluster_hash: ClusterHash(0),
+            group: GroupId::default(),
+            node,
+            disk: DiskId::NONE,
+            incarnation: Incarnation(1),
+            start_id: StartId(0),
+            timing: 0,
+            priority: 0,
+            amnesiac: false,
+        }
+    }
+
     /// Returns the identity of a node with this configuration and hard state.
     pub(crate) fn of(config: &Config, state: &HardState, start_id: StartId) -> Identity {
         Identity {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, };
+use hustings::elector::{DRAIN_LIMIT, Elector, Leadership};
 use hustings::event::Role;
 use hustings::types::TraceContext;
 use tokio::time::{sleep, timeout};

@@ -379,7 +379,8 @@ async fn invalid_settings_are_refused_before_anything_is_written() {
 
     let said = listing(&["a"]).data_dir("").start().await.expect_err("no path").to_string();
     assert!(said.contains("the path is empty") && !Path::new("lock").exists(), "{said}");
-    let timing = Timing { heartbeat: Duration::from_millis(500), ..Timing::default() };
+    let mut timing = Timing::default();
+    timing.heartbeat = Duration::from_millis(500);
     let said = listing(&["a"]).timing(timing).start().await.expect_err("no lease").to_string();
     assert!(said.contains("Timing::of(500ms)"), "{said}");
 }

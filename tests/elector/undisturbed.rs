@@ -477,15 +477,15 @@ async fn a_panic_in_reach_refuses_the_address_and_keeps_the_leadership() {
 /// E10: with either timing, the guard would lapse in a healthy cluster.
 #[test]
 fn a_lease_that_its_margins_use_up_is_refused() {
-    let tight = Timing {
-        heartbeat: Duration::from_millis(138),
-        round_trip_max: Duration::ZERO,
-        ..Timing::default()
-    };
+    let mut tight = Timing::default();
+    tight.heartbeat = Duration::from_millis(138);
+    tight.round_trip_max = Duration::ZERO;
 
     for timing in [Timing::of(Duration::from_millis(1)), tight] {
         let config = Config::new(ClusterId::new("test").expect("a name"), node(0), vec![node(0)]);
-        let refused = Config { timing, ..config }.validate().expect_err("no room");
+        let mut config = config;
+        config.timing = timing;
+        let refused = config.validate().expect_err("no room");
         assert_eq!(refused.code(), "short_lease", "{refused}");
     }
 }

@@ -18,39 +18,40 @@ fn config() -> Config {
     )
 }
 
+fn config_with(timing: Timing) -> Config {
+    let mut config = config();
+    config.timing = timing;
+    config
+}
+
 #[test]
 fn scaled_defaults_are_valid() {
     config().validate().expect("the defaults");
     for ms in [5, 50, 500, 600_000] {
         let timing = Timing::of(Duration::from_millis(ms));
-        Config { timing, ..config() }.validate().expect("scaled defaults");
+        config_with(timing).validate().expect("scaled defaults");
     }
 }
 
 /// The lease must also cover the guard's two margins, or it lapses without any fault.
 #[test]
 fn a_lease_without_room_for_its_margins_is_refused() {
-    let tight = Timing {
-        heartbeat: Duration::from_millis(138),
-        round_trip_max: Duration::from_millis(5),
-        ..Timing::default()
-    };
+    let mut tight = Timing::default();
+    tight.heartbeat = Duration::from_millis(138);
+    tight.round_trip_max = Duration::from_millis(5);
     for timing in
         [Timing::of(Duration::from_millis(1)), Timing::of(Duration::from_millis(2)), tight]
     {
-        let refused =
-            Config { timing: timing.clone(), ..config() }.validate().expect_err("no room");
+        let refused = config_with(timing.clone()).validate().expect_err("no room");
         let ConfigError::ShortLease { suggestion, .. } = &refused else { panic!("{refused}") };
         let promise = suggestion.0;
         let at_least_promise = |duration: Duration| duration.max(promise);
-        let timing = Timing {
-            promise,
-            promise_max: at_least_promise(timing.promise_max),
-            election_timeout_min: at_least_promise(timing.election_timeout_min),
-            election_timeout_max: at_least_promise(timing.election_timeout_max) * 2,
-            ..timing
-        };
-        Config { timing, ..config() }.validate().expect("what the error proposed");
+        let mut timing = timing;
+        timing.promise = promise;
+        timing.promise_max = at_least_promise(timing.promise_max);
+        timing.election_timeout_min = at_least_promise(timing.election_timeout_min);
+        timing.election_timeout_max = at_least_promise(timing.election_timeout_max) * 2;
+        config_with(timing).validate().expect("what the error proposed");
     }
 }
 
@@ -107,13 +108,17 @@ fn values_at_a_bound_are_valid_and_beyond_it_invalid() {
     assert!(valid(|t| t.succession_slot = HOUR) && !valid(|t| t.succession_slot = HOUR + STEP));
     assert!(valid(|t| t.promise_max = t.promise) && !valid(|t| t.promise_max = t.promise - STEP));
     let drifting = |drift_ppm| {
-        let timing = Timing { drift_ppm, round_trip_max: Duration::ZERO, ..Timing::default() };
-        Config { timing, ..config() }.validate().is_ok()
+        let mut timing = Timing::default();
+        timing.drift_ppm = drift_ppm;
+        timing.round_trip_max = Duration::ZERO;
+        config_with(timing).validate().is_ok()
     };
     assert!(drifting(200_000) && !drifting(200_001));
-    let with = |promise| Config {
-        timing: Timing { drift_ppm: 0, promise, ..Timing::default() },
-        ..config()
+    let with = |promise| {
+        let mut config = config();
+        config.timing.drift_ppm = 0;
+        config.timing.promise = promise;
+        config
     };
     // 80 ms less two margins of 2.5 ms leave 75 ms: heartbeat, round trip and lateness.
     let spent = Duration::from_millis(80);
@@ -124,7 +129,10 @@ fn values_at_a_bound_are_valid_and_beyond_it_invalid() {
 fn more_than_the_maximum_of_members_is_refused() {
     let of = |members: usize| {
         let names = (0..members).map(|at| NodeId::new(format!("n{at}")).expect("a name")).collect();
-        Config { node: NodeId::new("n0").expect("a name"), members: names, ..config() }.validate()
+        let mut config = config();
+        config.node = NodeId::new("n0").expect("a name");
+        config.members = names;
+        config.validate()
     };
     of(MEMBERS_MAX).expect("permitted");
     assert_eq!(of(MEMBERS_MAX + 1).expect_err("one too many").code(), "too_many_members");
@@ -152,7 +160,8 @@ fn each_shared_timing_value_changes_the_fingerprint() {
 
 #[test]
 fn drift_shortens_the_lease_and_outlasting_inverts_that() {
-    let timing = Timing { drift_ppm: 200_000, ..Timing::default() };
+    let mut timing = Timing::default();
+    timing.drift_ppm = 200_000;
     let promise = Duration::from_millis(120);
     assert_eq!(timing.lease_of(promise), Duration::from_millis(80));
     assert_eq!(timing.outlasting(timing.lease_of(promise)), promise);

@@ -9,9 +9,7 @@ use hustings::event::{
     Ballot, CallId, Counted, ElectionEvidence, Event, EventKind, LeadershipEnd, LossOfLeader,
     LostLeader, Outcome, PersistCause, Role, RoundOutcome, Trigger, Vote, VoterAnswer, WriteId,
 };
-use hustings::message::{
-    CallError, Identity, Instance, PROTOCOL_VERSION, Reason, RequestId, RequestKind, Verdict,
-};
+use hustings::message::{CallError, Identity, Instance, Reason, RequestId, RequestKind, Verdict};
 use hustings::observer::Observer;
 use hustings::observer::explain::{ElectionSummary, Perspective, PhaseName, Recent};
 use hustings::record::RecordId;
@@ -50,19 +48,10 @@ struct Feeder {
 
 impl Feeder {
     fn new(name: &str, capacity: usize) -> Feeder {
-        let who = Identity {
-            version: PROTOCOL_VERSION,
-            cluster: ClusterId::new("test").expect("a name"),
-            cluster_hash: ClusterHash(7),
-            group: GroupId::default(),
-            node: node(name),
-            disk: DiskId(2),
-            incarnation: Incarnation(1),
-            start_id: StartId(0),
-            timing: 0,
-            priority: 100,
-            amnesiac: false,
-        };
+        let mut who = Identity::new(ClusterId::new("test").expect("a name"), node(name));
+        who.cluster_hash = ClusterHash(7);
+        who.disk = DiskId(2);
+        who.priority = 100;
         Feeder {
             recent: Recent::new(capacity),
             who: Arc::new(who),

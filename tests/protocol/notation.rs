@@ -9,12 +9,10 @@ use hustings::event::{
     LossOfLeader, LostLeader, Outcome, PersistCause, RecordCause, Revocation, Role, RoundOutcome,
     StopCause, TimeoutWait, TransferCause, TransferOutcome, Trigger, Vote, VoterAnswer, WriteId,
 };
-use hustings::message::{
-    CallError, Identity, Instance, PROTOCOL_VERSION, Reason, RequestId, RequestKind, Verdict,
-};
+use hustings::message::{CallError, Identity, Instance, Reason, RequestId, RequestKind, Verdict};
 use hustings::record::RecordId;
 use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
+    ClusterHash, ClusterId, DiskId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
 };
 
 fn node(name: &str) -> NodeId {
@@ -34,19 +32,11 @@ fn record(term: u64, index: u64) -> RecordId {
 }
 
 fn event(kind: EventKind) -> Event {
-    let who = Identity {
-        version: PROTOCOL_VERSION,
-        cluster: ClusterId::new("test").expect("a name"),
-        cluster_hash: ClusterHash(7),
-        group: GroupId::default(),
-        node: node("n3"),
-        disk: DiskId(0xd3),
-        incarnation: Incarnation(2),
-        start_id: StartId(0),
-        timing: 0,
-        priority: 100,
-        amnesiac: false,
-    };
+    let mut who = Identity::new(ClusterId::new("test").expect("a name"), node("n3"));
+    who.cluster_hash = ClusterHash(7);
+    who.disk = DiskId(0xd3);
+    who.incarnation = Incarnation(2);
+    who.priority = 100;
     Event {
         at: at(1153),
         sequence: 1,

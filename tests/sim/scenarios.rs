@@ -556,15 +556,13 @@ fn exclusive(cluster: &Cluster) -> Option<usize> {
 async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     const FLAPS: usize = 1000;
     let ms = Duration::from_millis;
-    let quick = Timing {
-        heartbeat: ms(1),
-        round_trip_max: ms(0),
-        promise: ms(9),
-        promise_max: ms(9),
-        election_timeout_min: ms(9),
-        election_timeout_max: ms(10),
-        ..Timing::default()
-    };
+    let mut quick = Timing::default();
+    quick.heartbeat = ms(1);
+    quick.round_trip_max = ms(0);
+    quick.promise = ms(9);
+    quick.promise_max = ms(9);
+    quick.election_timeout_min = ms(9);
+    quick.election_timeout_max = ms(10);
     let elector = virtual_time::single(|builder| builder.timing(quick)).await;
     let (watch, mut events) = (elector.watch(), elector.events());
     let first = patiently(events.next()).await.expect("an event");

@@ -225,8 +225,10 @@ fn random_faults_with_volatile_storage_violate_no_property() {
 fn the_smallest_timing_keeps_its_leader() {
     let accepted = |timing: &Timing| {
         let name = NodeId::new("a").expect("a name");
-        let config = Config::new(ClusterId::new("test").expect("a name"), name.clone(), vec![name]);
-        Config { timing: timing.clone(), ..config }.validate().is_ok()
+        let mut config =
+            Config::new(ClusterId::new("test").expect("a name"), name.clone(), vec![name]);
+        config.timing = timing.clone();
+        config.validate().is_ok()
     };
     let smallest = (1..)
         .map(|ms| Timing::of(Duration::from_millis(ms)))

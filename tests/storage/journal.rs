@@ -1,39 +1,35 @@
 //! The journal's public API: events survive a round trip, dropped events are counted, and a stalled
 //! disk blocks neither `observe` nor `drop`.
 
+use std::collections::HashSet;
 use std::io::{self, Write};
+use std::mem::discriminant;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hustings::event::*;
 use hustings::message::{
-    CallError, Identity, Instance, PROTOCOL_VERSION, Reason, RequestId, RequestKind, Verdict,
-    Willingness,
+    CallError, Identity, Instance, Reason, RequestId, RequestKind, Verdict, Willingness,
 };
 use hustings::observer::Observer;
 use hustings::observer::journal::{Journal, JournalError, Line, read, read_from};
 use hustings::record::RecordId;
 use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, StartId, Term, Time, TraceContext,
+    ClusterHash, ClusterId, DiskId, Incarnation, StartId, Term, Time, TraceContext,
 };
 
 use crate::support::bench::node;
 
 fn identity(name: &str, incarnation: u64) -> Arc<Identity> {
-    Arc::new(Identity {
-        version: PROTOCOL_VERSION,
-        cluster: ClusterId::new("test").expect("a name"),
-        cluster_hash: ClusterHash(u64::MAX),
-        group: GroupId::default(),
-        node: node(name),
-        disk: DiskId(u128::MAX),
-        incarnation: Incarnation(incarnation),
-        start_id: StartId(0),
-        timing: 9,
-        priority: 100,
-        amnesiac: true,
-    })
+    let mut identity = Identity::new(ClusterId::new("test").expect("a name"), node(name));
+    identity.cluster_hash = ClusterHash(u64::MAX);
+    identity.disk = DiskId(u128::MAX);
+    identity.incarnation = Incarnation(incarnation);
+    identity.timing = 9;
+    identity.priority = 100;
+    identity.amnesiac = true;
+    Arc::new(identity)
 }
 
 fn event(who: &Arc<Identity>, sequence: u64, kind: EventKind) -> Event {
@@ -53,27 +49,11 @@ fn paused(who: &Arc<Identity>, sequence: u64) -> Event {
     event(who, sequence, EventKind::Paused { duration: Duration::from_nanos(1_000_000_001) })
 }
 
-/// Returns the index of an event kind. A new kind does not compile until it is listed here.
-fn position(kind: &EventKind) -> usize {
-    macro_rules! positions {
-        ($($name:ident)*) => {{
-            #[derive(Clone, Copy)]
-            enum Position { $($name,)* Count }
-            const { assert!(Position::Count as usize == KINDS) };
-            match kind { $(EventKind::$name { .. } => Position::$name as usize,)* }
-        }};
-    }
-    positions! {
-        Started MembersAwaited Bootstrapped DiskAdmitted RoleChanged TermAdvanced LeaderChanged LeaderLost EvidenceFound
-        ElectionStarted RoundStarted RequestSent ReplyReceived CallFailed QuorumReached RoundEnded ElectionEnded
-        Elected RecordAppended RecordAccepted RecordAdopted Committed Established BecameExclusive LeadershipEnded
-        GuardRevoked Resigned LeaderResigned WorkStarted WorkEnded TransferStarted TransferEnded RequestReceived
-        RequestAnswered PersistStarted PersistEnded PersistFailed StorageHealed Paused Alarmed Stopped ChangeStarted ChangeEnded
-        MembersChanged WillingnessChanged LeaderIdled PersistStalled PaceChanged
-    }
+/// Returns the number of kinds of events, which serde lists when it meets an unknown one.
+fn count_kinds() -> usize {
+    let error = serde_json::from_str::<EventKind>(r#"{"event":"?"}"#).unwrap_err().to_string();
+    error.split_once("expected one of").expect("a list").1.split(',').count()
 }
-
-const KINDS: usize = 48;
 
 fn context() -> TraceContext {
     TraceContext { trace_id: u128::MAX - 5, span_id: u64::MAX, flags: 1 }
@@ -325,9 +305,8 @@ fn every_kind_of_event_survives_a_round_trip() {
         .zip(1..)
         .map(|(kind, sequence)| event(&who, sequence, kind))
         .collect();
-    let mut sampled = [false; KINDS];
-    events.iter().for_each(|event| sampled[position(&event.kind)] = true);
-    assert!(!sampled.contains(&false), "a kind without a sample: {sampled:?}");
+    let sampled: HashSet<_> = events.iter().map(|event| discriminant(&event.kind)).collect();
+    assert_eq!(sampled.len(), count_kinds(), "a kind has no sample");
 
     let mut journal = Journal::create(&path).expect("a journal");
     events.iter().for_each(|event| journal.observe(event));
@@ -366,10 +345,10 @@ fn a_version_1_journal_is_read_as_current_events() {
     let mut samples = samples();
     // Version 1 had no adaptive heartbeat interval.
     samples.retain(|kind| !matches!(kind, EventKind::PaceChanged { .. }));
-    let mut seen = [false; KINDS];
-    read.iter().for_each(|kind| seen[position(kind)] = true);
-    let missing = samples.iter().filter(|kind| !seen[position(kind)]);
-    assert_eq!(missing.count(), 0, "a kind without a line: {seen:?}");
+    let seen: HashSet<_> = read.iter().map(discriminant).collect();
+    let missing =
+        Vec::from_iter(samples.iter().filter(|kind| !seen.contains(&discriminant(*kind))));
+    assert!(missing.is_empty(), "kinds without a line: {missing:?}");
 
     assert_eq!(read.len(), samples.len());
     for (read, expected) in read.iter().zip(samples) {
@@ -528,7 +507,14 @@ fn several_nodes_may_share_a_journal() {
         journal.observe(&paused(who, 1));
     }
     // A member's `Identity` can change within one incarnation. That writes no new header.
-    journal.observe(&paused(&Arc::new(Identity { amnesiac: false, ..(*n1).clone() }), 2));
+    journal.observe(&paused(
+        &Arc::new({
+            let mut identity = (*n1).clone();
+            identity.amnesiac = false;
+            identity
+        }),
+        2,
+    ));
     journal.flush().expect("memory");
 
     assert_eq!(

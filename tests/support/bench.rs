@@ -15,13 +15,13 @@ use bytes::Bytes;
 use hustings::config::Config;
 use hustings::event::{CallId, Event, EventKind, Role};
 use hustings::message::{
-    Identity, Instance, PROTOCOL_VERSION, Reason, Reply, ReplyBody, Request, RequestBody,
-    RequestId, RequestKind, Verdict, Willingness,
+    Identity, Instance, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind,
+    Verdict, Willingness,
 };
 use hustings::node::{Input, Node, Output, Persist};
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
+    ClusterHash, ClusterId, DiskId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
 };
 
 pub(crate) const MS: Duration = Duration::from_millis(1);
@@ -243,19 +243,13 @@ impl Bench {
 
     /// Returns another member of this cluster, with its original disk.
     pub(crate) fn peer(&self, name: &str) -> Peer {
-        Peer(Identity {
-            version: PROTOCOL_VERSION,
-            cluster: ClusterId::new("test").expect("a name"),
-            cluster_hash: first_record(&self.members).cluster_hash(),
-            group: GroupId::default(),
-            node: node(name),
-            disk: disk_of(name),
-            incarnation: Incarnation(1),
-            start_id: StartId(1),
-            timing: self.node.config().timing.fingerprint(),
-            priority: 100,
-            amnesiac: false,
-        })
+        let mut identity = Identity::new(ClusterId::new("test").expect("a name"), node(name));
+        identity.cluster_hash = first_record(&self.members).cluster_hash();
+        identity.disk = disk_of(name);
+        identity.start_id = StartId(1);
+        identity.timing = self.node.config().timing.fingerprint();
+        identity.priority = 100;
+        Peer(identity)
     }
 
     /// The other members' names.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Leadership, Willingness};
 use hustings::event::Role;
-use hustings::message::{Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
+use hustings::message::{Identity, Request, RequestBody, RequestId};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term};
+use hustings::types::{ClusterHash, DiskId, NodeId, StartId, Term};
 
 use super::waiting::{patiently, until, until_told};
 
@@ -95,19 +95,13 @@ pub(crate) async fn offer_successor(leader: &Elector, successor: &Elector) {
 
 /// A pre-vote request with a made-up sender.
 pub(crate) fn request(cluster: &str, from: &str, to: usize) -> Request {
-    let from = Arc::new(Identity {
-        version: PROTOCOL_VERSION,
-        cluster: cluster.parse().expect("a name"),
-        cluster_hash: ClusterHash(1),
-        group: GroupId::default(),
-        node: NodeId::new(from).expect("a name"),
-        disk: DiskId(7),
-        incarnation: Incarnation(1),
-        start_id: StartId(1),
-        timing: 0,
-        priority: 1,
-        amnesiac: false,
-    });
+    let mut identity =
+        Identity::new(cluster.parse().expect("a name"), NodeId::new(from).expect("a name"));
+    identity.cluster_hash = ClusterHash(1);
+    identity.disk = DiskId(7);
+    identity.start_id = StartId(1);
+    identity.priority = 1;
+    let from = Arc::new(identity);
     let body = RequestBody::PreVote { last: None };
     Request::new(from, node(to), RequestId(1), Term(1), body)
 }

@@ -351,19 +351,12 @@ impl Player {
     }
 
     pub(crate) fn with(name: &str, spans: Spans) -> Player {
-        let who = Identity {
-            version: 1,
-            cluster: ClusterId::new("planner").unwrap(),
-            cluster_hash: ClusterHash(7),
-            group: main_group(),
-            node: node(name),
-            disk: DiskId(1),
-            incarnation: Incarnation(3),
-            start_id: StartId(0),
-            timing: 0,
-            priority: 0,
-            amnesiac: false,
-        };
+        let mut who = Identity::new(ClusterId::new("planner").unwrap(), node(name));
+        who.version = 1;
+        who.cluster_hash = ClusterHash(7);
+        who.group = main_group();
+        who.disk = DiskId(1);
+        who.incarnation = Incarnation(3);
         Player {
             spans,
             who: Arc::new(who),

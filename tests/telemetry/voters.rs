@@ -59,7 +59,9 @@ impl Transport for OldMember {
                 reply.term.0 -= 1;
                 reply.verdict = Verdict::Refused(Reason::NotAVoter);
             }
-            reply.from = Arc::new(Identity { disk: DiskId(7), ..Identity::clone(&reply.from) });
+            let mut identity = Identity::clone(&reply.from);
+            identity.disk = DiskId(7);
+            reply.from = Arc::new(identity);
         }
         Ok(reply)
     }

@@ -47,16 +47,13 @@ mod faults {
     use std::time::Duration;
 
     use hustings::message::{
-        CallError, Identity, PROTOCOL_VERSION, Reply, ReplyBody, Request, RequestBody, RequestId,
-        Verdict,
+        CallError, Identity, Reply, ReplyBody, Request, RequestBody, RequestId, Verdict,
     };
     use hustings::node::Input;
     use hustings::transport::Transport;
     use hustings::transport::contract::{self, Arrival, Receiver};
     use hustings::transport::memory::{Link, MemoryNetwork, MemoryTransport};
-    use hustings::types::{
-        ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
-    };
+    use hustings::types::{ClusterHash, ClusterId, DiskId, NodeId, Term, TraceContext};
 
     const SHORT: Duration = Duration::from_millis(30);
     const LONG: Duration = Duration::from_secs(30);
@@ -66,19 +63,11 @@ mod faults {
     }
 
     fn request(to: &str) -> Request {
-        let from = Identity {
-            version: PROTOCOL_VERSION,
-            cluster: ClusterId::new("test").expect("a name"),
-            cluster_hash: ClusterHash(1),
-            group: GroupId::default(),
-            node: node("a"),
-            disk: DiskId(1),
-            incarnation: Incarnation(1),
-            start_id: StartId(0),
-            timing: 1,
-            priority: 100,
-            amnesiac: false,
-        };
+        let mut from = Identity::new(ClusterId::new("test").expect("a name"), node("a"));
+        from.cluster_hash = ClusterHash(1);
+        from.disk = DiskId(1);
+        from.timing = 1;
+        from.priority = 100;
         Request::new(from.into(), node(to), RequestId(1), Term(1), RequestBody::Resign)
     }
 

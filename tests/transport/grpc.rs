@@ -209,19 +209,13 @@ fn config<'a>(
 }
 
 fn identity(node: &NodeId) -> Arc<Identity> {
-    Arc::new(Identity {
-        version: 1,
-        cluster: ClusterId::new("c").expect("a name"),
-        cluster_hash: ClusterHash(1),
-        group: GroupId::default(),
-        node: node.clone(),
-        disk: DiskId(1),
-        incarnation: Incarnation(1),
-        start_id: StartId(0),
-        timing: 1,
-        priority: 1,
-        amnesiac: false,
-    })
+    let mut identity = Identity::new(ClusterId::new("c").expect("a name"), node.clone());
+    identity.version = 1;
+    identity.cluster_hash = ClusterHash(1);
+    identity.disk = DiskId(1);
+    identity.timing = 1;
+    identity.priority = 1;
+    Arc::new(identity)
 }
 
 fn request(from: &NodeId, to: &str, body: RequestBody) -> Request {
@@ -229,7 +223,8 @@ fn request(from: &NodeId, to: &str, body: RequestBody) -> Request {
 }
 
 fn answer(me: &NodeId, request: &Request) -> Reply {
-    let from = Identity { group: request.from.group.clone(), ..Identity::clone(&identity(me)) };
+    let mut from = Identity::clone(&identity(me));
+    from.group = request.from.group.clone();
     Reply::new(
         Arc::new(from),
         Instance {
@@ -380,7 +375,9 @@ async fn heartbeats_of_several_groups_are_answered_one_by_one() {
             calls.spawn(async move {
                 let mut request = request(&a.node, "b", heartbeat());
                 let group = GroupId::new(format!("g{at}")).expect("a name");
-                request.from = Arc::new(Identity { group, ..Identity::clone(&request.from) });
+                let mut identity = Identity::clone(&request.from);
+                identity.group = group;
+                request.from = Arc::new(identity);
                 request.id = RequestId(at);
                 let unanswered = at % 7 == 3;
                 if unanswered {

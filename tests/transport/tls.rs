@@ -13,17 +13,13 @@ use std::time::Duration;
 
 use hustings::elector::{Elector, ElectorBuilder, PeerCause, StartError};
 use hustings::event::Event;
-use hustings::message::{
-    CallError, Identity, PROTOCOL_VERSION, Reason, Request, RequestBody, RequestId, Verdict,
-};
+use hustings::message::{CallError, Identity, Reason, Request, RequestBody, RequestId, Verdict};
 use hustings::observer::{ConditionKind, Gauges, Notice, Observer};
 use hustings::status::Order;
 use hustings::transport::grpc::tls::Plaintext;
 use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, Tls, status};
 use hustings::transport::{Transport, contract};
-use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
-};
+use hustings::types::{ClusterId, DiskId, NodeId, StartId, Term, TraceContext};
 
 use crate::support::authority::{Authority, Files};
 use crate::support::bench::node;
@@ -122,19 +118,10 @@ async fn leader(electors: &[&Elector]) -> NodeId {
 
 /// Sends `to` a pre-vote request that claims to come from `from`, and returns the verdict.
 async fn ask(transport: &GrpcTransport, from: &str, to: &str) -> Result<Verdict, CallError> {
-    let identity = Identity {
-        version: PROTOCOL_VERSION,
-        cluster: ClusterId::new("planner").expect("a name"),
-        cluster_hash: ClusterHash(0),
-        group: GroupId::default(),
-        node: node(from),
-        disk: DiskId(7),
-        incarnation: Incarnation(1),
-        start_id: StartId(1),
-        timing: 1,
-        priority: 0,
-        amnesiac: false,
-    };
+    let mut identity = Identity::new(ClusterId::new("planner").expect("a name"), node(from));
+    identity.disk = DiskId(7);
+    identity.start_id = StartId(1);
+    identity.timing = 1;
     let request = Request::new(
         Arc::new(identity),
         node(to),

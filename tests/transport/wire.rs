@@ -87,19 +87,18 @@ impl Generator {
     }
 
     fn identity(&mut self) -> Arc<Identity> {
-        Arc::new(Identity {
-            version: [0, 1, u16::MAX, self.0.random()][self.below(4)],
-            cluster: ClusterId::new(self.name()).expect("a good name"),
-            cluster_hash: ClusterHash(self.number()),
-            group: GroupId::new(self.name()).expect("a good name"),
-            node: self.node(),
-            disk: self.disk(),
-            incarnation: Incarnation(self.number()),
-            start_id: StartId(self.number()),
-            timing: self.0.random(),
-            priority: self.byte(),
-            amnesiac: self.chance(),
-        })
+        let mut identity =
+            Identity::new(ClusterId::new(self.name()).expect("a good name"), self.node());
+        identity.version = [0, 1, u16::MAX, self.0.random()][self.below(4)];
+        identity.cluster_hash = ClusterHash(self.number());
+        identity.group = GroupId::new(self.name()).expect("a good name");
+        identity.disk = self.disk();
+        identity.incarnation = Incarnation(self.number());
+        identity.start_id = StartId(self.number());
+        identity.timing = self.0.random();
+        identity.priority = self.byte();
+        identity.amnesiac = self.chance();
+        Arc::new(identity)
     }
 
     fn instance(&mut self) -> Instance {
@@ -159,17 +158,16 @@ impl Generator {
     }
 
     fn timing(&mut self) -> Timing {
-        Timing {
-            heartbeat: self.duration(),
-            election_timeout_min: self.duration(),
-            election_timeout_max: self.duration(),
-            promise: self.duration(),
-            promise_max: self.duration(),
-            round_trip_max: self.duration(),
-            succession_slot: self.duration(),
-            drift_ppm: self.number() as u32,
-            tolerance: None,
-        }
+        let mut timing = Timing::default();
+        timing.heartbeat = self.duration();
+        timing.election_timeout_min = self.duration();
+        timing.election_timeout_max = self.duration();
+        timing.promise = self.duration();
+        timing.promise_max = self.duration();
+        timing.round_trip_max = self.duration();
+        timing.succession_slot = self.duration();
+        timing.drift_ppm = self.number() as u32;
+        timing
     }
 
     fn request(&mut self) -> Request {
@@ -618,19 +616,17 @@ fn golden_instance() -> Instance {
 }
 
 fn golden_identity() -> Arc<Identity> {
-    Arc::new(Identity {
-        version: 1,
-        cluster: ClusterId::new("c").expect("a name"),
-        cluster_hash: ClusterHash(2),
-        group: GroupId::new("g").expect("a name"),
-        node: NodeId::new("n1").expect("a name"),
-        disk: DiskId(1 << 64 | 2),
-        incarnation: Incarnation(4),
-        start_id: StartId(0),
-        timing: 5,
-        priority: 6,
-        amnesiac: true,
-    })
+    let mut identity =
+        Identity::new(ClusterId::new("c").expect("a name"), NodeId::new("n1").expect("a name"));
+    identity.version = 1;
+    identity.cluster_hash = ClusterHash(2);
+    identity.group = GroupId::new("g").expect("a name");
+    identity.disk = DiskId(1 << 64 | 2);
+    identity.incarnation = Incarnation(4);
+    identity.timing = 5;
+    identity.priority = 6;
+    identity.amnesiac = true;
+    Arc::new(identity)
 }
 
 fn golden_request(body: RequestBody) -> Request {

@@ -337,8 +337,8 @@ mod tests {
     use crate::raft::config::Config;
     use crate::raft::message::{Identity, RequestBody, RequestId, Verdict};
     use crate::raft::record::HardState;
-    use crate::raft::types::{ClusterId, DiskId, StartId, Term};
     use crate::raft::types::GroupId;
+    use crate::raft::types::{ClusterId, DiskId, StartId, Term};
 
     fn identity(cluster: &str, node: &str) -> Arc<Identity> {
         let name = |name| NodeId::new(name).expect("a name");

@@ -285,6 +285,7 @@ pub struct Phase {
 /// The phases of a campaign, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum PhaseName {
     /// From the last contact with the leader to the decision to campaign.
     Detection,

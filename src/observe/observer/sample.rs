@@ -23,6 +23,7 @@ pub struct HeartbeatSample {
 
 /// The steps of a sampled heartbeat round.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum SampleKind {
     /// As leader: a round is about to be sent. Its requests follow.
     Round {

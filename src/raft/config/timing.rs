@@ -13,6 +13,7 @@ use crate::raft::types::{Millis, nanos};
 /// keep no state on disk (`Config::volatile`) refuse messages from a member with other values:
 /// after a restart they could not know how long their earlier lease grants last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Timing {
     /// The interval between two heartbeats. It should be at least four round trips: a recently
     /// responsive follower that does not answer within a quarter of the interval gets the heartbeat

@@ -42,6 +42,7 @@ pub struct Vote {
 /// A voter's answer, or the reason why there was none.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum VoterAnswer {
     /// The voter granted the request.
     Granted,

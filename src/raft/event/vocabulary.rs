@@ -24,6 +24,7 @@ codes! {
 
 codes! {
     /// Why a node that was still leader revoked its application's permission to act as leader.
+    #[non_exhaustive]
     Revocation {
         /// The user asked to resign.
         Resigning "resigning",
@@ -96,6 +97,7 @@ codes! {
 
 codes! {
     /// Why a node campaigns.
+    #[non_exhaustive]
     Trigger {
         /// No leader was heard for the election timeout.
         ElectionTimeout "election_timeout",
@@ -114,6 +116,7 @@ codes! {
 
 codes! {
     /// The outcome of an election, for the node that campaigned.
+    #[non_exhaustive]
     Outcome {
         /// The node was elected, and its no-op was committed.
         Won "won",
@@ -141,6 +144,7 @@ codes! {
 
 codes! {
     /// Why a leadership ended.
+    #[non_exhaustive]
     LeadershipEnd {
         /// No quorum acknowledged in time.
         #[serde(alias = "quorum_lost")]
@@ -166,6 +170,7 @@ codes! {
 
 codes! {
     /// Why a node has stopped for good.
+    #[non_exhaustive]
     StopCause {
         /// The node was asked to shut down.
         Shutdown "shutdown",
@@ -177,6 +182,7 @@ codes! {
 
 codes! {
     /// Why a node no longer knows a leader.
+    #[non_exhaustive]
     LossOfLeader {
         /// The leader was not heard from for the election timeout.
         Timeout "timeout",
@@ -196,6 +202,7 @@ codes! {
 codes! {
     /// Why a leader transfers leadership. This set is closed;
     /// [`HandoverReason`](crate::observer::HandoverReason) is more precise.
+    #[non_exhaustive]
     TransferCause {
         /// The state machine's caller requested it: for the user, for a failback or for a removal.
         Api "api",
@@ -217,6 +224,7 @@ impl Default for TransferCause {
 
 codes! {
     /// The outcome of a leadership transfer.
+    #[non_exhaustive]
     TransferOutcome {
         /// Another node leads.
         Completed "completed",
@@ -229,6 +237,7 @@ codes! {
 
 codes! {
     /// A fault that an operator must know about.
+    #[non_exhaustive]
     Alarm {
         /// A message with an implausibly high term was refused.
         AbsurdTerm "absurd_term",
@@ -273,6 +282,7 @@ codes! {
 /// Why a node writes its persistent state (term, vote and membership record) to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "cause", rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum PersistCause {
     /// A vote that this inbound call waits for.
     Vote {
@@ -323,6 +333,7 @@ impl PersistCause {
 
 codes! {
     /// Why a leader created a membership record, the single entry of the replicated log.
+    #[non_exhaustive]
     RecordCause {
         /// The no-op that begins a term, and commits earlier records (paper §8).
         NoOp "no_op",
@@ -351,6 +362,7 @@ codes! {
 
 codes! {
     /// The result of a membership change, as seen by the leader that made it.
+    #[non_exhaustive]
     ChangeOutcome {
         /// The change is committed.
         Completed "completed",

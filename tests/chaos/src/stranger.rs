@@ -246,19 +246,12 @@ struct Stranger {
 impl Stranger {
     fn new(plan: Plan, state: &HardState, timing: &Timing) -> Result<Stranger, BoxError> {
         let cluster = if plan == Plan::Flood { "another" } else { CLUSTER };
-        let identity = Identity {
-            version: PROTOCOL_VERSION,
-            cluster: ClusterId::new(cluster)?,
-            cluster_hash: state.cluster_hash,
-            group: GroupId::default(),
-            node: NodeId::new(NAME)?,
-            disk: DiskId(7),
-            incarnation: Incarnation(1),
-            start_id: StartId(7),
-            timing: timing.fingerprint(),
-            priority: 255,
-            amnesiac: false,
-        };
+        let mut identity = Identity::new(ClusterId::new(cluster)?, NodeId::new(NAME)?);
+        identity.cluster_hash = state.cluster_hash;
+        identity.disk = DiskId(7);
+        identity.start_id = StartId(7);
+        identity.timing = timing.fingerprint();
+        identity.priority = 255;
         let record = state.record.as_deref().ok_or("the copy has no record")?.clone();
         Ok(Stranger { plan, identity: Arc::new(identity), term: state.term, record })
     }

@@ -93,19 +93,14 @@ fn envelopes() -> Vec<Vec<u8>> {
 }
 
 fn messages() -> Vec<Vec<u8>> {
-    let from = Arc::new(Identity {
-        version: PROTOCOL_VERSION,
-        cluster: ClusterId::new("fuzz").expect("a name"),
-        cluster_hash: ClusterHash(9),
-        group: GroupId::default(),
-        node: node("a"),
-        disk: DiskId(1 << 70 | 5),
-        incarnation: Incarnation(3),
-        start_id: StartId(0),
-        timing: 77,
-        priority: 100,
-        amnesiac: true,
-    });
+    let mut identity = Identity::new(ClusterId::new("fuzz").expect("a name"), node("a"));
+    identity.cluster_hash = ClusterHash(9);
+    identity.disk = DiskId(1 << 70 | 5);
+    identity.incarnation = Incarnation(3);
+    identity.timing = 77;
+    identity.priority = 100;
+    identity.amnesiac = true;
+    let from = Arc::new(identity);
     let election = TraceContext { trace_id: 1 << 80 | 7, span_id: 5, flags: 1 };
     let last = Some(RecordId { term: Term(2), index: 5 });
     let promise = Duration::from_millis(150);

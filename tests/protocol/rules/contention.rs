@@ -414,8 +414,9 @@ fn a_leader_that_becomes_unavailable_hands_over_after_three_heartbeat_intervals(
     for (willingness, expected) in cases {
         let mut setup = abc();
         // With a fast network the heartbeat interval decides the delay, not the round timeout.
-        setup.config.timing =
-            Timing { round_trip_max: 5 * MS, succession_slot: 5 * MS, ..Timing::of(100 * MS) };
+        setup.config.timing = Timing::of(100 * MS);
+        setup.config.timing.round_trip_max = 5 * MS;
+        setup.config.timing.succession_slot = 5 * MS;
         let mut a = setup.start();
         a.lead();
         assert!(

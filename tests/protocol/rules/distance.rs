@@ -38,7 +38,10 @@ fn a_distance_lengthens_the_slots_and_not_the_lease_until_it_ends() {
     let mut a = leader(tolerant());
 
     let far = timing_after(&mut a, &[ms(160); 3]);
-    assert_eq!(far, Timing { round_trip_max: ms(180), succession_slot: ms(135), ..tolerant() });
+    let mut expected = tolerant();
+    expected.round_trip_max = ms(180);
+    expected.succession_slot = ms(135);
+    assert_eq!(far, expected);
 
     assert_eq!(timing_after(&mut a, &[ms(150)]), far, "jitter changes nothing");
     assert_eq!(timing_after(&mut a, &[ms(1)]), tolerant());

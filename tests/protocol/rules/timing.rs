@@ -164,7 +164,9 @@ fn a_volatile_member_gives_no_promise_during_its_quarantine() {
 #[test]
 fn a_follower_does_not_adopt_an_invalid_timing() {
     let mut a = abc().start();
-    let out = heartbeat(&mut a, &Timing { promise: 10 * MS, ..slow() }, true);
+    let mut short = slow();
+    short.promise = 10 * MS;
+    let out = heartbeat(&mut a, &short, true);
     assert_eq!(verdict(&out), Verdict::Refused(Reason::Unsupported));
     assert_eq!(a.leader(), None);
 }
@@ -209,8 +211,8 @@ fn a_shortened_heartbeat_interval_does_not_shorten_the_handover_timeout() {
 #[test]
 fn a_campaign_uses_the_configured_timing_after_a_shortened_interval() {
     let mut a = abc().start();
-    let quick =
-        Timing { succession_slot: Timing::default().succession_slot, ..Timing::of(20 * MS) };
+    let mut quick = Timing::of(20 * MS);
+    quick.succession_slot = Timing::default().succession_slot;
     let b = a.peer("b");
     let mut body = append_entries(None, None);
     if let RequestBody::AppendEntries { timing, .. } = &mut body {
@@ -229,7 +231,8 @@ fn a_campaign_uses_the_configured_timing_after_a_shortened_interval() {
 #[test]
 fn the_lease_allows_for_the_largest_known_drift_bound() {
     let mut a = abc().start();
-    let careful = Timing { drift_ppm: 50_000, ..Timing::default() };
+    let mut careful = Timing::default();
+    careful.drift_ppm = 50_000;
     assert!(verdict(&heartbeat(&mut a, &careful, true)).is_granted());
     a.pass(ET_MAX + PROMISE);
     a.lead();
@@ -240,7 +243,8 @@ fn the_lease_allows_for_the_largest_known_drift_bound() {
 
 #[test]
 fn a_follower_with_a_larger_bound_on_drift_shortens_the_lease() {
-    let careful = Timing { drift_ppm: 200_000, ..Timing::default() };
+    let mut careful = Timing::default();
+    careful.drift_ppm = 200_000;
     let mut a = abc().with(|setup| setup.config.timing = careful.clone()).start();
     let leaders = Timing::default();
     let reported = acked(&heartbeat(&mut a, &leaders, true)).0;

@@ -223,19 +223,13 @@ impl Generator<'_, '_> {
 
     fn plain_identity(&self, at: usize) -> Identity {
         let own = self.node.identity();
-        Identity {
-            version: PROTOCOL_VERSION,
-            cluster: own.cluster.clone(),
-            cluster_hash: own.cluster_hash,
-            group: own.group.clone(),
-            node: name(at),
-            disk: disk(at),
-            incarnation: Incarnation(1),
-            start_id: StartId(0),
-            timing: own.timing,
-            priority: 100,
-            amnesiac: false,
-        }
+        let mut identity = Identity::new(own.cluster.clone(), name(at));
+        identity.cluster_hash = own.cluster_hash;
+        identity.group = own.group.clone();
+        identity.disk = disk(at);
+        identity.timing = own.timing;
+        identity.priority = 100;
+        identity
     }
 
     fn identity(&mut self) -> Identity {

@@ -47,7 +47,11 @@ impl Switch {
             let sockets = Network::default().sockets(Ipv4Addr::LOCALHOST.into());
             let builder = Elector::builder().cluster("town").node(name).members(NAMES).volatile();
             let builder = Machine { seed, clock_ppm: 0, disk_takes: MS, sockets }
-                .carry(builder.timing(Timing { succession_slot: SLOT, ..Timing::default() }))
+                .carry(builder.timing({
+                    let mut timing = Timing::default();
+                    timing.succession_slot = SLOT;
+                    timing
+                }))
                 .transport(Port(self.clone(), name.parse().expect("a name")));
             let started = builder.start_groups((0..groups).map(|at| at.to_string())).await;
             electors.extend(started.expect("they start"));

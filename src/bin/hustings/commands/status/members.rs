@@ -1,7 +1,6 @@
 //! The table of members in `hustings status`.
 
 use hustings::NodeId;
-use hustings::status::MemberStatus;
 use serde_json::{Value, json};
 
 use crate::cluster::health::disks;

@@ -22,7 +22,6 @@ use super::work_lanes::JobLanes;
 use super::{ChangeLog, POLL_INTERVAL, Watch};
 use crate::cluster::health::Health;
 use crate::cluster::health::disks;
-use crate::cluster::note::note;
 use crate::cluster::survey::{Group, Survey, Surveyor, format_age};
 use crate::cluster::{admin, summary};
 use crate::terminal::screen::draw::{PANEL_MIN, panel_width};
@@ -474,7 +473,7 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
         if status.ready { "yes" } else { "no" }.to_owned(),
         disks::state(group, status).unwrap_or("-").to_owned(),
         status.working.clone(),
-        own.map(|own| note(own, Some(status))).unwrap_or_default(),
+        own.map(|own| note::note(own, Some(status))).unwrap_or_default(),
     ]
 }
 

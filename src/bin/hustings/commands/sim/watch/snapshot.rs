@@ -280,5 +280,6 @@ pub(super) fn cause(campaign: &Campaign) -> String {
         Trigger::Transfer => format!("{former} had handed over"),
         Trigger::Startup => "no leader was known at startup".to_owned(),
         Trigger::Manual => "a campaign was requested".to_owned(),
+        other => other.code().replace('_', " "),
     }
 }
