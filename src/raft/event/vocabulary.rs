@@ -170,7 +170,6 @@ codes! {
 
 codes! {
     /// Why a node has stopped for good.
-    #[non_exhaustive]
     StopCause {
         /// The node was asked to shut down.
         Shutdown "shutdown",

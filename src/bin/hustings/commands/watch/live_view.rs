@@ -22,6 +22,7 @@ use super::work_lanes::JobLanes;
 use super::{ChangeLog, POLL_INTERVAL, Watch};
 use crate::cluster::health::Health;
 use crate::cluster::health::disks;
+use crate::cluster::note;
 use crate::cluster::survey::{Group, Survey, Surveyor, format_age};
 use crate::cluster::{admin, summary};
 use crate::terminal::screen::draw::{PANEL_MIN, panel_width};
