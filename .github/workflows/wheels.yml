@@ -26,6 +26,8 @@ jobs:
           working-directory: clients/python
           args: --release --out dist
           manylinux: "2_28"
+      - name: Add the fence's SQL
+        run: python3 clients/python/build_backend.py clients/python/dist/*.whl
       - name: Install the wheel
         run: |
           python3 -m venv venv

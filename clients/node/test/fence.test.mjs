@@ -21,7 +21,6 @@ import pg from "pg";
 
 import { describe, logFailure } from "../dist/errors.js";
 import { groupKey } from "../dist/fence/identity.js";
-import templates from "../dist/fence/postgres.js";
 import { leadershipOf } from "../dist/leadership.js";
 import { Attempt } from "../dist/lease.js";
 import { leader, leaseOf } from "./leases.mjs";
@@ -431,20 +430,12 @@ test("an ORM's error is reported with its cause and its limit, and without its v
 });
 
 // tests/fence/sql ties Python's group keys to the Rust library.
-test("Node, Python and Rust agree on statements and group keys", () => {
+test("Node and Python agree on group keys", () => {
   const groups = ["main", "search", "a", "b", "größe"];
   const script = `import json, sys
-from hustings._fence import identity, postgres
-statements = {name: text for name, text in vars(postgres).items() if name.isupper()}
-print(json.dumps([statements, [str(identity.group_key("planner", it)) for it in sys.argv[1:]]]))`;
+from hustings._fence.identity import group_key
+print(json.dumps([str(group_key("planner", it)) for it in sys.argv[1:]]))`;
   const cwd = `${ROOT}clients/python/src`;
-  const printed = execFileSync("python3", ["-B", "-c", script, ...groups], { cwd });
-  const [python, keys] = JSON.parse(printed);
+  const keys = JSON.parse(execFileSync("python3", ["-B", "-c", script, ...groups], { cwd }));
   assert.deepEqual(groups.map((group) => groupKey("planner", group)), keys);
-  assert.deepEqual({ ...templates }, python);
-
-  for (const name of ["prepare", "open", "blocker"]) {
-    const original = readFileSync(`${ROOT}src/member/elector/fence/postgres/${name}.sql`, "utf8");
-    assert.equal(templates[name.toUpperCase()], original.replace(/^ *--.*\n/gm, "").trim());
-  }
 });

@@ -1,6 +1,6 @@
 """`hustings.fence` with each driver.
 
-tests/fence/sql compares its statements with the Rust library's, and freezes its writers.
+tests/fence/sql compares its group keys with the Rust library's, and freezes its writers.
 """
 
 import asyncio

@@ -1,5 +1,5 @@
 // A leader's claim to a resource: the fencing token and the time limits of one fenced call. It
-// fills in and runs the SQL templates of postgres.ts, and converts the refusals that they raise.
+// fills in and runs the SQL templates of postgres.d.ts, and converts the refusals that they raise.
 //
 // A *block* is the body of a `transaction` call. An *entry* records a call of `enter` by this
 // attempt, with the `Facts` that it saw about the database and the fence's tables.

@@ -1,7 +1,6 @@
 // The fence's fixed statements.
 
-export const FAIL =
-  "DO $$ BEGIN RAISE 'hustings: the fence failed, so this transaction must not commit'; END $$";
+export { FAIL } from "./postgres.js";
 
 // This savepoint follows the fence. So while it exists, the fence holds.
 export const MARK = "SAVEPOINT hustings_fence";

@@ -25,12 +25,10 @@ impl Fence {
     /// SQL that creates the table for [`ENTER_SQL`](Fence::ENTER_SQL). In PostgreSQL it can fail
     /// when several sessions run it at once: use
     /// [`POSTGRES_TABLES_SQL`](Fence::POSTGRES_TABLES_SQL) there.
-    pub const TABLE_SQL: &str =
-        "CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)";
+    pub const TABLE_SQL: &str = include_str!("table.sql").trim_ascii_end();
 
     /// SQL that creates the table for [`BIND_SQL`](Fence::BIND_SQL).
-    pub const GROUP_TABLE_SQL: &str = "CREATE TABLE IF NOT EXISTS raft_fence_group \
-        (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)";
+    pub const GROUP_TABLE_SQL: &str = include_str!("group_table.sql").trim_ascii_end();
 
     /// SQL that creates the fencing tables `raft_fence` and `raft_fence_group` in PostgreSQL, if
     /// missing. All members may run it at once. If both exist, it needs no privilege to create any.

@@ -10,12 +10,7 @@ use crate::member::elector::{FenceRefusal, Leadership};
 const BIND_SQL: &str = include_str!("sqlite/bind.sql");
 const ENTER_SQL: &str = include_str!("sqlite/enter.sql");
 /// Stores the stamp `$2` (token and cluster: `bootstrap.rs`), unless another cluster has the token.
-const STAMP_SQL: &str = "INSERT INTO raft_fence_group (resource, group_key) \
-    VALUES ('hustings.bootstrap/' || $1, $2) \
-    ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key \
-    WHERE raft_fence_group.group_key = excluded.group_key \
-    OR (raft_fence_group.group_key >> 32) <> (excluded.group_key >> 32) \
-    OR NOT EXISTS (SELECT 1 FROM raft_fence WHERE resource = $1 AND newest = $3)";
+const STAMP_SQL: &str = include_str!("sqlite/stamp.sql");
 /// Returns the number of changes to the schema, a space, and the database's file if it has one.
 const SCHEMA_SQL: &str = "SELECT schema_version || ' ' || file \
     FROM pragma_schema_version, pragma_database_list WHERE name = 'main'";
@@ -83,7 +78,7 @@ async fn store_token(
     let token = lead.fence().as_i64();
     let fill = |statement: &str, number: i64| {
         let statement = statement.replace("$1", &name).replace("$2", &number.to_string());
-        statement.replace("$3", &token.to_string()) + " RETURNING resource"
+        statement.replace("$3", &name).replace("$4", &token.to_string()) + " RETURNING resource"
     };
 
     let bind = fill(BIND_SQL, lead.fence().group_key());

@@ -1,7 +1,7 @@
 """A leader's claim to a resource: the fencing token and the time limits of one fenced call.
 
-A claim fills in and runs the SQL of postgres.py and sql.py, and converts the refusals that it
-raises. A *block* is the body of `with transaction(...)`. An *entry* records a call of `enter` by
+A claim fills in and runs the statements of sql.py, and converts the refusals that they
+raise. A *block* is the body of `with transaction(...)`. An *entry* records a call of `enter` by
 this attempt, with the `Facts` that it saw about the database and the fence's tables.
 """
 
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from .._errors import HustingsError, explain, log
 from .._leadership import BaseLeadership
 from .._lease import Attempt, Blocker, Lease
-from . import postgres, sql
+from . import sql
 from .call_path import PathWarning
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
@@ -116,7 +116,7 @@ class Claim:
         else:
             async with self._entering(driver):
                 with self._refusing():
-                    prepare = self._fill(postgres.PREPARE)
+                    prepare = self._fill(sql.PREPARE)
                     self._facts = Facts.parse(await driver.commit_at_once(prepare, self._opening()))
             self.confirm_lease()
 
@@ -167,23 +167,23 @@ class Claim:
         if creates:
             self._log_creation()
         if creates and self._is_enter:
-            self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
+            self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
         self.confirm_lease()
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
         # Without restoring the role and the search path, the check takes half the server's time.
         is_in_scope = self._keeps_role and not self._entered_table
-        if not (is_in_scope and await self._holds(driver, postgres.CLOSE)):
-            await self._check_after_block(driver, postgres.CLOSE)
+        if not (is_in_scope and await self._holds(driver, sql.CLOSE)):
+            await self._check_after_block(driver, sql.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
         if driver.knows_savepoints:
             return
         if self.is_shared or self._entered_table:
-            await self._check_after_block(driver, postgres.IS_OUTSIDE_SAVEPOINT)
-        elif not await self._holds(driver, postgres.IS_OUTSIDE_SAVEPOINT):
+            await self._check_after_block(driver, sql.IS_OUTSIDE_SAVEPOINT)
+        elif not await self._holds(driver, sql.IS_OUTSIDE_SAVEPOINT):
             raise savepoint_error()
 
     async def find_blockers(self, driver: Driver, *, in_transaction: bool) -> list[Blocker]:
@@ -192,7 +192,7 @@ class Claim:
         # It only adds to a message, and the connection may be lost.
         with contextlib.suppress(Exception):
             async with contextlib.AsyncExitStack() if in_transaction else driver.transaction():
-                lines = await driver.fetch(self._fill(postgres.BLOCKER)) or ""
+                lines = await driver.fetch(self._fill(sql.BLOCKER)) or ""
 
         parts = [line.partition("\t") for line in lines.splitlines()]
         return [Blocker(table, description) for table, _, description in parts]
@@ -207,7 +207,7 @@ class Claim:
 
     async def _prepare(self, driver: Driver) -> bool:
         """Returns whether the opening statement is to create the tables, or refuses that."""
-        facts = self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
+        facts = self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
         if facts.has_row_locks and facts.is_first_fence:
             self._warn_of_row_locks()
 
@@ -237,7 +237,7 @@ class Claim:
 
     async def _prepare_at_once(self, driver: Driver) -> bool:
         """Prepares without fetching the facts. Returns whether the search path has the tables."""
-        if await driver.execute(f"{self._fill(postgres.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
+        if await driver.execute(f"{self._fill(sql.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
             return True
 
         self._has_missed_share = self.is_shared
@@ -283,7 +283,7 @@ class Claim:
 
     async def _check_after_block(self, driver: Driver, check: str) -> None:
         with self._refusing():
-            await driver.execute(self._fill(postgres.AFTER_BLOCK, check=self._fill(check)))
+            await driver.execute(self._fill(sql.AFTER_BLOCK, check=self._fill(check)))
 
     async def _share_at_once(self, driver: Driver) -> bool:
         """Tries to open a shared block with one cheap statement. Returns whether that worked."""
@@ -306,7 +306,7 @@ class Claim:
     def _opening(self, rewrites: bool = False, creates: bool = False) -> str:
         shares_lock = self.is_shared and self._entries.has_entered(self.resource)
         return self._fill(
-            postgres.OPEN,
+            sql.OPEN,
             mode="shared" if self.is_shared else "exclusive",
             lock_suffix="_shared" if shares_lock else "",
             row_lock="" if shares_lock else "FOR NO KEY UPDATE",

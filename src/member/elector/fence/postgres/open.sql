@@ -78,8 +78,8 @@ BEGIN
       EXCEPTION WHEN lock_not_available THEN
       END;
 
-      -- A successor of release 0.1.2 ends one holder at each try, and only then asks for `key`. Let
-      -- it go first, or a queue of frozen writers could use up its tries.
+      -- A successor that uses the SQL recipe ends one holder at each try, and only then asks for `key`.
+      -- Let it go first, or a queue of frozen writers could use up its tries.
       PERFORM pg_stat_clear_snapshot();
       PERFORM pg_sleep(0.2) WHERE wanted <> key AND EXISTS (SELECT FROM pg_stat_activity
         WHERE datname = current_database() AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'
@@ -87,7 +87,7 @@ BEGIN
     END LOOP;
   END LOOP;
 
-  -- Release 0.1.2 ends the one session with this marker, and fails if it finds two.
+  -- The SQL recipe ends the one session with this marker, and fails if it finds two.
   IF '{lock_suffix}' = '' THEN
     PERFORM pg_advisory_xact_lock(key # {token});
   END IF;

@@ -13,21 +13,17 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use hustings::elector::{FENCE_WAIT_MAX, Fence};
+use hustings::elector::FENCE_WAIT_MAX;
 use rustix::process::Signal;
 
 use super::server::{DIRECT, POOLED, Server, Session};
 use super::server_with;
 use crate::support::process::{child_running, current_test, find, this_binary};
 use crate::support::waiting::poll;
-use crate::{collapse_whitespace, fence, fence_of, signal};
+use crate::{fence, fence_of, signal};
 
 const DRIVERS: &[&str] = &["psycopg", "asyncpg", "tokio-postgres"];
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/src");
-const SQLITE_BIND: &str =
-    include_str!("../../../../../../src/member/elector/fence/sqlite/bind.sql");
-const SQLITE_ENTER: &str =
-    include_str!("../../../../../../src/member/elector/fence/sqlite/enter.sql");
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 /// No unique key, so that only the fence keeps a job from being committed twice.
@@ -38,18 +34,12 @@ const INSERT: &str = "INSERT INTO jobs VALUES ($1, $2, $3) RETURNING job";
 
 #[test]
 #[ignore = "needs worker-python"]
-fn the_python_package_has_the_same_statements_and_group_keys() {
+fn the_python_package_has_the_same_default_wait_and_group_keys() {
     // Pairs of a Python expression and its expected value.
-    let mut expected = vec![
-        ("TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
-        ("GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
-        ("BIND".to_owned(), SQLITE_BIND.to_owned()),
-        ("ENTER".to_owned(), SQLITE_ENTER.to_owned()),
-        (
-            "transaction.__wrapped__.__kwdefaults__['wait_max']".to_owned(),
-            format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),
-        ),
-    ];
+    let mut expected = vec![(
+        "transaction.__wrapped__.__kwdefaults__['wait_max']".to_owned(),
+        format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),
+    )];
     let keys = ["main", "search", "a", "b"].map(|group| (group, fence_of(group, 1).group_key()));
     assert!(keys.iter().any(|(_, key)| *key < 0) && keys.iter().any(|(_, key)| *key > 0));
     for (group, key) in keys {
@@ -59,7 +49,6 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
     let script = "import sys\n\
         from hustings.fence import transaction\n\
         from hustings._fence.identity import group_key\n\
-        from hustings._fence.sql import *\n\
         for expression in sys.argv[1:]: print(eval(expression), end='\\0')";
     let output = python(script)
         .env("HUSTINGS_FENCE", "1")
@@ -69,8 +58,8 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
     let printed = String::from_utf8(output.stdout).unwrap();
-    let in_python: Vec<String> = printed.split_terminator('\0').map(collapse_whitespace).collect();
-    assert_eq!(in_python, expected.iter().map(|it| collapse_whitespace(&it.1)).collect::<Vec<_>>());
+    let in_python: Vec<&str> = printed.split_terminator('\0').collect();
+    assert_eq!(in_python, expected.iter().map(|it| it.1.as_str()).collect::<Vec<_>>());
 }
 
 fn python(script: &str) -> Command {

@@ -1,0 +1,1 @@
+CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)
