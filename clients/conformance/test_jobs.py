@@ -12,13 +12,14 @@ import pytest
 
 from harness import DRIVERS, LONG_LEASE, Lines, wait_until
 from test_records import journal, recorded
-from test_scripted import GRANT, LEADING, RENEW, refusal
+from test_scripted import GRANT, LEADING, RENEW, TOO_OLD, refusal
 
 COMMANDS = {
     "node": ["node", str(DRIVERS / "node_jobs.mjs")],
     "python": [sys.executable, str(DRIVERS / "python_jobs.py"), "async"],
     "blocking": [sys.executable, str(DRIVERS / "python_jobs.py"), "blocking"],
 }
+FEATURES = ["blocker", "deferred_stop", "late", "sleep"]
 IDLE = {"v": 1, "state": "idle"}
 REPORT = {"name": "report", "schedule": "1s"}
 YEARLY = {"name": "report", "schedule": "@yearly", "retry_for": 3600}
@@ -51,11 +52,16 @@ def relay_and_run(lab):
     return sorted([next_attempt(lab), next_attempt(lab)], key=lambda it: it.due or 0)
 
 
-def accept_and_grant(lab, listener, **grant):
+def accept_jobs(lab, listener):
     member = Lines(lab.keep(listener.accept()[0]))
     while member.receive()["op"] == "job":
         member.send(IDLE)
-    member.send(GRANT | grant)
+    return member
+
+
+def accept_and_grant(lab, listener):
+    member = accept_jobs(lab, listener)
+    member.send(GRANT | {"features": FEATURES})
     assert member.receive() == RENEW
     return member
 
@@ -108,19 +114,33 @@ def test_a_member_that_does_not_lead_refuses_an_invalid_job(lab, start):
 
 
 def test_an_old_member_is_an_error_at_start(lab, start, listener):
-    driver = start(listener.getsockname(), REPORT | {"timeout": 1.5, "attempts": 5})
+    driver = start(listener.getsockname(), REPORT | {"timeout": 1.5, "attempts": 5, "retry_for": 2})
     member = Lines(lab.keep(listener.accept()[0]))
-    assert member.receive() == {"v": 1, "op": "job", **REPORT, "timeout_ms": 1500, "attempts": 5}
+    limits = {"timeout_ms": 1500, "attempts": 5, "retry_for_ms": 2000}
+    assert member.receive() == {"v": 1, "op": "job", **REPORT, **limits}
 
     member.send(refusal("invalid_request"))
-    assert "upgrade" in driver.expect("raised")["message"]
+    assert TOO_OLD in driver.expect("raised")["message"]
+
+
+@pytest.mark.parametrize("named", [{}, {"features": FEATURES[1:]}], ids=["none", "some"])
+def test_a_grant_that_lacks_features_starts_no_job(lab, start, listener, named):
+    driver = start(listener.getsockname(), REPORT)
+    member = accept_jobs(lab, listener)
+
+    member.send(GRANT | named | {"start": [order(1)]})
+    assert member.receive() != RENEW
+
+    # A call that runs in the background logs its error.
+    wait_until(lambda: TOO_OLD in lab.logs() or not driver.is_silent(0.05), "the call has ended")
+    assert TOO_OLD in lab.logs() or TOO_OLD in driver.expect("raised")["message"]
 
 
 def test_a_member_that_was_rolled_back_is_tried_again(lab, start, listener):
     start(listener.getsockname(), REPORT)
     accept_and_grant(lab, listener).socket.close()
 
-    while "upgrade" not in lab.logs():
+    while TOO_OLD not in lab.logs():
         old = Lines(lab.keep(listener.accept()[0]))
         assert old.receive()["op"] == "job"
         old.send(refusal("invalid_request"))
@@ -139,7 +159,7 @@ def test_a_cancelled_run_is_no_success_and_a_lost_one_delays_the_release(lab, st
     member.send(LEADING | {"cancel": [1]})
     assert member.receive() == RENEW | {"alive": [1]}
     first.tell("return")
-    assert member.receive() == RENEW | {"ended": [{"id": 1, "interrupted": True}]}
+    assert member.receive() == RENEW | {"ended": [{"id": 1, "interrupted": True, "late": True}]}
 
     member.send(LEADING | {"start": [order(2)], "stop": True})
     second = next_attempt(lab)
@@ -240,31 +260,9 @@ def test_the_members_warnings_and_an_ignored_zone_are_logged_once(lab, start, me
     assert "disputed" in days and "cron implementations disagree" in days
 
 
-def test_an_older_member_gets_no_retry_for_and_defers_no_stop(lab, start, listener):
-    driver = start(listener.getsockname(), REPORT | {"retry_for": 1.5}, RELAY)
-    for is_last in (False, True):
-        member = Lines(lab.keep(listener.accept()[0]))
-        assert member.receive() == {"v": 1, "op": "job", **REPORT, "retry_for_ms": 1500}
-        member.send(refusal("invalid_request"))
-        for job in (REPORT, RELAY):
-            assert member.receive() == {"v": 1, "op": "job", **job}
-            member.send(IDLE)
-        assert member.receive()["op"] == "lead"
-        if not is_last:
-            member.socket.close()
-    assert lab.logs().count('job "report" runs without its retry') == 1
-
-    member.send(GRANT | {"start": [order(1, "relay") | {"due_ms": None}]})
-    assert member.receive() == RENEW
-    relay = next_attempt(lab)
-    driver.signal(signal.SIGTERM)
-    assert member.receive() == RENEW | {"stop": True}
-    assert relay.ask("stopping")
-
-
 def test_a_stop_is_neither_late_nor_a_failure_and_a_cancelled_return_is_late(lab, start, listener):
     driver = start(listener.getsockname(), RELAY)
-    member = accept_and_grant(lab, listener, features=["deferred_stop", "late"])
+    member = accept_and_grant(lab, listener)
     cases = [({"stop_attempts": [0]}, {}), ({"cancel": [1]}, {"late": True}), (None, {})]
 
     for number, (orders, marks) in enumerate(cases):

@@ -14,8 +14,6 @@ URL = "postgresql://app:hunter2secret@db/planner"
 ERRORS = {
     "whole": f"Command '['pg_dump', '{URL}']' failed",
     "cut by the member": f"{'x' * 95} {URL} {'x' * 500}",
-    "cut at its end by an old package": f"{'é' * 231} {URL}"[:256],
-    "cut before its cause by an old package": f"no route to {URL[:24]}…: OSError: refused",
 }
 
 

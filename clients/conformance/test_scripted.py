@@ -1,7 +1,6 @@
 """Each client against a member that the test plays, for answers that are rare from a real one."""
 
 import json
-import signal
 import time
 
 import pytest
@@ -18,6 +17,7 @@ GRANT = LEADING | {
     "traceparent": None,
     "drain_limit_ms": 60_000,
 }
+TOO_OLD = "the member is older than 0.1.8: upgrade its `hustings` program"
 
 
 @pytest.fixture
@@ -133,16 +133,13 @@ def test_another_program_s_socket_is_an_error(driver, member):
     assert driver.expect("raised")["kind"] == "REFUSED"
 
 
-def test_a_client_that_leaves_keeps_the_lease_of_a_member_that_refuses_stop(lab, listener, client):
-    driver = lab.driver(client.stoppable, listener.getsockname())
-    member = accept_lead(lab, listener)
+def test_a_member_that_refuses_a_renewal_is_too_old(driver, member):
     member.send(GRANT)
     driver.started()
     assert member.receive() == RENEW
 
-    driver.signal(signal.SIGTERM)
-    assert member.receive() == RENEW | {"stop": True}
-    member.send(LEADING)
     member.send(refusal("invalid_request"))
-    assert member.receive() == RENEW
-    assert driver.ask("confirm")
+    assert driver.ask("sleep", 3600) is False and driver.ask("confirm") is False
+    driver.tell("return")
+    raised = driver.expect("raised")
+    assert raised["kind"] == "REFUSED" and TOO_OLD in raised["message"]

@@ -56,7 +56,7 @@ def test_an_old_member_is_an_error(lab, command):
     assert member.receive() == {"v": 1, "op": "leader"}
     member.send({"v": 1, "state": "refused", "error": "invalid_request", "message": "unknown op"})
     assert asker.wait(TIMEOUT) == 1
-    assert "too old to say who leads: upgrade" in lab.logs()
+    assert "older than 0.1.8: upgrade" in lab.logs()
 
 
 def test_the_command_of_a_plain_run_is_the_leader(lab, command):

@@ -147,7 +147,13 @@ ACCEPTED = [
         Check.OLD_PACKAGES,
         "test_member.py::test_the_answers_have_the_documented_fields",
         "== '0000000000000000'",
-        (Edit("test_member.py", '("bootstrap") == "0" * 16', '("bootstrap") != "0" * 16'),),
+        (
+            Edit("test_member.py", '("bootstrap") == "0" * 16', '("bootstrap") != "0" * 16'),
+            # This test allows no further field, though the protocol does.
+            Edit(
+                "test_member.py", 'grant.pop("node")', 'grant.pop("node") and grant.pop("features")'
+            ),
+        ),
     ),
     # A rare job no longer gets a warning about its retries. These tests need any other warning.
     Accepted(

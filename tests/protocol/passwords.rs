@@ -36,21 +36,6 @@ fn long_words_take_linear_time() {
 }
 
 #[test]
-fn a_password_that_an_old_package_has_cut_is_masked() {
-    for (text, expected) in [
-        ("'amqp://app:hunt…: refused", "'amqp://app:***…: refused"),
-        ("amqp://app:1234…: refused", "amqp://app:***…: refused"),
-        ("amqp://app:p@ss/wo…: refused", "amqp://app:***…: refused"),
-        ("amqp://app:pw@mq:5672/jo…: refused", "amqp://app:***@mq:5672/jo…: refused"),
-        ("amqp://app:***@m…: refused", "amqp://app:***@m…: refused"),
-        ("amqp://mq:5672/jo…: refused", "amqp://mq:5672/jo…: refused"),
-        ("amqp://mq…: refused", "amqp://mq…: refused"),
-    ] {
-        assert_eq!(without_passwords(text), expected);
-    }
-}
-
-#[test]
 fn an_address_needs_no_scheme_and_no_port() {
     for (address, expected) in [
         ("ann:pw@jaeger", "ann:***@jaeger"),

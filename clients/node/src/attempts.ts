@@ -58,9 +58,7 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
   }
 
   // Code that was told to stop may have returned early, so that is never a success.
-  if (attempt.signal.aborted && attempt.grant.features.includes("late")) {
-    return { id, interrupted: true, late: true };
-  }
+  if (attempt.signal.aborted) return { id, interrupted: true, late: true };
   if (attempt.isStopping) return { id, interrupted: true };
 
   if (job.schedule === undefined) {

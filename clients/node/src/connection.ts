@@ -5,9 +5,9 @@ import type { Socket } from "node:net";
 import { StringDecoder, net } from "./builtins.js";
 import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
-import { ATTEMPTS_DEFAULT, type Job } from "./job.js";
+import type { Job } from "./job.js";
 import { Lease, testClocks, TIMER_MAX } from "./lease.js";
-import { UPGRADE_REMEDY } from "./member.js";
+import { TOO_OLD } from "./member.js";
 import * as protocol from "./protocol.js";
 import { ignoredZoneWarnings } from "./time-zone.js";
 import type { Warn } from "./warnings.js";
@@ -17,7 +17,6 @@ const GRACE_MS = 500;
 export const LINE_MAX = 65_536;
 /** The renewal that the member holds back, and the report that ends its wait. */
 const UNANSWERED_MAX = 2;
-const TOO_OLD = `the member is too old to run jobs: ${UPGRADE_REMEDY}`;
 
 /** Why a connection brought no leadership. Another attempt may. */
 export interface Setback {
@@ -37,6 +36,8 @@ export class Connection {
   readonly granted: Promise<Lease | Setback>;
   /** The member has accepted all jobs, and was asked for leadership. */
   hasAskedToLead = false;
+  /** The member has accepted any jobs, and has then shown that it lacks a part of the protocol. */
+  isTooOld = false;
   #settle!: (outcome: Lease | Setback) => void;
   #refuse!: (error: HustingsError) => void;
   readonly #path: string;
@@ -47,11 +48,10 @@ export class Connection {
   readonly #sent: number[] = [];
   /** The jobs that the member has yet to accept. */
   readonly #undeclared: Job[];
-  #knowsRetryFor = true;
+  readonly #hasJobs: boolean;
   readonly #warn: Warn;
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
-  #isLeaving = false;
   /** The end of the lease, or of the grace. */
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
@@ -62,6 +62,7 @@ export class Connection {
     });
     this.#path = path;
     this.#undeclared = [...jobs];
+    this.#hasJobs = jobs.length > 0;
     this.#warn = warn;
     // `onread` takes half the CPU time of a stream's "data" events.
     const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
@@ -97,7 +98,6 @@ export class Connection {
 
   /** Begins a planned stop: the member hands over, and counts the drain limit from now. */
   leave(): void {
-    this.#isLeaving = true;
     this.#mustSendStop = true;
     this.#renew();
   }
@@ -121,17 +121,10 @@ export class Connection {
     if (!this.#socket.writable) return;
     const [job] = this.#undeclared;
     this.hasAskedToLead = job === undefined;
-    this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job, this.#knowsRetryFor));
+    this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job));
   }
 
   #warnOfJob(job: Job, answer: protocol.Answer): void {
-    if (job.retryFor !== undefined && !this.#knowsRetryFor) {
-      this.#warn(
-        `job "${job.name}" runs without its retryFor, so a run gives up after ` +
-          `${job.attempts ?? ATTEMPTS_DEFAULT} attempts. The member is too old: ${UPGRADE_REMEDY}`,
-      );
-    }
-
     const warnings = (answer.warnings ?? []) as string[];
     for (const text of [...warnings, ...ignoredZoneWarnings(job, warnings)]) {
       this.#warn(text.replaceAll(" retry_for ", " retryFor "));
@@ -185,26 +178,21 @@ export class Connection {
   #take(answer: protocol.Answer): void {
     const state = protocol.text(answer, "state");
     const [job] = this.#undeclared;
-    if (state === "leading") {
+    if (this.#showsOldMember(answer)) {
+      this.isTooOld = true;
+      this.#refuse(new HustingsError("REFUSED", TOO_OLD));
+      this.#end(TOO_OLD);
+    } else if (state === "leading") {
       this.#extend(answer);
     } else if (job && state === "idle") {
       this.#warnOfJob(job, answer);
       this.#undeclared.shift();
       this.#sent.shift();
       this.#declareOrLead();
-    } else if (job?.retryFor && this.#knowsRetryFor && answer.error === "invalid_request") {
-      // Release 0.1.2 refuses the field, and can run the job without it.
-      this.#knowsRetryFor = false;
-      this.#sent.shift();
-      this.#declareOrLead();
     } else if (!this.hasAskedToLead && answer.error === "invalid_job") {
       this.#settle({ cause: protocol.text(answer, "message"), refusesJobs: true });
     } else if (!this.hasAskedToLead && answer.error === "invalid_request") {
       this.#settle({ cause: TOO_OLD, refusesJobs: true });
-    } else if (this.#isLeaving && answer.error === "invalid_request") {
-      // Release 0.1.1 does not know `stop`. The lease stays.
-      this.#sent.shift();
-      this.#renew();
     } else if (state === "refused") {
       const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
       const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
@@ -213,6 +201,14 @@ export class Connection {
     } else {
       this.#end(`the member answered "${state}"`);
     }
+  }
+
+  #showsOldMember(answer: protocol.Answer): boolean {
+    if (answer.state !== "leading") return this.hasAskedToLead && answer.error === "invalid_request";
+
+    // Without jobs, the grant of 0.1.8 names no features.
+    const isGrantForJobs = this.#lease === undefined && this.#hasJobs;
+    return isGrantForJobs && !protocol.hasFeatures(answer);
   }
 
   #extend(answer: protocol.Answer): void {
@@ -232,7 +228,6 @@ export class Connection {
     if (this.#timer === undefined || hadEnded) this.#watch();
     if (answer.stop === true) lease.takeStop();
     else if (hadEnded) lease.notify();
-    if (answer.features !== undefined) lease.grant.features = answer.features as string[];
     lease.takeOrders(protocol.ordersOf(answer));
     this.#settle(lease);
   }

@@ -96,7 +96,6 @@ function checkJob(name: unknown, work: unknown, options: unknown): void {
   if (retryFor !== undefined) checkRetryFor(job, options);
 }
 
-/** An older member cannot check this, and its upgrade must not be what stops the jobs. */
 function checkRetryFor(job: string, { schedule, attempts, retryFor }: Record<string, unknown>): void {
   if (!isPositive(retryFor, Number.MAX_SAFE_INTEGER)) {
     throw mustBe(`the option retryFor of ${job}`, "a finite number of milliseconds above 0", retryFor);

@@ -21,13 +21,11 @@ export interface Grant {
   cluster: string;
   group: string;
   node: string;
-  /** The hash of the cluster's bootstrap, unless the member is volatile, or of 0.1.3 or earlier. */
+  /** The hash of the cluster's bootstrap, unless the member is volatile. */
   bootstrap?: string | undefined;
   traceparent: string | undefined;
   drainLimit: number;
   workTimeout: number | undefined;
-  /** The additions to the protocol that the member supports. */
-  features: string[];
 }
 
 /** The member's order to start an attempt of a job. */
@@ -149,7 +147,7 @@ export class Lease {
 
   /** Returns one longest sleep, of the work or an attempt, that the member does not know. */
   takeSleep(): { ms: number; id?: number } | undefined {
-    if (this.longestSleep > this.reportedSleep && this.grant.features.includes("sleep")) {
+    if (this.longestSleep > this.reportedSleep) {
       this.reportedSleep = this.longestSleep;
       return { ms: Math.ceil(this.longestSleep) };
     }
@@ -164,7 +162,7 @@ export class Lease {
   /** Returns the likeliest blockers of one attempt, unless the member knows them. */
   takeBlocker(): { id: number; text: string } | undefined {
     for (const attempt of this.attempts.values()) {
-      if (attempt.blockers.length > 0 && !attempt.isBlockerReported && this.grant.features.includes("blocker")) {
+      if (attempt.blockers.length > 0 && !attempt.isBlockerReported) {
         attempt.isBlockerReported = true;
         const descriptions = [...new Set(attempt.blockers.map(({ description }) => description))];
         return { id: attempt.start.id, text: descriptions.slice(0, BLOCKERS_MAX).join("\n") };
@@ -177,18 +175,14 @@ export class Lease {
   leave(): void {
     this.isLeaving = true;
     this.#expectDrainLimit(this.grant.drainLimit);
-    if (!this.#isStopDeferred()) this.stop();
+    // The member withholds `stop` from jobs while a handover waits for scheduled runs.
+    if (!this.hasJobs) this.stop();
   }
 
   /** Follows the member's `stop`, which may come when little of the drain limit is left. */
   takeStop(): void {
-    if (this.#isStopDeferred()) this.#expectDrainLimit(stopMargin(this.grant.drainLimit));
+    if (this.hasJobs) this.#expectDrainLimit(stopMargin(this.grant.drainLimit));
     this.stop();
-  }
-
-  /** Whether the member lets continuous jobs go on while a handover waits for scheduled runs. */
-  #isStopDeferred(): boolean {
-    return this.hasJobs && this.grant.features.includes("deferred_stop");
   }
 
   #expectDrainLimit(ms: number): void {

@@ -9,6 +9,9 @@ const ERROR_CHARS_MAX = 256;
 /** A name or a schedule that is cut to this length fits a line, and is still refused as too long. */
 const TEXT_CHARS_MAX = 300;
 
+/** The optional parts of the protocol that this package uses. Each member since 0.1.8 has them. */
+export const FEATURES = ["blocker", "deferred_stop", "late", "sleep"];
+
 export const LEAD = '{"v":1,"op":"lead"}\n';
 export const LEADER = '{"v":1,"op":"leader"}\n';
 
@@ -31,13 +34,13 @@ export interface News {
   stop?: true;
 }
 
-export function jobLine({ name, schedule, timeout, attempts, retryFor }: Job, withRetryFor = true): string {
+export function jobLine({ name, schedule, timeout, attempts, retryFor }: Job): string {
   return lineOf("job", {
     name: shortened(name, TEXT_CHARS_MAX),
     schedule: shortened(schedule?.trim().replace(/\s+/g, " "), TEXT_CHARS_MAX),
     timeout_ms: timeout && Math.ceil(timeout),
     attempts,
-    retry_for_ms: withRetryFor ? retryFor && Math.ceil(retryFor) : undefined,
+    retry_for_ms: retryFor && Math.ceil(retryFor),
   });
 }
 
@@ -79,8 +82,11 @@ export function grantOf(answer: Answer): Grant {
     // A limit may be longer than a safe integer, and need not be exact.
     drainLimit: Number(answer.drain_limit_ms),
     workTimeout: optionalNumber(answer.work_timeout_ms),
-    features: (answer.features ?? []) as string[],
   };
+}
+
+export function hasFeatures({ features }: Answer): boolean {
+  return Array.isArray(features) && FEATURES.every((feature) => features.includes(feature));
 }
 
 export function ordersOf(answer: Answer): Orders {

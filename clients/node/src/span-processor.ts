@@ -37,7 +37,7 @@ export class Work {
   readonly links: OpenTelemetry.Link[] = [];
   readonly openSpans = new Set<OpenTelemetry.Span>();
 
-  constructor(grant: Omit<Grant, "drainLimit" | "workTimeout" | "features">, job?: string) {
+  constructor(grant: Omit<Grant, "drainLimit" | "workTimeout">, job?: string) {
     const { cluster, group, node, fence } = grant;
     const election = { "raft.election.id": `${cluster}/${group}/${fence}` };
     this.attributes = { "raft.node.id": node, "raft.fence": fence, ...election };

@@ -15,9 +15,9 @@ import { inspect, types } from "node:util";
 import { FakeClock, PLAIN_WORK } from "./fake/clock.js";
 import { type Declaration, type Entry, FakeJob } from "./fake/job.js";
 import { applyOrder, checkOrder } from "./fake/orders.js";
-import { DRAIN_LIMIT_MS, FakeScheduler, FEATURES, type Step, STOP_DELAY_MAX_MS } from "./fake/scheduler.js";
+import { DRAIN_LIMIT_MS, FakeScheduler, type Step, STOP_DELAY_MAX_MS } from "./fake/scheduler.js";
 import { testClocks, TIMER_MAX } from "./lease.js";
-import type { Ending } from "./protocol.js";
+import { type Ending, FEATURES } from "./protocol.js";
 
 /** A lease that never ends, so a test can pause in a debugger. */
 const LEADING = { state: "leading", lease_ms: Number.MAX_SAFE_INTEGER, stop: false };

@@ -4,7 +4,7 @@ import type { Link, Setback } from "./connection.js";
 import { HustingsError } from "./errors.js";
 import { type Declaration, FakeJob } from "./fake/job.js";
 import { Unsupported } from "./fake/schedule.js";
-import { DRAIN_LIMIT_MS, FakeScheduler, FEATURES, type Step } from "./fake/scheduler.js";
+import { DRAIN_LIMIT_MS, FakeScheduler, type Step } from "./fake/scheduler.js";
 import type { Job } from "./job.js";
 import { type Grant, Lease, TIMER_MAX } from "./lease.js";
 import type { Mode } from "./member.js";
@@ -24,7 +24,6 @@ export const LOCAL_GRANT: Grant = {
   traceparent: undefined,
   drainLimit: DRAIN_LIMIT_MS,
   workTimeout: undefined,
-  features: FEATURES,
 };
 export const MODE_WARNINGS = {
   always:
@@ -39,6 +38,7 @@ const RESTART_PAUSE_MS = 1000;
 export class LocalLink implements Link {
   readonly granted: Promise<Lease | Setback>;
   readonly hasAskedToLead = true;
+  readonly isTooOld = false;
   #settle!: (outcome: Lease | Setback) => void;
   readonly #lease = new Lease(LOCAL_GRANT, undefined);
   readonly #scheduler = new FakeScheduler();

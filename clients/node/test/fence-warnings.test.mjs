@@ -1,4 +1,4 @@
-// The fence warns of row locks once for each call path, and leaves the application's own hooks alone.
+// The fence warns of row locks once for each job and resource, and leaves the application's own hooks alone.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -11,8 +11,9 @@ import { runInNewContext } from "node:vm";
 import { enter, transaction } from "hustings/fence";
 import pg from "pg";
 
-import { CallPath, PathWarning } from "../dist/fence/call-path.js";
-import { leader } from "./leases.mjs";
+import { leadershipOf } from "../dist/leadership.js";
+import { Attempt } from "../dist/lease.js";
+import { leader, leaseOf } from "./leases.mjs";
 import { startPostgres } from "./postgres.mjs";
 
 const SERVER = startPostgres();
@@ -36,65 +37,23 @@ async function database(t) {
   return { pool, client, fenced, enterOrders: () => enter(pool, "orders", lead, PATIENT) };
 }
 
-/** Calls `call` below more frames than Node keeps by default. */
-function wrapped(call, depth = 12) {
-  return depth === 0 ? call() : wrapped(call, depth - 1);
-}
-
-/** Calls `along(call)` at the point where the paths part. */
-async function fenceAfterRowLocks({ client, fenced }, along) {
-  await client.query("BEGIN; INSERT INTO orders VALUES (1)");
-  await along(() => fenced(client, () => {}));
-  await client.query("COMMIT");
-}
-
-const settings = {
-  "Node's defaults": {},
-  "no frames": { stackTraceLimit: 0 },
-  "a formatter that drops the frames": { prepareStackTrace: () => "Error" },
-};
-
-for (const [name, setting] of Object.entries(settings)) {
-  test(`row locks are warned of once for each path, with ${name}`, async (t) => {
-    const db = await database(t);
-    await db.enterOrders();
-    const warnings = captureWarnings(t);
-
-    const before = { stackTraceLimit: Error.stackTraceLimit, prepareStackTrace: Error.prepareStackTrace };
-    t.after(() => Object.assign(Error, before));
-    Object.assign(Error, setting);
-
-    // The process remembers its paths, so each test gives its callers names of their own.
-    const callers = ["bill", "ship"].map((verb) => `${verb} with ${name}`);
-    const [bill, ship] = callers.map((caller) => Object.defineProperty((call) => wrapped(call), "name", { value: caller }));
-    for (const along of [bill, bill, ship, bill, ship]) await fenceAfterRowLocks(db, along);
-
-    assert.deepEqual(warnings().map((warning) => callers.find((caller) => warning.includes(caller))), callers);
-    assert.ok(warnings().every((warning) => warning.includes("already holds row locks") && !warning.includes("dist/fence")));
-    assert.deepEqual({ stackTraceLimit: Error.stackTraceLimit, prepareStackTrace: Error.prepareStackTrace }, { ...before, ...setting });
-  });
-}
-
-test("a recursion, and the items of a Promise.all, are one path", async (t) => {
+test("row locks are warned of once for each job and resource, with the caller's stack", async (t) => {
+  const { client, enterOrders } = await database(t);
+  await enterOrders();
   const warnings = captureWarnings(t);
-  const warning = new PathWarning();
-  async function log(depth) {
-    await undefined;
-    wrapped(() => warning.log("a fault", new CallPath().text), depth);
+
+  async function writeFirst(job, resource) {
+    const lead = leadershipOf(new Attempt(leaseOf(1), { id: 1, job, attempt: 1 }));
+    await client.query("BEGIN; INSERT INTO orders VALUES (1)");
+    await transaction(client, resource, lead, () => {}, PATIENT);
+    await client.query("COMMIT");
+  }
+  for (const call of ["bill orders", "bill orders", "ship orders", "bill stock", "ship orders"]) {
+    await writeFirst(...call.split(" "));
   }
 
-  await Promise.all([5, 6, 50].map(log));
-
-  assert.equal(warnings().length, 1);
-});
-
-test("a warning forgets old paths, and is never used up", (t) => {
-  const warnings = captureWarnings(t);
-  const warning = new PathWarning();
-
-  for (const subject of [...Array(2500).keys(), 2499, 0]) warning.log("a fault", `path ${subject}`);
-
-  assert.equal(warnings().length, 2501);
+  const subjects = warnings().map((warning) => /of (.*) joins .* holds row locks.*at writeFirst/s.exec(warning)?.[1]);
+  assert.deepEqual(subjects, ["'orders' in job bill", "'orders' in job ship", "'stock' in job bill"]);
 });
 
 test("a guarded pool still calls a connect that instrumentation installs later", async (t) => {
@@ -150,5 +109,5 @@ test("no flag of Node makes a warning fail the call", () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, "-e", program], options);
 
   assert.deepEqual([status, stdout], [0, "written\n"], stderr);
-  assert.match(stderr, /holds row locks.*\n +at .*\[eval\]/);
+  assert.match(stderr, /holds row locks.*\n +at .*\[eval\]/s);
 });

@@ -229,7 +229,7 @@ def test_the_documented_work_writes_until_its_fence_is_refused(folder, monkeypat
 @pytest.mark.parametrize(
     ("group", "keys"), [({"HUSTINGS_GROUP": "main"}, [(GROUP_KEY,)]), ({}, [])]
 )
-def test_under_an_old_member_the_user_may_name_the_group(monkeypatch, group, keys):
+def test_a_token_that_is_passed_by_hand_needs_no_group(monkeypatch, group, keys):
     for name, value in {"HUSTINGS_FENCE": "5", "HUSTINGS_CLUSTER": "planner", **group}.items():
         monkeypatch.setenv(name, value)
     with contextlib.closing(sqlite3.connect(":memory:")) as db:

@@ -7,9 +7,9 @@ from unittest import mock
 import pytest
 from databases import Store, each_postgres_driver, leader, with_drivers
 
-from hustings import HustingsError, fence
+from hustings import HustingsError, Leadership, fence
 from hustings._fence import claim
-from hustings._fence.call_path import PathWarning
+from hustings._lease import Attempt
 
 pytestmark = pytest.mark.xdist_group("postgres")
 
@@ -80,6 +80,7 @@ async def test_enter_tries_again_after_it_has_lost_its_connection(store, db):
 
 
 def test_only_row_locks_before_the_first_fence_are_warned_of(request, caplog):
+    claim._warn_of_row_locks.cache_clear()
     with Store("psycopg", request).plain() as db:
         for first, warnings in [("SELECT FROM orders", 0), ("INSERT INTO orders VALUES (0)", 1)]:
             with db.transaction():
@@ -90,41 +91,22 @@ def test_only_row_locks_before_the_first_fence_are_warned_of(request, caplog):
 
             assert caplog.text.count("already holds row locks") == warnings
 
+    assert "in test_only_row_locks_before_the_first_fence_are_warned_of" in caplog.text
+
 
 @each_postgres_driver
-async def test_row_locks_are_warned_of_once_for_each_call_path(store, db):
-    async def write(depth):
-        if depth > 0:
-            return await write(depth - 1)
-        async with db.begin():
-            await db.run("INSERT INTO orders VALUES (0)")
-            await db.write(leader(1))
+async def test_row_locks_are_warned_of_once_for_each_job(store, db):
+    claim._warn_of_row_locks.cache_clear()
 
-    async def bill(depth):
-        await write(depth)
-
-    async def ship(depth):
-        await write(depth)
-
-    first_time = mock.patch.object(claim, "_row_locks", PathWarning())
-    with first_time, mock.patch.object(claim.log, "warning") as warning:
-        for call, depth in [(bill, 20), (bill, 30), (ship, 20), (bill, 20)]:
-            await call(depth)
+    with mock.patch.object(claim.log, "warning") as warning:
+        for job in ("bill", "bill", "ship", "bill"):
+            attempt = Attempt(leader(1)._lease, {"id": 1, "job": job, "attempt": 1})
+            async with db.begin():
+                await db.run("INSERT INTO orders VALUES (0)")
+                await db.write(Leadership(attempt))
 
     texts = [call.args[0] % call.args[1:] for call in warning.call_args_list]
-    assert [re.findall(r"in (bill|ship)$", text, re.MULTILINE) for text in texts] == [
-        ["bill"],
-        ["ship"],
-    ]
-
-
-def test_a_warning_forgets_old_paths_and_is_never_used_up(caplog):
-    warning = PathWarning()
-
-    for subject in [*range(2500), 2499, 0]:
-        warning.log(subject, "a fault")
-
-    assert len(caplog.records) == 2501
+    assert re.findall(r"'orders' in job (\w+) joins", "".join(texts)) == ["bill", "ship"]
 
 
 @pytest.mark.parametrize("mode", [[], ["--standby"]])

@@ -8,8 +8,6 @@
 use super::pem::without_keys;
 
 pub(super) const MASK: &str = "***";
-/// Client packages up to 0.1.3 mask nothing, and end a word with this where they cut an error.
-const CUT: &str = "…:";
 /// These separate two strings in JSON, or in a list that is printed without spaces.
 const STRING_GAPS: [&str; 3] = ["\",\"", "\":\"", "','"];
 /// The quotes and punctuation that may follow a URL.
@@ -194,8 +192,7 @@ fn value_len(text: &str, separator: Option<char>) -> usize {
 /// `scheme` is set while the rest of the word starts with a URL's user or host.
 fn mask_userinfo<'a>(word: &'a str, mut scheme: Option<&'a str>) -> String {
     let mut masked = String::new();
-    let mut rest = word.strip_suffix(CUT).unwrap_or(word);
-    let cut = &word[rest.len()..];
+    let mut rest = word;
 
     while let Some((before, after)) = rest.split_once(':') {
         masked.extend([before, ":"]);
@@ -206,20 +203,13 @@ fn mask_userinfo<'a>(word: &'a str, mut scheme: Option<&'a str>) -> String {
             rest = authority;
             scheme = before.rsplit(|c| !is_name_char(c) && c != '+').next();
         } else if let Some(meaning) = classify(scheme.take(), before, after) {
-            let (mut password_len, scanned_len) = find_password(after, meaning);
-
-            // The cut may have removed the `@` that ends the password.
-            let is_cut = !cut.is_empty() && scanned_len == after.len();
-            if is_cut && meaning == AfterColon::Password && !after.starts_with("***@") {
-                password_len = after.len();
-            }
-
+            let (password_len, scanned_len) = find_password(after, meaning);
             masked += if password_len > 0 { MASK } else { "" };
             masked += &after[password_len..scanned_len];
             rest = &after[scanned_len..];
         }
     }
-    masked + rest + cut
+    masked + rest
 }
 
 /// Judges a colon by the text around it. Returns `None` if no password can follow.

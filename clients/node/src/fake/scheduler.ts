@@ -7,7 +7,6 @@ import type { Ending } from "../protocol.js";
 import type { FakeJob } from "./job.js";
 import { isFailure, PLANNED_STOPS_MAX, type Reason } from "./run.js";
 
-export const FEATURES = ["deferred_stop", "late"];
 export const DRAIN_LIMIT_MS = 10_000;
 /** The continuous jobs go on for at most this much of a handover. */
 export const STOP_DELAY_MAX_MS = DRAIN_LIMIT_MS - stopMargin(DRAIN_LIMIT_MS);

@@ -1,5 +1,6 @@
 // Borrows a connection of a pool for one fenced call.
 
+import { setMaxListeners } from "../builtins.js";
 import { guardPool } from "./pool-guard.js";
 import { listening, openBlocks, outsideBlocks, type Pool, type PoolClient, Session } from "./session.js";
 
@@ -16,9 +17,6 @@ export interface Request {
   readonly signal: AbortSignal | undefined;
   abortError(): Error;
 }
-
-/** The calls that each signal ends. They share one listener, because Node warns of more than ten. */
-const waiters = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** `db` is what the caller has passed: the `pool`, or a wrapper of it. */
 export async function borrowing<T>(db: Pool, pool: ObservablePool, request: Request, use: (session: Session) => Promise<T>): Promise<T> {
@@ -70,22 +68,12 @@ async function connect(pool: Pool, request: Request): Promise<PoolClient> {
       else resolve(client);
     }
 
-    const waiting = signal && waitersOf(signal).add(onAbort);
+    // Any number of calls may wait, and Node warns of more than ten listeners.
+    if (signal) setMaxListeners(0, signal);
+    signal?.addEventListener("abort", onAbort);
     outsideBlocks(() => {
       const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
-      void connecting.finally(() => waiting?.delete(onAbort));
+      void connecting.finally(() => signal?.removeEventListener("abort", onAbort));
     });
   });
-}
-
-function waitersOf(signal: AbortSignal): Set<() => void> {
-  const known = waiters.get(signal);
-  if (known !== undefined) return known;
-
-  const waiting = new Set<() => void>();
-  waiters.set(signal, waiting);
-  signal.addEventListener("abort", () => {
-    for (const onAbort of waiting) onAbort();
-  });
-  return waiting;
 }

@@ -9,7 +9,6 @@ import { HustingsError } from "../errors.js";
 import type { Leadership } from "../leadership.js";
 import type { Attempt, Blocker, Lease } from "../lease.js";
 import type { Request } from "./borrowing.js";
-import { PathWarning } from "./call-path.js";
 import { entriesOf } from "./entries.js";
 import { type Identity, identityFromEnvironment, identityOf } from "./identity.js";
 import * as postgres from "./postgres.js";
@@ -36,7 +35,9 @@ const REFUSALS: Record<string, string | undefined> = {
   no_tables: NO_TABLES,
 };
 
-const rowLocks = new PathWarning();
+/** The warnings that are not repeated. Resources can have any number of names, so it has a limit. */
+const warned = new Set<string>();
+const WARNED_MAX = 1000;
 
 /** The options of the statement `OPEN`, and the statements that follow it in the same query. */
 interface Opening {
@@ -293,13 +294,16 @@ export class Claim {
   }
 
   #warnOfRowLocks(session: Session): void {
-    rowLocks.log(
-      `the fence of ${inspect(this.resource)} joins a transaction that already holds row ` +
-        "locks. Those can deadlock with another job, and no successor can release them if this " +
-        "process freezes. Change rows and use FOR UPDATE only inside the block",
-      session.path?.text ?? "",
-      this.#attempt?.start.job,
-    );
+    const job = this.#attempt ? ` in job ${this.#attempt.start.job}` : "";
+    const text =
+      `the fence of ${inspect(this.resource)}${job} joins a transaction that already holds row ` +
+      "locks. Those can deadlock with another job, and no successor can release them if this " +
+      "process freezes. Change rows and use FOR UPDATE only inside the block";
+    if (warned.has(text)) return;
+
+    if (warned.size >= WARNED_MAX) warned.clear();
+    warned.add(text);
+    console.warn(`hustings: ${text}\n${stackOf(session.origin)}`);
   }
 
   #endedRefusal(): HustingsError {
@@ -309,6 +313,15 @@ export class Claim {
   #refusal(cause: string): HustingsError {
     const refused = `fence ${this.#identity.token} was refused for ${inspect(this.resource)}`;
     return new HustingsError("FENCE_REFUSED", `${refused}: ${cause}`);
+  }
+}
+
+function stackOf(error: Error | undefined): string {
+  try {
+    return String(error?.stack);
+  } catch {
+    // The application's `prepareStackTrace` has thrown. A warning must not fail the call.
+    return "";
   }
 }
 

@@ -35,7 +35,8 @@ export function identityFromEnvironment(): Identity {
     throw new TypeError(`HUSTINGS_FENCE is ${cause}. ${remedy}`);
   }
 
-  // Version 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another name.
+  // Stored rows: 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another
+  // name than the group's. No later release rewrites such a row.
   const groups = [process.env.RAFT_FENCE_GROUP, process.env.HUSTINGS_GROUP];
   const groupKeys = groups.flatMap((group) => (cluster && group ? groupKey(cluster, group) : []));
   return { token, groupKeys, stamp: stamp(token, process.env.RAFT_FENCE_BOOTSTRAP) };

@@ -3,7 +3,6 @@
 
 import { inspect } from "../builtins.js";
 import { borrowing, type ObservablePool, type Request } from "./borrowing.js";
-import { CallPath } from "./call-path.js";
 import { isPool, poolBehind } from "./kind.js";
 import { type Client, lenders, listening, openBlocks, type Pool, Session, turns } from "./session.js";
 
@@ -41,8 +40,8 @@ async function withClient<T>(db: Client, request: Request, use: (session: Sessio
 
   if (outer === undefined) warnIfNested(request.resource);
 
-  // The path is taken at once, because the stack after an `await` lacks the callers that do not await.
-  const session = new Session(client, request.resource, outer?.pool, outer, new CallPath());
+  // The stack is taken at once, because after an `await` it lacks the callers that do not await.
+  const session = new Session(client, request.resource, outer?.pool, outer, new Error("the fence was called here"));
 
   // Without turns, a concurrent job would join this one's transaction, and share its rollback.
   const result = (turns.get(outer ?? client) ?? Promise.resolve()).then(() => listening(session, use));

@@ -4,7 +4,6 @@
 // *joins* a block when it runs in that block's transaction, and so shares its commit or rollback.
 
 import { AsyncLocalStorage } from "../builtins.js";
-import type { CallPath } from "./call-path.js";
 import * as sql from "./sql.js";
 
 /** The part of pg's `Client` and `PoolClient` that the fence uses. */
@@ -62,8 +61,8 @@ export class Session {
     readonly pool: Pool | undefined,
     /** The session of the block that this call joins. */
     readonly outer?: Session,
-    /** The callers, if the call can join a transaction. */
-    readonly path?: CallPath,
+    /** Has the stack of the call, if that can join a transaction and has not ended. */
+    public origin?: Error,
   ) {}
 
   get outermost(): Session {
@@ -217,7 +216,9 @@ export async function listening<T>(session: Session, use: (session: Session) => 
     await session.run("").catch(onError);
     throw error;
   } finally {
-    session.path?.release();
+    // A stack keeps the timer that has made the call, and that keeps the block that has set it. So
+    // blocks that schedule each other would never be freed.
+    session.origin = undefined;
     if (session.outer) session.outer.nested = undefined;
     // A lost connection can emit again.
     if (session.lostBy === undefined) session.client.off("error", onError);

@@ -139,8 +139,7 @@ def _judge(attempt: Attempt, error: BaseException | None) -> Ending:
 
     # Code that was told to stop may have returned early, so that is never a success.
     if error is None:
-        is_late = attempt.is_lost and parent.member_supports("late")
-        return Ending(attempt.id, is_interrupted=was_stopped, is_late=is_late)
+        return Ending(attempt.id, is_interrupted=was_stopped, is_late=attempt.is_lost)
     if attempt.is_lost and isinstance(error, (LeadershipLost, asyncio.CancelledError)):
         return Ending(attempt.id, is_interrupted=True)
     # `asyncio.run` cancels all tasks at its end.

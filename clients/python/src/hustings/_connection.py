@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from . import _calls, _protocol
 from ._channel import Answer, Channel, open_socket
 from ._errors import REMINDER_INTERVAL, NoSocketError, RefusedError, log
-from ._job import ATTEMPTS_DEFAULT, Job
+from ._job import Job
 from ._lease import Lease
 from ._protocol import Ending
 from ._system import HAS_UNIX_SOCKETS, after_fork, now
@@ -41,7 +41,7 @@ REMEDY = (
     "member, set HUSTINGS_LEAD=never or HUSTINGS_LEAD=always"
 )
 PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode"
-UPGRADE_REMEDY = "upgrade its `hustings` program to the release of this package"
+TOO_OLD = "the member is older than 0.1.8: upgrade its `hustings` program to this package's release"
 
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
@@ -98,6 +98,7 @@ class Endpoint:
         self._work = work
         self._path = path
         self._double = double
+        self._newest: Connection | None = None
         self._were_jobs_accepted = False
         self._logged_refusal: str | None = None
         self._logged_warnings: set[str] = set()
@@ -136,7 +137,11 @@ class Endpoint:
         if self._mode is not None:
             return LocalLink(self._mode, self.jobs, is_restart=timeout is None)
 
-        connection = await _connect(self._path, timeout)
+        # Another leadership would end in the same way.
+        if self._newest is not None and self._newest.is_too_old:
+            raise RefusedError(TOO_OLD)
+
+        connection = self._newest = await _connect(self._path, timeout)
         try:
             if not await self._declare(connection):
                 connection.close()
@@ -213,6 +218,8 @@ class Connection:
 
     def __init__(self, opened: Socket) -> None:
         self.warnings: list[str] = []
+        # The member has accepted any jobs, and has then shown that it lacks a part of the protocol.
+        self.is_too_old = False
         self._loop = asyncio.get_running_loop()
         self._channel = Channel(opened, self._read)
         self._is_closed = False
@@ -225,39 +232,27 @@ class Connection:
         self._declared: asyncio.Future[Mapping[str, Any]] | None = None
         self._endings: deque[Ending] = deque()
         self._must_send_stop = False
-        self._is_leaving = False
-        self._is_stop_refused = False
+        self._has_jobs = False
         _connections.add(self)
 
     async def declare(self, job: Job) -> bool:
         """Returns False if the member has gone, has no room, or does not answer."""
-        answer = await self._send_job(job, with_retry_for=True)
-
-        # Release 0.1.2 refuses the field, and can run the job without it.
-        lacks_retry_for = False
-        if job._retry_for_ms and answer and answer.get("error") == "invalid_request":
-            lacks_retry_for = True
-            answer = await self._send_job(job, with_retry_for=False)
-
+        self._has_jobs = True
+        answer = await self._send_job(job)
         if answer is None:
             return False
         if answer.get("error") == "invalid_job":
             raise RefusedError(answer.get("message"))
         if answer.get("error") == "invalid_request":
-            raise RefusedError(f"the member is too old to run jobs: {UPGRADE_REMEDY}")
+            raise RefusedError(TOO_OLD)
 
-        if lacks_retry_for:
-            self.warnings.append(
-                f'job "{job.name}" runs without its retry_for, so a run gives up after '
-                f"{job._attempts or ATTEMPTS_DEFAULT} attempts. The member is too old: {UPGRADE_REMEDY}"
-            )
         warnings = answer.get("warnings", [])
         self.warnings += [*warnings, *ignored_zone_warnings(job, warnings)]
         return True
 
-    async def _send_job(self, job: Job, *, with_retry_for: bool) -> Mapping[str, Any] | None:
+    async def _send_job(self, job: Job) -> Mapping[str, Any] | None:
         declared = self._declared = self._loop.create_future()
-        self._channel.send(_protocol.job_line(job, with_retry_for=with_retry_for))
+        self._channel.send(_protocol.job_line(job))
         either: list[asyncio.Future[Any]] = [declared, self._granted]
         answered, _ = await asyncio.wait(
             either, timeout=CONNECT_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
@@ -287,7 +282,6 @@ class Connection:
 
     def leave(self) -> None:
         """Begins a planned stop: the member hands over, and counts the drain limit from now."""
-        self._is_leaving = True
         self._must_send_stop = True
         self._renew()
 
@@ -304,9 +298,6 @@ class Connection:
 
     def abandon(self) -> None:
         """The caller goes on while the work still runs. The connection stays for its release."""
-        # A member that counts no drain limit moves on only after a close. It kills no holder.
-        if self._is_stop_refused:
-            self.close()
 
     def close(self) -> None:
         self._is_closed = True
@@ -340,16 +331,16 @@ class Connection:
             self._disconnect()
 
     def _take(self, answer: Mapping[str, Any], asked_at: float | None) -> None:
-        if answer["state"] == "leading":
+        if self._shows_old_member(answer):
+            self.is_too_old = True
+            self._settle(RefusedError(TOO_OLD))
+            self._lose()
+        elif answer["state"] == "leading":
             self._extend(answer, _lease_end(answer, asked_at))
         elif self._declared is not None and (
             answer["state"] == "idle" or answer.get("error") in ("invalid_job", "invalid_request")
         ):
             self._declared.set_result(answer)
-        elif self._is_leaving and answer.get("error") == "invalid_request":
-            # Release 0.1.1 does not know `stop`. The lease stays.
-            self._is_stop_refused = True
-            self._renew()
         elif answer["state"] == "refused" and answer["error"] != "shutting_down":
             text = f"the member refuses this client: {answer['message']}"
             if answer["error"] == "too_many_clients" or self._lease is not None:
@@ -360,6 +351,14 @@ class Connection:
         else:
             self._settle(None)
             self._lose()
+
+    def _shows_old_member(self, answer: Mapping[str, Any]) -> bool:
+        if answer["state"] != "leading":
+            return self._declared is None and answer.get("error") == "invalid_request"
+
+        # Without jobs, the grant of 0.1.8 names no features.
+        is_grant_for_jobs = self._lease is None and self._has_jobs
+        return is_grant_for_jobs and not _protocol.FEATURES.issubset(answer.get("features", ()))
 
     def _extend(self, answer: Mapping[str, Any], valid_until: float) -> None:
         if self._lease is None:

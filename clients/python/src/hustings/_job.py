@@ -157,7 +157,6 @@ def _check_attempts(name: str, attempts: object) -> None:
 
 
 def _check_retry_for(name: str, schedule: str | None, attempts: int | None) -> None:
-    """An older member cannot check this, and its upgrade must not be what stops the jobs."""
     if schedule is None:
         raise ValueError(
             f"job {name!r} is continuous, so it always starts again: remove its retry_for"

@@ -118,12 +118,7 @@ class Lease:
         if (left := valid_until - now()) < _LEASE_MAX:
             self.tolerated_pause = max(self.tolerated_pause, int(left))
 
-    def member_supports(self, feature: str) -> bool:
-        return feature in self.grant.get("features", ())
-
     def take_orders(self, answer: Mapping[str, Any]) -> None:
-        if "features" in answer:
-            self.grant = {**self.grant, "features": answer["features"]}
         if self.is_lost or answer.keys().isdisjoint(("start", "stop_attempts", "cancel", "done")):
             return
 
@@ -156,7 +151,7 @@ class Lease:
 
     def take_sleep(self) -> dict[str, int] | None:
         """Returns one longest sleep, of the work or an attempt, that the member does not know."""
-        if self._longest_sleep > self._reported_sleep and self.member_supports("sleep"):
+        if self._longest_sleep > self._reported_sleep:
             self._reported_sleep = self._longest_sleep
             return {"ms": math.ceil(1000 * self._reported_sleep)}
 
@@ -167,9 +162,6 @@ class Lease:
 
     def take_blocker(self) -> dict[str, object] | None:
         """Returns the likeliest blockers of one attempt, unless the member knows them."""
-        if not self.member_supports("blocker"):
-            return None
-
         for attempt in self.attempts.values():
             if attempt.blockers and not attempt.is_blocker_reported:
                 attempt.is_blocker_reported = True
@@ -185,18 +177,15 @@ class Lease:
     def leave(self) -> None:
         self.is_leaving = True
         self._expect_drain_limit(self._drain_limit())
-        if not self._is_stop_deferred():
+        # The member withholds `stop` from jobs while a handover waits for scheduled runs.
+        if not self.has_jobs:
             self.stop()
 
     def take_stop(self) -> None:
         """Follows the member's `stop`, which may come when little of the drain limit is left."""
-        if self._is_stop_deferred():
+        if self.has_jobs:
             self._expect_drain_limit(stop_margin(self._drain_limit()))
         self.stop()
-
-    def _is_stop_deferred(self) -> bool:
-        """Whether the member withholds `stop` while a handover waits for scheduled runs."""
-        return self.has_jobs and self.member_supports("deferred_stop")
 
     def _drain_limit(self) -> float:
         return float(self.grant.get("drain_limit_ms", math.inf)) / 1000

@@ -13,6 +13,8 @@ REQUEST_BYTES_MAX = 4096
 ERROR_CHARS_MAX = 256
 # A name or a schedule that is cut to this length fits a line, and is still refused as too long.
 TEXT_CHARS_MAX = 300
+# The optional parts of the protocol that this package uses. Each member since 0.1.8 has them.
+FEATURES = frozenset(("blocker", "deferred_stop", "late", "sleep"))
 
 LEAD = b'{"v":1,"op":"lead"}\n'
 LEADER = b'{"v":1,"op":"leader"}\n'
@@ -29,13 +31,13 @@ class Ending(NamedTuple):
     is_late: bool = False
 
 
-def job_line(job: Job, *, with_retry_for: bool) -> bytes:
+def job_line(job: Job) -> bytes:
     fields = {
         "name": job.name[:TEXT_CHARS_MAX],
         "schedule": job._schedule and job._schedule[:TEXT_CHARS_MAX],
         "timeout_ms": job._timeout_ms,
         "attempts": job._attempts,
-        "retry_for_ms": job._retry_for_ms if with_retry_for else None,
+        "retry_for_ms": job._retry_for_ms,
     }
     return _line("job", {name: value for name, value in fields.items() if value is not None})
 

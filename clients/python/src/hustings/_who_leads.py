@@ -57,7 +57,7 @@ async def leader(*, socket: str | os.PathLike[str] | None = None) -> Leader | No
 
     Raises:
         NoSocketError: There is no member, it has no room, or it has not answered within 2 s.
-        RefusedError: The member refuses this client, or is too old for the question.
+        RefusedError: The member refuses this client, or is too old.
     """
     answer = ask(socket)
     return await asyncio.wrap_future(answer) if isinstance(answer, Future) else answer
@@ -131,8 +131,7 @@ def _parse(line: bytes) -> Leader | None:
             return None if name is None else Leader(name, answer.get("advertised"))
 
         if answer["error"] == "invalid_request":
-            remedy = _connection.UPGRADE_REMEDY
-            raise RefusedError(f"the member is too old to say who leads: {remedy}")
+            raise RefusedError(_connection.TOO_OLD)
         is_temporary = answer["error"] in ("too_many_clients", "shutting_down")
         kind = NoSocketError if is_temporary else RefusedError
         raise kind(f"the member refuses this client: {answer['message']}")

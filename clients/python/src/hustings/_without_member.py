@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from ._errors import RefusedError
 from ._fake.jobs import declare
-from ._fake.scheduler import FEATURES, Answer, FakeScheduler
+from ._fake.scheduler import Answer, FakeScheduler
 from ._job import Job
 from ._lease import WAIT_MAX, Lease
 from ._protocol import Ending
@@ -25,7 +25,6 @@ _GRANT = {
     "group": "main",
     "node": NODE,
     "drain_limit_ms": 1000 * _DRAIN_LIMIT,
-    "features": FEATURES,
 }
 _TICK = 0.02
 _RESTART_PAUSE = 1.0

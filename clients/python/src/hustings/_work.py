@@ -58,8 +58,8 @@ async def while_leader(
     Raises:
         NoSocketError: No socket is configured, or nothing has listened on it for 10 s. Once
             connected, this reconnects without a limit.
-        RefusedError: The member refuses this client for good, finds a job invalid, or is too old
-            to run jobs. Or another call in this process seeks leadership for other work.
+        RefusedError: The member refuses this client for good, finds a job invalid, or is too
+            old. Or another call in this process seeks leadership for other work.
     """
     preload()
     endpoint = Endpoint(socket, work, jobs_of(work, is_async=True))

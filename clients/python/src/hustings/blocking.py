@@ -81,8 +81,8 @@ def start(
 
     Raises:
         NoSocketError: There is no member.
-        RefusedError: The member finds a job invalid, or is too old to run jobs. Or another call in
-            this process seeks leadership for other work.
+        RefusedError: The member finds a job invalid, or is too old. Or another call in this process
+            seeks leadership for other work.
     """
     _warn_of_wrong_process()
     runner = _Runner(work, socket, is_background=True)

@@ -26,7 +26,7 @@ from ._errors import log
 from ._fake import orders
 from ._fake.jobs import Entry, FakeJob, declare
 from ._fake.run import rounded
-from ._fake.scheduler import FEATURES, Answer, FakeScheduler
+from ._fake.scheduler import Answer, FakeScheduler
 from ._job import Job
 from ._lease import WAIT_MAX, Lease, stop_margin
 from ._protocol import Ending
@@ -106,7 +106,7 @@ class FakeMember:
             )
             self._fence = self._fence + 1 if fence is None else fence
             grant = {"fence": self._fence, "cluster": "test", "group": "main", "node": "test"}
-            grant |= {"drain_limit_ms": 1000 * self._timeout, "features": FEATURES}
+            grant["drain_limit_ms"] = 1000 * self._timeout
             link = self._holder = self._waiting.pop(0)
             lease = _Lease(grant, self, link.scheduler)
             link.grant(lease)

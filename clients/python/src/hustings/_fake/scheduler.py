@@ -16,8 +16,6 @@ from .._protocol import Ending
 from .jobs import FakeJob
 from .run import FAILURES, PLANNED_STOPS_MAX, Reason, rounded
 
-FEATURES = ("deferred_stop", "late")
-
 Answer = dict[str, Any]
 
 

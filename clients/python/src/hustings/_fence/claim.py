@@ -8,6 +8,7 @@ this attempt, with the `Facts` that it saw about the database and the fence's ta
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 from collections.abc import Iterator
@@ -16,7 +17,6 @@ from .._errors import HustingsError, explain, log
 from .._leadership import BaseLeadership
 from .._lease import Attempt, Blocker, Lease
 from . import sql
-from .call_path import PathWarning
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
 from .identity import identity_of
@@ -46,7 +46,6 @@ _CREATION_ADVICE = (
     "If a migration dropped them, a former leader may write. On a first use, call `enter` before "
     "the first transaction"
 )
-_row_locks = PathWarning()
 
 
 class _DefaultWait(float):
@@ -209,7 +208,7 @@ class Claim:
         """Returns whether the opening statement is to create the tables, or refuses that."""
         facts = self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
         if facts.has_row_locks and facts.is_first_fence:
-            self._warn_of_row_locks()
+            _warn_of_row_locks(self.resource, self._lease.job if self._lease else None)
 
         schemas = self._entered_schemas(facts)
         if self._has_missed_share and not schemas:
@@ -372,18 +371,21 @@ class Claim:
             )
         return {"broken": broken_error(), "savepoint": savepoint_error()}.get(code)
 
-    def _warn_of_row_locks(self) -> None:
-        job = None if self._lease is None else self._lease.job
-        _row_locks.log(
-            job,
-            "the fence of %r joins a transaction that already holds row locks. Those can "
-            "deadlock with another job, and no successor can release them if this process "
-            "freezes. Change rows and use FOR UPDATE only inside the block",
-            self.resource,
-        )
-
     def _refusal(self, cause: str) -> FenceRefused:
         return FenceRefused(f"fence {self._token} was refused for {self.resource!r}: {cause}")
+
+
+@functools.lru_cache(maxsize=1000)
+def _warn_of_row_locks(resource: str, job: str | None) -> None:
+    """The cache keeps the warning from being repeated."""
+    log.warning(
+        "the fence of %r%s joins a transaction that already holds row locks. Those can deadlock "
+        "with another job, and no successor can release them if this process freezes. Change rows "
+        "and use FOR UPDATE only inside the block",
+        resource,
+        "" if job is None else f" in job {job}",
+        stack_info=True,
+    )
 
 
 @contextlib.contextmanager

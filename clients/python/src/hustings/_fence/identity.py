@@ -36,7 +36,8 @@ def identity_of(lead: BaseLeadership | None) -> Identity:
         remedy = "Pass the work's argument as `lead`, or start this program with `hustings run`"
         raise HustingsError(f"HUSTINGS_FENCE is {cause}. {remedy}")
 
-    # Version 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another name.
+    # Stored rows: 0.1.1 bound resources to a HUSTINGS_GROUP that the user set, perhaps to another
+    # name than the group's. No later release rewrites such a row.
     groups = [os.environ.get("RAFT_FENCE_GROUP"), os.environ.get("HUSTINGS_GROUP")]
     cluster = os.environ.get("HUSTINGS_CLUSTER")
     keys = [group_key(cluster, group) for group in groups if cluster and group]

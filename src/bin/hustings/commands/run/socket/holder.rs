@@ -76,9 +76,6 @@ pub(super) struct Holder<'a> {
     release_watch: &'a mut Option<AbortHandle>,
     /// Sent in the first response only.
     grant: Option<Grant>,
-    /// The number of progress reports left until `FEATURES` is sent; `None` afterwards. A client
-    /// without jobs needs no feature sooner, so its grant keeps the format of release 0.1.2.
-    features_countdown: Option<u8>,
     /// The arrival time of the request that awaits a response.
     requested_at: Option<Timestamp>,
     /// The latest end of any lease that the client was granted.
@@ -117,6 +114,7 @@ pub(super) async fn hold(
         traceparent: lead.election_context().to_traceparent(),
         drain_limit_ms: millis(policy.drain_limit),
         work_timeout_ms: policy.work_timeout.map(millis),
+        features: FEATURES,
     };
     let may_be_killed = policy.kills_holder && client.process.kill_handle().is_ok();
     let mut holder = Holder {
@@ -125,7 +123,6 @@ pub(super) async fn hold(
         connection: &mut client.connection,
         release_watch: &mut client.release_watch,
         grant: Some(grant),
-        features_countdown: Some(if has_jobs { 0 } else { 2 }),
         requested_at: Some(requested_at),
         granted: None,
         expiry_margin: Duration::ZERO,
@@ -273,7 +270,6 @@ impl Holder<'_> {
             )),
             stop: self.stop.is_some_and(|stop| stop.is_sent),
             grant: self.grant.take(),
-            features: self.features_countdown.take_if(|left| *left == 0).map(|_| FEATURES),
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
@@ -406,7 +402,6 @@ impl Holder<'_> {
         // progress may date from before that.
         if renewal.progress {
             self.lead.report_work(WorkEvent::Progressed(self.answered_at));
-            self.features_countdown = self.features_countdown.map(|left| left.saturating_sub(1));
         }
 
         if let Some(Sleep { ms, id }) = renewal.sleep {

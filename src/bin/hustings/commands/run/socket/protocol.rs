@@ -13,10 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
-/// The protocol extensions that a client may use only after a response has listed them.
+/// The optional parts of the protocol. Packages of 0.1.8 use one only if the grant names it.
 pub(super) const FEATURES: &[&str] = &["blocker", "deferred_stop", "late", "sleep"];
-/// The client packages cut an error to this length, without marking the cut.
-const CLIENT_ERROR_LEN_MAX: usize = 256;
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -116,9 +114,6 @@ pub(super) enum Response {
         /// Only in the response to `lead`.
         #[serde(flatten)]
         grant: Option<Grant>,
-        /// `FEATURES`, in one response of each leadership.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        features: Option<&'static [&'static str]>,
         #[serde(flatten)]
         orders: JobOrders,
     },
@@ -138,6 +133,7 @@ pub(super) struct Grant {
     pub(super) drain_limit_ms: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) work_timeout_ms: Option<u64>,
+    pub(super) features: &'static [&'static str],
 }
 
 /// The attempts of jobs that the client is to start, ask to stop, or cancel.
@@ -188,16 +184,9 @@ impl Request {
     }
 }
 
-/// Reads a client's error, and masks its passwords. Old packages may have cut it within one.
+/// Reads a client's error, and masks its passwords.
 fn masked_error<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    let Some(text) = Option::<String>::deserialize(from)? else { return Ok(None) };
-
-    // Python counts characters, and Node UTF-16 units. `mark` tells `without_passwords` of a cut.
-    let lens = [text.chars().count(), text.encode_utf16().count()];
-    let mark = if lens.contains(&CLIENT_ERROR_LEN_MAX) { "…:" } else { "" };
-
-    let masked = without_passwords(&(text + mark));
-    Ok(Some(masked.strip_suffix(mark).unwrap_or(&masked).to_owned()))
+    Ok(Option::<String>::deserialize(from)?.map(|text| without_passwords(&text)))
 }
 
 fn invalid_request(error: &serde_json::Error) -> Refusal {
