@@ -4,6 +4,7 @@ Each attempt opens its own control connection, and runs until it is told to `ret
 A job that is declared with an `error` fails at once instead.
 """
 
+import contextlib
 import json
 import signal
 import sys
@@ -131,9 +132,13 @@ def test_a_grant_that_lacks_features_starts_no_job(lab, start, listener, named):
     member.send(GRANT | named | {"start": [order(1)]})
     assert member.receive() != RENEW
 
-    # A call that runs in the background logs its error.
-    wait_until(lambda: TOO_OLD in lab.logs() or not driver.is_silent(0.05), "the call has ended")
-    assert TOO_OLD in lab.logs() or TOO_OLD in driver.expect("raised")["message"]
+    def is_reported():
+        with contextlib.suppress(TimeoutError):
+            return TOO_OLD in driver.receive(0.05)["message"]
+        # A call that runs in the background logs its error.
+        return TOO_OLD in lab.logs()
+
+    wait_until(is_reported, "the call has failed")
 
 
 def test_a_member_that_was_rolled_back_is_tried_again(lab, start, listener):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import importlib
+import os
 import re
 import runpy
 import sys
@@ -21,6 +22,7 @@ MODULE = "hustings/_fence/statements.py"
 
 def __getattr__(hook: str) -> Any:
     """The other hooks are maturin's. An sdist and an editable install have the crate's files."""
+    os.environ.setdefault("MATURIN_NO_MISSING_BUILD_BACKEND_WARNING", "1")
     return getattr(importlib.import_module("maturin"), hook)
 
 

@@ -7,7 +7,7 @@ const load = (process as Partial<NodeJS.Process>).getBuiltinModule;
 
 export const { AsyncLocalStorage } =
   load?.("node:async_hooks") ?? (require("node:async_hooks") as typeof import("node:async_hooks"));
-export const { setMaxListeners } =
+export const events =
   load?.("node:events") ?? (require("node:events") as typeof import("node:events"));
 export const net =
   load?.("node:net") ?? (require("node:net") as typeof import("node:net"));

@@ -1,6 +1,6 @@
 // Borrows a connection of a pool for one fenced call.
 
-import { setMaxListeners } from "../builtins.js";
+import { events } from "../builtins.js";
 import { guardPool } from "./pool-guard.js";
 import { listening, openBlocks, outsideBlocks, type Pool, type PoolClient, Session } from "./session.js";
 
@@ -69,7 +69,7 @@ async function connect(pool: Pool, request: Request): Promise<PoolClient> {
     }
 
     // Any number of calls may wait, and Node warns of more than ten listeners.
-    if (signal) setMaxListeners(0, signal);
+    if (signal) events.setMaxListeners(0, signal);
     signal?.addEventListener("abort", onAbort);
     outsideBlocks(() => {
       const connecting = (pool.connect() as Promise<PoolClient>).then(onConnect, reject);
