@@ -1,13 +1,14 @@
 """A leader's claim to a resource: the fencing token and the time limits of one fenced call.
 
-A claim fills in and runs the SQL of postgres.py and sql.py, and converts the refusals that it
-raises. A *block* is the body of `with transaction(...)`. An *entry* records a call of `enter` by
+A claim fills in and runs the statements of sql.py, and converts the refusals that they
+raise. A *block* is the body of `with transaction(...)`. An *entry* records a call of `enter` by
 this attempt, with the `Facts` that it saw about the database and the fence's tables.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 from collections.abc import Iterator
@@ -15,8 +16,7 @@ from collections.abc import Iterator
 from .._errors import HustingsError, explain, log
 from .._leadership import BaseLeadership
 from .._lease import Attempt, Blocker, Lease
-from . import postgres, sql
-from .call_path import PathWarning
+from . import sql
 from .driver import Driver, broken_error, savepoint_error, sqlstate
 from .entries import entries_of
 from .identity import identity_of
@@ -46,7 +46,6 @@ _CREATION_ADVICE = (
     "If a migration dropped them, a former leader may write. On a first use, call `enter` before "
     "the first transaction"
 )
-_row_locks = PathWarning()
 
 
 class _DefaultWait(float):
@@ -116,7 +115,7 @@ class Claim:
         else:
             async with self._entering(driver):
                 with self._refusing():
-                    prepare = self._fill(postgres.PREPARE)
+                    prepare = self._fill(sql.PREPARE)
                     self._facts = Facts.parse(await driver.commit_at_once(prepare, self._opening()))
             self.confirm_lease()
 
@@ -167,23 +166,23 @@ class Claim:
         if creates:
             self._log_creation()
         if creates and self._is_enter:
-            self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
+            self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
         self.confirm_lease()
 
     async def close(self, driver: Driver) -> None:
         """Checks a shared block's token again, and holds it until the commit."""
         # Without restoring the role and the search path, the check takes half the server's time.
         is_in_scope = self._keeps_role and not self._entered_table
-        if not (is_in_scope and await self._holds(driver, postgres.CLOSE)):
-            await self._check_after_block(driver, postgres.CLOSE)
+        if not (is_in_scope and await self._holds(driver, sql.CLOSE)):
+            await self._check_after_block(driver, sql.CLOSE)
 
     async def verify_no_savepoint(self, driver: Driver) -> None:
         """Asks the server, after the token's row was locked, if the library cannot tell."""
         if driver.knows_savepoints:
             return
         if self.is_shared or self._entered_table:
-            await self._check_after_block(driver, postgres.IS_OUTSIDE_SAVEPOINT)
-        elif not await self._holds(driver, postgres.IS_OUTSIDE_SAVEPOINT):
+            await self._check_after_block(driver, sql.IS_OUTSIDE_SAVEPOINT)
+        elif not await self._holds(driver, sql.IS_OUTSIDE_SAVEPOINT):
             raise savepoint_error()
 
     async def find_blockers(self, driver: Driver, *, in_transaction: bool) -> list[Blocker]:
@@ -192,7 +191,7 @@ class Claim:
         # It only adds to a message, and the connection may be lost.
         with contextlib.suppress(Exception):
             async with contextlib.AsyncExitStack() if in_transaction else driver.transaction():
-                lines = await driver.fetch(self._fill(postgres.BLOCKER)) or ""
+                lines = await driver.fetch(self._fill(sql.BLOCKER)) or ""
 
         parts = [line.partition("\t") for line in lines.splitlines()]
         return [Blocker(table, description) for table, _, description in parts]
@@ -207,9 +206,9 @@ class Claim:
 
     async def _prepare(self, driver: Driver) -> bool:
         """Returns whether the opening statement is to create the tables, or refuses that."""
-        facts = self._facts = Facts.parse(await driver.fetch(self._fill(postgres.PREPARE)))
+        facts = self._facts = Facts.parse(await driver.fetch(self._fill(sql.PREPARE)))
         if facts.has_row_locks and facts.is_first_fence:
-            self._warn_of_row_locks()
+            _warn_of_row_locks(self.resource, self._lease.job if self._lease else None)
 
         schemas = self._entered_schemas(facts)
         if self._has_missed_share and not schemas:
@@ -237,7 +236,7 @@ class Claim:
 
     async def _prepare_at_once(self, driver: Driver) -> bool:
         """Prepares without fetching the facts. Returns whether the search path has the tables."""
-        if await driver.execute(f"{self._fill(postgres.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
+        if await driver.execute(f"{self._fill(sql.PREPARE)} WHERE {sql.HAS_TABLES}") == 1:
             return True
 
         self._has_missed_share = self.is_shared
@@ -283,7 +282,7 @@ class Claim:
 
     async def _check_after_block(self, driver: Driver, check: str) -> None:
         with self._refusing():
-            await driver.execute(self._fill(postgres.AFTER_BLOCK, check=self._fill(check)))
+            await driver.execute(self._fill(sql.AFTER_BLOCK, check=self._fill(check)))
 
     async def _share_at_once(self, driver: Driver) -> bool:
         """Tries to open a shared block with one cheap statement. Returns whether that worked."""
@@ -306,7 +305,7 @@ class Claim:
     def _opening(self, rewrites: bool = False, creates: bool = False) -> str:
         shares_lock = self.is_shared and self._entries.has_entered(self.resource)
         return self._fill(
-            postgres.OPEN,
+            sql.OPEN,
             mode="shared" if self.is_shared else "exclusive",
             lock_suffix="_shared" if shares_lock else "",
             row_lock="" if shares_lock else "FOR NO KEY UPDATE",
@@ -372,18 +371,21 @@ class Claim:
             )
         return {"broken": broken_error(), "savepoint": savepoint_error()}.get(code)
 
-    def _warn_of_row_locks(self) -> None:
-        job = None if self._lease is None else self._lease.job
-        _row_locks.log(
-            job,
-            "the fence of %r joins a transaction that already holds row locks. Those can "
-            "deadlock with another job, and no successor can release them if this process "
-            "freezes. Change rows and use FOR UPDATE only inside the block",
-            self.resource,
-        )
-
     def _refusal(self, cause: str) -> FenceRefused:
         return FenceRefused(f"fence {self._token} was refused for {self.resource!r}: {cause}")
+
+
+@functools.lru_cache(maxsize=1000)
+def _warn_of_row_locks(resource: str, job: str | None) -> None:
+    """The cache keeps the warning from being repeated."""
+    log.warning(
+        "the fence of %r%s joins a transaction that already holds row locks. Those can deadlock "
+        "with another job, and no successor can release them if this process freezes. Change rows "
+        "and use FOR UPDATE only inside the block",
+        resource,
+        "" if job is None else f" in job {job}",
+        stack_info=True,
+    )
 
 
 @contextlib.contextmanager
