@@ -277,14 +277,13 @@ fn invalid_certificate_files_are_refused_at_init() {
 
     let [certificate, key] = authority.client();
     let (_, value, reason) = refused(https().trust(&key));
-    assert_eq!((value, reason.as_str()), (key.clone(), "holds no certificate in PEM"));
+    assert_eq!(value, key);
+    assert!(reason.starts_with("holds no certificate in PEM"), "{reason}");
 
     let (name, _, reason) =
         refused(https().trust(authority.file()).identity(&certificate, &certificate));
-    assert_eq!(
-        (name.as_str(), reason.as_str()),
-        ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "holds no private key in PEM")
-    );
+    assert_eq!(name, "OTEL_EXPORTER_OTLP_CLIENT_KEY");
+    assert!(reason.starts_with("holds no private key in PEM"), "{reason}");
 
     let [_, other] = authority.client();
     let (_, _, reason) = refused(https().trust(authority.file()).identity(&certificate, &other));

@@ -38,16 +38,12 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 async fn encodings_and_layouts_do_not_matter() {
     type Form = fn(&str) -> Vec<u8>;
     let files = Authority::new().intermediate(|_| {}).files(&["a"], |_| {});
-    let forms: [(&str, Form); 9] = [
+    let forms: [(&str, Form); 5] = [
         ("byte-order marks", |text| text.replace("-----BEGIN", "\u{feff}-----BEGIN").into()),
         ("CRLF", |text| text.replace('\n', "\r\n").into()),
         ("UTF-16LE", |text| utf16(&text.replace('\n', "\r\n"), u16::to_le_bytes)),
         ("UTF-16BE", |text| utf16(text, u16::to_be_bytes)),
         ("text around", |text| format!("Bag Attributes\n  name: Zoë\n{text}the end").into()),
-        ("indented", |text| format!("    {}", text.replace('\n', " \n    ")).into()),
-        ("one line", |text| text.replace('\n', " ").into()),
-        ("no final newlines", |text| text.replace("-----\n-----", "----------").trim().into()),
-        ("a JSON string", |text| format!("{text:?}").into()),
     ];
     for (name, form) in forms {
         let directory = tempfile::tempdir().expect("a directory");
@@ -56,6 +52,26 @@ async fn encodings_and_layouts_do_not_matter() {
             fs::write(directory.path().join(file), form(text)).expect("it is written");
         }
         assert_eq!(try_out(directory.path()).await, Ok(()), "{name}");
+    }
+}
+
+#[test]
+fn a_block_that_rustls_cannot_find_is_refused_and_not_printed() {
+    type Form = fn(&str) -> String;
+    let Files { ca, certificate, key } = Authority::new().files(&["a"], |_| {});
+    let forms: [(Form, &str); 4] = [
+        (|text| format!("{text}  {text}"), "is indented"),
+        (|text| text.trim().repeat(2), "shares a line"),
+        (|text| text.replace(['\r', '\n'], " "), "shares a line"),
+        (|text| format!("{text:?}"), "holds no "),
+    ];
+
+    for (form, cause) in forms {
+        for (ca, written) in [(form(&ca), key.clone()), (ca.clone(), form(&key))] {
+            let error = Tls::from_pem(ca, &*certificate, written).expect_err(cause).to_string();
+            let secret = key.lines().nth(1).expect("a body");
+            assert!(error.contains(cause) && !error.contains(secret), "{error}");
+        }
     }
 }
 
@@ -118,7 +134,7 @@ async fn what_openssl_writes_works_or_is_explained() {
         (ec, &encrypt("-traditional"), Some("remove the passphrase")),
         (ec, "openssl x509 -in tls.crt -outform der -out c; mv c tls.crt", Some("convert DER")),
         (ec, "openssl pkey -in tls.key -outform der -out k; mv k tls.key", Some("convert DER")),
-        (ec, "cp csr tls.crt", Some("found BEGIN CERTIFICATE REQUEST")),
+        (ec, "cp csr tls.crt", Some("holds no certificate")),
         (ec, "openssl x509 -req -in csr -CA ca.crt -CAkey ca.key -out tls.crt", Some("DNS")),
     ] {
         let ca = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \

@@ -10,7 +10,7 @@ use webpki::EndEntityCert;
 
 use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
-use crate::net::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::pem;
 use crate::net::transport::crypto::rejection::UNUSABLE_KEY;
 use crate::raft::types::passwords::without_passwords;
 
@@ -33,8 +33,7 @@ impl Pem {
         let certificate = read("tls.crt")?;
         let key = match read("tls.key") {
             Err(TlsError::Read { source, .. })
-                if source.kind() == io::ErrorKind::NotFound
-                    && PemFile::parse(&certificate).is_ok_and(|file| file.key().is_ok()) =>
+                if source.kind() == io::ErrorKind::NotFound && pem::key(&certificate).is_ok() =>
             {
                 certificate.clone()
             }
@@ -44,17 +43,17 @@ impl Pem {
     }
 
     pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        let found = PemFile::parse(&self.authorities).and_then(|file| file.certificates());
+        let found = pem::certificates(&self.authorities);
         found.map_err(|reason| pem_error(AUTHORITIES, &format_args!("ca.crt {reason}")))
     }
 
     /// The key with its chain. The key's own certificate comes first, wherever the file has it.
     pub(super) fn identity(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
-        let chain = PemFile::parse(&self.certificate).and_then(|file| file.certificates());
+        let chain = pem::certificates(&self.certificate);
         let mut chain =
             chain.map_err(|reason| pem_error(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
 
-        let key = PemFile::parse(&self.key).and_then(|file| file.key());
+        let key = pem::key(&self.key);
         let key = key.map_err(|reason| pem_error(KEY, &format_args!("tls.key {reason}")))?;
         let key = provider.key_provider.load_private_key(key);
         let key = key.map_err(|_| pem_error(KEY, &format_args!("tls.key {UNUSABLE_KEY}")))?;

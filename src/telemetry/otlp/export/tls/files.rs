@@ -10,7 +10,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use webpki::EndEntityCert;
 
-use crate::net::transport::crypto::pem::PemFile;
+use crate::net::transport::crypto::pem;
 use crate::net::transport::crypto::rejection::{UNUSABLE_KEY, explain};
 use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
 
@@ -79,7 +79,7 @@ fn identity(
 ) -> Result<Option<Arc<CertifiedKey>>, InvalidSetting> {
     let Some(files) = &route.identity else { return Ok(None) };
     let chain = certificates(&files.certificate)?;
-    let key = read(&files.key)?.key().map_err(|reason| files.key.invalid(&reason))?;
+    let key = pem::key(&read(&files.key)?).map_err(|reason| files.key.invalid(reason))?;
     let key = provider.key_provider.load_private_key(key);
     let key = key.map_err(|_| files.key.invalid(UNUSABLE_KEY))?;
 
@@ -96,10 +96,9 @@ fn identity(
 }
 
 fn certificates(setting: &FileSetting) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
-    read(setting)?.certificates().map_err(|reason| setting.invalid(&reason))
+    pem::certificates(&read(setting)?).map_err(|reason| setting.invalid(reason))
 }
 
-fn read(setting: &FileSetting) -> Result<PemFile, InvalidSetting> {
-    let bytes = fs::read(&setting.path).map_err(|error| format!("cannot be read: {error}"));
-    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| setting.invalid(&reason))
+fn read(setting: &FileSetting) -> Result<Vec<u8>, InvalidSetting> {
+    fs::read(&setting.path).map_err(|error| setting.invalid(&format!("cannot be read: {error}")))
 }
