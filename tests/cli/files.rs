@@ -84,15 +84,14 @@ fn every_container_and_encoding_gives_the_same_events() {
     let expected = merged(text.as_bytes());
     assert!(expected.0 == 0 && expected.1.lines().count() > 100, "{expected:?}");
 
-    let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
-        format!("{mark}{text}").encode_utf16().flat_map(bytes).collect()
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        format!("\u{feff}{text}").encode_utf16().flat_map(bytes).collect()
     };
     let messages = || text.lines().map(protobuf);
     let forms = [
-        ("UTF-16 LE", utf16("\u{feff}", u16::to_le_bytes)),
-        ("UTF-16 BE", utf16("\u{feff}", u16::to_be_bytes)),
-        ("UTF-16 LE without a mark", utf16("", u16::to_le_bytes)),
-        ("UTF-16 BE without a mark", utf16("", u16::to_be_bytes)),
+        ("UTF-8 of Windows", format!("\u{feff}{}", text.replace('\n', "\r\n")).into()),
+        ("UTF-16 LE", utf16(u16::to_le_bytes)),
+        ("UTF-16 BE", utf16(u16::to_be_bytes)),
         ("zstd", zstd(text.as_bytes())),
         ("framed zstd", framed(text.lines().map(|line| zstd(line.as_bytes())))),
         ("protobuf", messages().flatten().collect()),
@@ -137,10 +136,7 @@ fn a_directory_is_read_whole_and_other_files_are_named() {
 
     let (status, out, err) = run_on(&["merge"], &files);
     assert_eq!((status, out), (0, run_on(&["merge"], &[("all", journals().as_bytes())]).1));
-    assert!(
-        err.contains("main.0` (it looks like a member's state file") && err.contains("notes.json"),
-        "{err}"
-    );
+    assert!(err.contains("main.0`, `") && err.contains("notes.json` (unknown format"), "{err}");
     assert_eq!(err.lines().count(), 1, "{err}");
     assert_eq!(run_on(&["check"], &files).0, 0);
 }
@@ -157,27 +153,19 @@ fn a_banner_is_one_warning_and_an_error_only_with_strict() {
 }
 
 #[test]
-fn another_format_is_named_with_a_remedy() {
+fn a_file_without_events_gets_the_reason_or_the_readable_formats() {
     let zipkin = br#"[{"traceId":"1f","id":"2a","name":"raft.vote","localEndpoint":{}}]"#;
     let (_, _, err) = run_on(&["why"], &[("a.log", &gzip(zipkin))]);
-    let sentence =
-        "no hustings events found in `a.log` (it looks like Zipkin JSON; export OTLP JSON instead)";
+    let sentence = "no hustings events found in `a.log` (unknown format: pass journals, OTLP \
+        protobuf, or the JSON of OTLP, Jaeger or Tempo in UTF-8, plain or in gzip, zstd or tar)";
     assert_eq!(err, format!("error: {sentence}\n"));
 
-    let formats: [(&[u8], &str); 12] = [
-        (b"PK\x03\x04\x14\0", "unzip"),
-        (b"\xfd7zXZ\0\0", "xz -d"),
-        (b"BZh91AY", "bzip2 -d"),
-        (b"trace,span,name\n1,2,raft.vote\n", "CSV"),
-        (b"<!DOCTYPE html>\n<html>", "HTML"),
-        (b"12:00 INFO elected\n", "plain text"),
+    let formats: [(&[u8], &str); 5] = [
+        (b"PK\x03\x04\x14\0", "unknown format"),
+        (b"12:00 INFO elected\n", "unknown format"),
         (b"{\"data\":[],\"total\":0}", "without spans"),
         (b"{\"v\":9,\"event\":{}}", "version 9"),
         (b"", "empty"),
-        (br#"{"line":"{\"resourceSpans\":[]}"}"#, "jq -r"),
-        // Another tool's export, whose prompt is in some other format.
-        (br#"{"trace":{"input":"{\"question\":\"why?\"}"}}"#, "other JSON"),
-        (br#"{"trace":{"input":"Summarize <html>"}}"#, "other JSON"),
     ];
     for (bytes, named) in formats {
         for command in ["terms", "check", "stats", "costs"] {
@@ -191,6 +179,8 @@ fn another_format_is_named_with_a_remedy() {
 
     let beside: [(&str, &[u8]); 2] = [("all", &journals().into_bytes()), ("more", zipkin)];
     assert_eq!(run_on(&["check"], &beside).0, 2, "evidence that was given is missing");
+    let newer = [("d/a", beside[0].1), ("d/b", b"{\"v\":9,\"event\":{}}")];
+    assert_eq!(run_on(&["check"], &newer).0, 2, "a journal in a directory is missing");
 }
 
 #[cfg(unix)]
@@ -427,18 +417,14 @@ fn a_story_passes_and_is_rewritten_however_it_was_saved() {
 
     let windows = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let unterminated = story.trim_end().to_owned();
-    for saved in [
-        story.replace('\n', "\r\n"),
-        story.replace('\n', "\r"),
-        windows(&story),
-        story.replace('\n', " \t\n"),
-        unterminated,
-    ] {
+    for saved in
+        [story.replace('\n', "\r\n"), windows(&story), story.replace('\n', " \t\n"), unterminated]
+    {
         assert_eq!(run_story(&saved, &[]), (0, String::new(), saved.clone()));
         assert_eq!(run_story(&saved, &["--rewrite"]), (0, String::new(), saved.clone()));
 
         let (status, err, _) = run_story(&saved.replacen("| ", "| wrong", 1), &[]);
         assert_eq!((status, err.lines().count()), (1, 3), "{err}");
     }
-    assert_eq!(run_story(&windows(script), &["--rewrite"]).2, windows(&story));
+    assert_eq!(run_story(&windows(script), &["--rewrite"]).2, story);
 }

@@ -1,18 +1,17 @@
 //! `hustings sim run`: runs scenario files with `Story::tell`. Lines that begin with `|` are a
 //! file's expected output: a run must reproduce them, if any, and `--rewrite` updates them.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use encoding_rs_io::DecodeReaderBytes;
 use hustings::sim::story::{ParseError, Story};
 use serde_json::{Value, json};
 
 use super::Verdict;
 use crate::terminal::output::stderr;
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -41,11 +40,10 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
 
 fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
     let shown = file.display().to_string();
-    let saved = match fs::read_to_string(file) {
-        Ok(saved) => saved,
+    let text = &match read_text(file) {
+        Ok(text) => text,
         Err(error) => return print_error(&format!("{shown}: {error}")),
     };
-    let text = &saved.trim_start_matches(BYTE_ORDER_MARK).replace(line_ending(&saved), "\n");
     let result = match Story::parse(&shown, text) {
         Ok(story) => story.tell(),
         Err(error) => return print_error(&annotate_error(&error, text)),
@@ -64,7 +62,7 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     let mut difference = result.difference(text);
     if arguments.rewrite
         && !difference.is_empty()
-        && let Err(error) = fs::write(file, saved_like(&saved, &result.text))
+        && let Err(error) = fs::write(file, &result.text)
     {
         return print_error(&format!("{shown}: {error}"));
     }
@@ -96,15 +94,9 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     Ok(if holds { Verdict::Success } else { Verdict::Failed })
 }
 
-/// Gives `text` the byte order mark and the line endings of `saved`, so that a rewrite changes only
-/// the lines that differ.
-fn saved_like(saved: &str, text: &str) -> String {
-    let mark = saved.chars().next().filter(|first| *first == BYTE_ORDER_MARK);
-    String::from_iter(mark) + &text.replace('\n', line_ending(saved))
-}
-
-fn line_ending(text: &str) -> &'static str {
-    ["\r\n", "\n", "\r"].into_iter().find(|ending| text.contains(ending)).unwrap_or("\n")
+/// Reads the file as UTF-8, or as UTF-16 with a byte order mark.
+fn read_text(file: &Path) -> io::Result<String> {
+    io::read_to_string(DecodeReaderBytes::new(File::open(file)?))
 }
 
 /// Prints an input error. Standard output is already flushed, so the two streams stay in order.

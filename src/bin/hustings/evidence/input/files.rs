@@ -21,6 +21,8 @@ const LAYERS_MAX: usize = 6;
 const FLAWS_MAX: usize = 1000;
 /// The number of files that a message names per skip reason.
 const NAMES_MAX: usize = 12;
+const UNKNOWN_FORMAT: &str = "unknown format: pass journals, OTLP protobuf, or the JSON of OTLP, \
+    Jaeger or Tempo in UTF-8, plain or in gzip, zstd or tar";
 
 /// A file that was read, or a member of an archive.
 #[derive(Debug)]
@@ -77,7 +79,7 @@ fn is_state_file(name: &str) -> bool {
     name.starts_with("group") && name.ends_with(".state")
 }
 
-/// Lists files grouped by skip reason: `a, b (it looks like ...); c (it is empty)`.
+/// Lists files grouped by skip reason: `a, b (unknown format: ...); c (it is a link; ...)`.
 pub(super) fn describe<'s>(visited: impl Iterator<Item = &'s Visit>, otherwise: &str) -> String {
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for Visit { name, skip_reason, .. } in visited {
@@ -109,7 +111,7 @@ struct Origin<'o> {
     name: &'o str,
     /// Named on the command line, rather than found in a directory or an archive.
     is_argument: bool,
-    /// The number of archives, compressions and encodings removed so far.
+    /// The number of archives and compressions removed so far.
     layers: usize,
     expansion: &'o ExpansionLimit,
 }
@@ -164,12 +166,11 @@ impl Walker<'_> {
 
     /// Removes one layer of packing, and recurses until the content is text.
     fn unpack(&mut self, origin: Origin<'_>, from: &mut dyn Read) {
-        let Origin { name, is_argument, layers, expansion } = origin;
+        let Origin { name, layers, expansion, .. } = origin;
         let inner = Origin { layers: layers + 1, ..origin };
         let mut from = Peeked::new(from);
         match Format::of(from.head()) {
             Format::Text => self.text(origin, &mut from),
-            Format::Other(what) => self.skip_file(name, what, is_argument),
             _ if layers >= LAYERS_MAX => {
                 self.skip_file(name, "it has too many nested archives; unpack it first", true);
             }
@@ -179,10 +180,6 @@ impl Walker<'_> {
             }
             Format::Protobuf => {
                 self.unpack(inner, &mut expansion.output(Protobuf::new(BufReader::new(from))));
-            }
-            Format::Utf16 { missing_bom } => {
-                let mut decoder = DecodeReaderBytesBuilder::new();
-                self.unpack(inner, &mut decoder.strip_bom(true).build(missing_bom.chain(from)));
             }
             Format::Tar => {
                 if let Err(error) = self.archive(inner, &mut from) {
@@ -215,14 +212,18 @@ impl Walker<'_> {
     }
 
     /// Reads the records of an unpacked file, or notes why it has none.
-    fn text(&mut self, origin: Origin<'_>, from: &mut Peeked<'_>) {
+    fn text(&mut self, origin: Origin<'_>, from: &mut dyn Read) {
         let Walker { reader, each, .. } = self;
+        // Windows PowerShell saves text as UTF-16. UTF-8 passes as it is.
+        let mut decoded =
+            DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(from);
+        let mut from = Peeked::new(&mut decoded);
 
         // Hold the flaws back: a file without any span or journal line gets one message instead.
         let before = reader.recognised();
         let mut flaws = Vec::new();
         let mut more = 0;
-        reader.read(origin.name, &mut *from, &mut |read| match read {
+        reader.read(origin.name, &mut from, &mut |read| match read {
             Ok(record) => each(Ok(record)),
             Err(flaw) if flaws.len() < FLAWS_MAX => flaws.push(flaw),
             Err(_) => more += 1,
@@ -238,30 +239,19 @@ impl Walker<'_> {
             return self.visited.push(Visit { name, skip_reason: None, is_required: false });
         }
 
-        // Nothing was recognized. Give the best reason: a read error, a damaged line in a supported
-        // format, or a guess at the format. A *foreign* line is other text, and a *torn* one was
-        // cut off by its writer's death, which is no error.
-        let (guess, damage) =
-            (format::guess(from.head()), flaws.iter().find(|it| !it.is_foreign()));
-        match (from.failure(), guess, damage) {
-            (Some(error), ..) => {
-                self.skip_file(
-                    origin.name,
-                    &format!("it cannot be read: {}", printable(error)),
-                    true,
-                );
+        // Nothing was recognized. A *foreign* line is other text, and a *torn* one was cut off by
+        // its writer's death, which is no error.
+        let damage = flaws.iter().find(|flaw| !flaw.is_foreign());
+        let damage = damage.filter(|_| format::has_evidence_keys(from.head()));
+        let (what, is_required) = match (from.failure(), damage) {
+            (Some(error), _) => (format!("it cannot be read: {}", printable(error)), true),
+            (None, Some(Flaw { line, reason, torn, .. })) => {
+                (format!("line {line} {reason}"), !torn)
             }
-            (None, None, Some(Flaw { line, reason, torn, .. })) => {
-                self.skip_file(origin.name, &format!("line {line} {reason}"), !torn);
-            }
-            (None, guess, _) => {
-                let fragment = "it looks like a fragment of JSON, or indented JSON with a prefix on \
-                    each line; save it whole, or with `jq -c`";
-                let empty = "it is an export without spans";
-                let guess = guess.unwrap_or(if flaws.is_empty() { empty } else { fragment });
-                self.skip_file(origin.name, guess, origin.is_argument && !flaws.is_empty());
-            }
-        }
+            _ if flaws.is_empty() => ("it is empty, or an export without spans".to_owned(), false),
+            _ => (UNKNOWN_FORMAT.to_owned(), origin.is_argument),
+        };
+        self.skip_file(origin.name, &what, is_required);
     }
 
     /// Notes that a file was skipped because of `what`. With `is_required`, that counts as a flaw.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use encoding_rs_io::DecodeReaderBytesBuilder;
+use encoding_rs_io::DecodeReaderBytes;
 use hustings::Settings;
 use hustings::logging::{address_without_password, without_passwords};
 use toml::de::{DeTable, DeValue};
@@ -77,9 +77,8 @@ fn read_text(path: &Path) -> Result<String, String> {
     }
 
     let mut decoded = Vec::new();
-    let mut decoder = DecodeReaderBytesBuilder::new().strip_bom(true).build(&*bytes);
-    decoder.read_to_end(&mut decoded).map_err(|error| error.to_string())?;
-    Ok(String::from_utf8_lossy(&decoded).replace("\r\n", "\n").replace('\r', "\n"))
+    DecodeReaderBytes::new(&*bytes).read_to_end(&mut decoded).map_err(|error| error.to_string())?;
+    Ok(String::from_utf8_lossy(&decoded).into_owned())
 }
 
 /// Finds a mode such as `0o400`. serde passes it on as 256, which would be read as octal digits.
