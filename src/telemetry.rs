@@ -103,6 +103,8 @@ pub(crate) use job_span::{JobAttempt, JobSpan};
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;
+#[cfg(feature = "cli")]
+pub use otlp::backend_proxy;
 #[cfg(feature = "otlp")]
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]

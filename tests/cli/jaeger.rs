@@ -46,19 +46,21 @@ async fn a_trace_is_found_by_its_id_and_its_link_has_no_credentials() {
 }
 
 #[tokio::test]
-async fn a_proxy_is_used_only_for_its_scheme() {
+async fn a_proxy_is_used_unless_the_backend_is_local() {
     let address = serve(load(SAMPLE), UNLIMITED).await;
-    let terms = async |variable: &str| {
+    let terms = async |backend: &str| {
         let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
-        command.args(["terms", "--jaeger", &format!("me:secret@{address}")]).args(RECORDED);
+        command.args(["terms", "--jaeger", &format!("http://me:secret@{backend}")]).args(RECORDED);
         // As a proxy, the stub refuses every request.
-        let output = command.env_clear().env(variable, &address).output().await.expect("it runs");
+        command.env_clear().env("HTTP_PROXY", format!("me:secret@{address}"));
+        let output = command.output().await.expect("it runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
 
-    assert_eq!(terms("HTTPS_PROXY").await, (Some(0), String::new()));
-    let (status, err) = terms("http_proxy").await;
-    assert!(status == Some(2) && err.contains("through the proxy in http_proxy"), "{err}");
+    assert_eq!(terms(&address).await, (Some(0), String::new()));
+    let (status, err) = terms("jaeger.invalid").await;
+    assert!(status == Some(2) && err.contains("through the proxy in HTTP_PROXY"), "{err}");
+    assert!(!err.contains("secret"), "{err}");
 }
 
 /// Five calls of a model in each trace use up Cassandra's index entries before a page is full.

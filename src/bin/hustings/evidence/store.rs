@@ -10,7 +10,6 @@ mod address;
 mod client;
 mod jaeger;
 mod paging;
-mod proxy;
 mod tempo;
 
 use address::Address;

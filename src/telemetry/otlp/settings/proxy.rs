@@ -11,6 +11,7 @@ use super::signal::Protocol;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Proxy {
+    variable: String,
     /// The URL with its scheme and credentials. `shown` is the URL without credentials.
     pub(in super::super) url: Secret<String>,
     pub(super) shown: String,
@@ -61,11 +62,30 @@ pub(super) fn proxy(
         return Ok(None);
     }
     let Some(parsed) = parsed else {
-        let reason =
-            "is not an HTTP proxy: use http://HOST:PORT, or list the collector in NO_PROXY";
+        let reason = "is not an HTTP proxy: use http://HOST:PORT, or list the server in NO_PROXY";
         return Err(InvalidSetting { name, value: redacted(&value), reason: reason.to_owned() });
     };
-    Ok(Some(Proxy { shown: redacted(&url), url: Secret(parsed.into()) }))
+    Ok(Some(Proxy { variable: name, shown: redacted(&url), url: Secret(parsed.into()) }))
+}
+
+/// Returns the variable and the URL of the proxy through which Jaeger or Tempo is reached. `variable`
+/// reads the environment. For the CLI, and not part of the API.
+///
+/// # Errors
+/// The variable that applies names no HTTP proxy.
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub fn backend_proxy(
+    backend: &Uri,
+    variable: &dyn Fn(&str) -> Option<String>,
+) -> Result<Option<(String, String)>, String> {
+    if is_loopback(backend.host()) {
+        return Ok(None);
+    }
+
+    let found = proxy(backend, Protocol::Http, &mut Environment::new(variable));
+    let found = found.map_err(|InvalidSetting { name, reason, .. }| format!("{name} {reason}"))?;
+    Ok(found.map(|proxy| (proxy.variable, proxy.url.0)))
 }
 
 pub(super) fn is_loopback(host: Option<&str>) -> bool {

@@ -461,3 +461,20 @@ fn http_uses_the_proxy_and_grpc_says_that_it_does_not() {
     assert!(notes.len() == 1 && notes[0].starts_with("http_proxy is not used"), "{notes:?}");
     assert_eq!(resolved(&[remote, set, ("NO_PROXY", "a.example")]).notes, [""; 0]);
 }
+
+#[cfg(feature = "cli")]
+#[test]
+fn a_backend_uses_the_proxy_of_its_scheme_unless_it_is_local() {
+    let proxy = |url: &str, name: &str, value: &str| {
+        backend_proxy(&url.parse().unwrap(), &|asked| (asked == name).then(|| value.to_owned()))
+    };
+    let through = |name: &str| Ok(Some((name.to_owned(), "http://p:1/".to_owned())));
+
+    assert_eq!(proxy("http://jaeger", "HTTP_PROXY", "p:1"), through("HTTP_PROXY"));
+    assert_eq!(proxy("https://jaeger", "https_proxy", "p:1"), through("https_proxy"));
+    assert_eq!(proxy("http://jaeger", "HTTPS_PROXY", "p:1"), Ok(None));
+    assert_eq!(proxy("http://[::1]:16686", "HTTP_PROXY", "localhost:1"), Ok(None));
+
+    let error = proxy("http://jaeger", "all_proxy", "socks5://me:s3cret@p").unwrap_err();
+    assert!(error.starts_with("all_proxy is not an HTTP proxy") && !error.contains("s3cret"));
+}

@@ -4,14 +4,14 @@ use std::fmt::Display;
 use std::io::Read;
 use std::time::Duration;
 
+use hustings::telemetry::backend_proxy;
 use hustings::trace::printable;
 use reqwest::Url;
 use serde::de::DeserializeOwned;
 use ureq::Body;
-use ureq::http::{Response, StatusCode};
+use ureq::http::{Response, StatusCode, Uri};
 
 use super::address::Address;
-use super::proxy::{Proxy, proxy};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -139,7 +139,8 @@ impl Backend<'_> {
     /// Sends one request, through a proxy if the environment names one.
     fn get(self, url: &Url, with_secrets: bool) -> Result<Response<Body>, String> {
         let Backend { client, address } = self;
-        let mut request = client.agent.get(url.as_str()).header("accept", "application/json");
+        let uri = url.as_str().parse::<Uri>().map_err(|error| error.to_string())?;
+        let mut request = client.agent.get(&uri).header("accept", "application/json");
         if with_secrets {
             for (name, value) in &client.headers {
                 request = request.header(name, value);
@@ -153,18 +154,14 @@ impl Backend<'_> {
             }
         }
 
-        let env = |name: &str| std::env::var(name).ok();
-        let Some(Proxy { variable, proxy }) = proxy(url, env)? else {
-            // As with curl, only the lower-case variable counts, which may explain a failure.
-            let is_ignored = url.scheme() == "http" && env("http_proxy").is_none();
-            let is_ignored = is_ignored && env("HTTP_PROXY").is_some_and(|it| !it.is_empty());
-            let hint = if is_ignored { " (HTTP_PROXY is not used: set http_proxy)" } else { "" };
-            return request.call().map_err(|error| format!("{error}{hint}"));
+        let Some((variable, proxy)) = backend_proxy(&uri, &|name| std::env::var(name).ok())? else {
+            return request.call().map_err(|error| error.to_string());
         };
+        let proxy = ureq::Proxy::new(&proxy).map_err(|error| format!("{variable}: {error}"))?;
         request.config().proxy(Some(proxy)).build().call().map_err(|error| {
             format!(
                 "{error} (through the proxy in {variable}, which must allow CONNECT; for a direct \
-                 connection, list the backend in no_proxy)"
+                 connection, list the backend in NO_PROXY)"
             )
         })
     }
