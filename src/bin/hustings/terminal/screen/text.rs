@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use hustings::trace::explain;
+use textwrap::{Options, WordSplitter};
+
 const GAP: usize = 2;
 const COLUMN_MIN: usize = 4;
 
@@ -36,32 +39,16 @@ pub(crate) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// Wraps `text` at `room` characters, and keeps each paragraph's indentation.
+/// Wraps `text` like a report. A screen would cut off a command or a URL that is longer than `room`,
+/// so that continues on the next line.
 pub(crate) fn wrapped(text: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
-    for paragraph in text.lines() {
-        let indent: String = paragraph.chars().take_while(|c| *c == ' ').collect();
-        let mut line = indent.clone();
-        for word in paragraph.split_whitespace() {
-            let has_word = line.len() > indent.len();
-            if has_word && line.chars().count() + 1 + word.chars().count() > room {
-                lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
-            } else if has_word {
-                line.push(' ');
-            }
-
-            // A word that is longer than a line, such as a URL, continues on the next one.
-            let mut used = line.chars().count();
-            for character in word.chars() {
-                if used >= room && !line.trim_start().is_empty() {
-                    lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
-                    used = line.len();
-                }
-                line.push(character);
-                used += 1;
-            }
-        }
-        lines.push(line);
+    for row in explain::wrapped(text, room).lines() {
+        let words = row.trim_start_matches(' ');
+        let indent = &row[..row.len() - words.len()];
+        let options = Options::new(room).initial_indent(indent).subsequent_indent(indent);
+        let parts = textwrap::wrap(words, options.word_splitter(WordSplitter::NoHyphenation));
+        lines.extend(parts.into_iter().map(String::from));
     }
     lines
 }
@@ -109,7 +96,8 @@ mod tests {
             wrapped("one two three\n  four five", 9),
             ["one two", "  three", "  four", "    five"]
         );
-        assert_eq!(wrapped("overlong", 5), ["overl", "  ong"]);
+        assert_eq!(wrapped("overlong", 5), ["overl", "ong"]);
+        assert_eq!(wrapped("run `hustings status`", 20), ["run", "  `hustings status`"]);
     }
 
     #[test]

@@ -1,52 +1,47 @@
 //! Wraps a report to the width of a terminal.
 
+use textwrap::core::Word;
+use textwrap::{Options, WordSeparator, WordSplitter};
+
 /// Wraps a report at words, and indents each continuation. A command stays on one line, so that it
 /// can be copied. For the CLI, and not part of the API.
 #[doc(hidden)]
 #[must_use]
 pub fn wrapped(text: &str, columns: usize) -> String {
-    let mut rows = Vec::new();
-    for line in text.split('\n') {
-        let indent = " ".repeat(line.len() - line.trim_start_matches(' ').len() + 2);
-        let mut row = line.to_owned();
-        while let Some(at) = break_in(&row, columns) {
-            let rest = format!("{indent}{}", row[at..].trim_start_matches(' '));
-            rows.push(row[..at].trim_end_matches(' ').to_owned());
-            row = rest;
+    let wrap = |line: &str| {
+        let words = line.trim_start_matches(' ');
+        if words.starts_with("hustings ") {
+            return line.to_owned();
         }
-        rows.push(row);
-    }
-    rows.join("\n")
+
+        let indent = &line[..line.len() - words.len()];
+        let continuation = format!("{indent}  ");
+        let options = Options::new(columns)
+            .initial_indent(indent)
+            .subsequent_indent(&continuation)
+            .word_separator(WordSeparator::Custom(unbroken_parts))
+            .word_splitter(WordSplitter::NoHyphenation)
+            .break_words(false);
+        textwrap::fill(words, options)
+    };
+    text.split('\n').map(wrap).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the position of the space at which a row that is too long should end.
-fn break_in(row: &str, columns: usize) -> Option<usize> {
-    let text = row.trim_start_matches(' ');
-    if row.chars().count() <= columns || text.starts_with("hustings ") {
-        return None;
-    }
+/// Splits a line at spaces, but not within backticks, nor between a date and its time of day.
+fn unbroken_parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
+    let (mut start, mut end) = (0, 0);
+    Box::new(WordSeparator::AsciiSpace.find_words(line).filter_map(move |word| {
+        end += word.len() + word.whitespace.len();
+        let (part, rest) = (&line[start..end], &line[end..]);
 
-    let mut found = None;
-    let mut is_in_command = false;
-    let mut previous = ' ';
-    for (column, (at, character)) in row.char_indices().enumerate() {
-        if column > columns && found.is_some() {
-            break;
-        }
-        match character {
-            '`' => is_in_command = !is_in_command && row[at + 1..].contains('`'),
-            ' ' if !is_in_command && previous != ' ' && !splits_time(row, at) => found = Some(at),
-            _ => {}
-        }
-        previous = character;
-    }
-    found.filter(|at| !row[*at..].trim_start_matches(' ').is_empty())
-}
-
-/// Whether the space at `at` lies between a date and its time of day.
-fn splits_time(row: &str, at: usize) -> bool {
-    matches!(row.as_bytes()[..at], [.., b'-', _, _, b'-', _, b'0'..=b'9'])
-        && matches!(row.as_bytes()[at..], [b' ', b'0'..=b'9', _, b':', ..])
+        let is_in_command = part.matches('`').count() % 2 == 1 && rest.contains('`');
+        let is_in_time = matches!(part.as_bytes(), [.., b'-', _, _, b'-', _, b'0'..=b'9', b' '])
+            && matches!(rest.as_bytes(), [b'0'..=b'9', _, b':', ..]);
+        (!is_in_command && !is_in_time).then(|| {
+            start = end;
+            Word::from(part)
+        })
+    }))
 }
 
 #[cfg(test)]

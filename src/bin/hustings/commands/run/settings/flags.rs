@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, value_parser};
 use hustings::settings::Key;
+use textwrap::{Options, WordSplitter};
 
 use super::DEFAULT_CLUSTER;
 
@@ -138,20 +139,12 @@ fn description(key: &Key) -> String {
     meaning.replace("insecure", "--insecure") + note
 }
 
-/// Breaks a description into lines. clap does that only with one more dependency.
+/// Breaks a description into lines. clap's own wrapping would also break the commands of examples.
 fn wrap(text: &str) -> String {
-    // A default stays on one line.
+    // No-break spaces keep a default on one line.
     let (prose, default) = text.split_at(text.find("[default").unwrap_or(text.len()));
-    let words = prose.split_whitespace().chain(default.lines());
+    let text = prose.to_owned() + &default.replace(' ', "\u{a0}");
 
-    let mut lines: Vec<String> = Vec::new();
-    for word in words {
-        match lines.last_mut() {
-            Some(line) if line.len() + 1 + word.len() <= DESCRIPTION_WIDTH => {
-                line.extend([" ", word]);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
+    let options = Options::new(DESCRIPTION_WIDTH).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(&text, options).replace('\u{a0}', " ")
 }
