@@ -3,6 +3,7 @@
 use opentelemetry::Context;
 use opentelemetry::baggage::{BaggageExt, KeyValueMetadata};
 use opentelemetry::trace::TraceState;
+use percent_encoding::percent_decode_str;
 use tracing::Span;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
@@ -131,7 +132,8 @@ impl Sender {
         let members = self.baggage.split(',').filter_map(|member| {
             let (member, properties) = member.split_once(';').unwrap_or((member, ""));
             let (key, value) = member.split_once('=')?;
-            Some((key, decode(value), properties))
+            // As W3C Baggage says, what is not UTF-8 becomes U+FFFD.
+            Some((key, percent_decode_str(value).decode_utf8_lossy().into_owned(), properties))
         });
         let members: Vec<_> = members.collect();
         // OpenTelemetry keeps one value for a key, which would make two different fences a valid one.
@@ -173,17 +175,4 @@ fn valid_state(header: &str) -> String {
         }
     }
     TraceState::from_key_value(kept).unwrap_or_default().header()
-}
-
-/// Percent-decodes as W3C Baggage says: what is not UTF-8 becomes U+FFFD. A lone `%` stays.
-fn decode(value: &str) -> String {
-    let mut pieces = value.split('%');
-    let mut bytes = Vec::from(pieces.next().unwrap_or_default());
-    for piece in pieces {
-        let digits = piece.get(..2).filter(|two| two.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(piece.bytes().skip(if byte.is_some() { 2 } else { 0 }));
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

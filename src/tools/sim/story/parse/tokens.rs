@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::{ParseError, Parsed};
+use crate::tools::sim::story::command::micros;
 
 #[derive(Debug)]
 pub(super) struct Tokens<'a> {
@@ -194,16 +195,6 @@ pub(super) fn ppm(text: &str) -> Option<i32> {
 
 /// Parses a number with a unit. The limit is a year, so that virtual time cannot overflow.
 pub(super) fn duration(text: &str) -> Option<Duration> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let number: f64 = text[..digits].parse().ok()?;
-    let seconds = match &text[digits..] {
-        "us" => number / 1e6,
-        "ms" => number / 1e3,
-        "s" => number,
-        "min" => number * 60.0,
-        _ => return None,
-    };
-    // Floats may be a nanosecond off: whole microseconds are fine enough.
-    let micros = (seconds * 1e6).round();
-    (0.0..=31_536_000e6).contains(&micros).then(|| Duration::from_micros(micros as u64))
+    const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+    humantime::parse_duration(text).ok().filter(|duration| *duration <= YEAR).map(micros)
 }
