@@ -417,9 +417,13 @@ fn a_story_passes_and_is_rewritten_however_it_was_saved() {
 
     let windows = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let unterminated = story.trim_end().to_owned();
-    for saved in
-        [story.replace('\n', "\r\n"), windows(&story), story.replace('\n', " \t\n"), unterminated]
-    {
+    for saved in [
+        story.replace('\n', "\r\n"),
+        story.replace('\n', "\r"),
+        windows(&story),
+        story.replace('\n', " \t\n"),
+        unterminated,
+    ] {
         assert_eq!(run_story(&saved, &[]), (0, String::new(), saved.clone()));
         assert_eq!(run_story(&saved, &["--rewrite"]), (0, String::new(), saved.clone()));
 

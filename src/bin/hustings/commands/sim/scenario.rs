@@ -96,7 +96,9 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
 
 /// Reads the file as UTF-8, or as UTF-16 with a byte order mark.
 fn read_text(file: &Path) -> io::Result<String> {
-    io::read_to_string(DecodeReaderBytes::new(File::open(file)?))
+    let text = io::read_to_string(DecodeReaderBytes::new(File::open(file)?))?;
+    // With CR alone, a first line that is a comment would hide the whole scenario, which then passes.
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Prints an input error. Standard output is already flushed, so the two streams stay in order.
