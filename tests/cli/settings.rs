@@ -8,7 +8,6 @@ use std::process::{Command, Stdio};
 use hustings::settings::Key;
 
 use super::{advice, help};
-use crate::support::ports;
 
 const PRINT_IDENTITY: &str = "echo $HUSTINGS_CLUSTER $HUSTINGS_NODE $HUSTINGS_FENCE";
 
@@ -149,20 +148,37 @@ fn flags_override_variables_and_variables_override_the_file() {
 }
 
 #[test]
-fn the_flags_of_the_example_node_work() {
-    let address = ports::free();
-    let run = Run::new().flags(&format!(
-        "--id a --listen {address} --peer a={address} --data d --journal d/j --heartbeat 200 \
-         --expect-members 1 \
-         --fastest-heartbeat 200 --tolerate-pauses 100 --start-when elected --insecure"
-    ));
-    assert_eq!(run.first_line(), "demo a 1");
+fn another_name_of_a_setting_is_refused_with_the_right_one() {
+    for (other, key) in [
+        ("data_dir", "data"),
+        ("first_ordinal", "statefulset.first_ordinal"),
+        ("timing.heartbeat", "heartbeat"),
+        ("statefulset.founders", "statefulset.bootstrap_replicas"),
+        ("port", "listen"),
+    ] {
+        let flag = |name: &str| format!("--{}", name.replace(['.', '_'], "-"));
+        let variable = |name: &str| variable_of(&flag(name)[2..]);
+
+        let in_file = Run::single().file(format!("{other} = '1'"));
+        in_file.assert_refused_with(&format!("did you mean {key}?"));
+        let as_variable = Run::single().variable(&variable(other), "1");
+        as_variable.assert_refused_with(&format!("did you mean {}?", variable(key)));
+        let as_flag = Run::single().flags(&format!("{} 1", flag(other)));
+        as_flag.assert_refused_with(&format!("a similar argument exists: '{}'", flag(key)));
+    }
+}
+
+#[test]
+fn a_flag_for_a_duration_needs_a_unit() {
+    for flag in ["--heartbeat", "--fastest-heartbeat", "--tolerate-pauses"] {
+        Run::single().flags(&format!("{flag} 200")).assert_refused_with("has no unit");
+    }
 }
 
 #[test]
 fn a_file_may_have_a_byte_order_mark_crlf_line_ends_and_utf16() {
     let text =
-        "\u{feff}single = true  \r\nvolatile = true\r\nid = 'é'\r\n[timing]\r\nheartbeat = '20ms'";
+        "\u{feff}single = true  \r\nvolatile = true\r\nid = 'é'\r\n[timing]\r\ndrift_ppm = 10000";
     let utf8 = text.as_bytes().to_vec();
     let utf16_le = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
@@ -192,8 +208,8 @@ fn a_wrong_setting_in_the_file_is_refused_with_its_line() {
         .file("data = 'd'\r\n[timing]\r\npromise = 5")
         .assert_refused_with("h.toml:3: timing.promise: \"5\" has no unit");
     Run::new()
-        .file("single = true\ndata = 'd'\n[timing]\nheartbeat = '1ms'")
-        .assert_refused_with("heartbeat (h.toml:4)");
+        .file("single = true\ndata = 'd'\n[timing]\ndrift_ppm = 900000")
+        .assert_refused_with("timing.drift_ppm (h.toml:4)");
     Run::new()
         .file("data = 'd'\nnode = 'a b'")
         .flags("--single")

@@ -18,7 +18,7 @@ fn variables_of_images_and_tools_are_accepted() {
     let names = "VERSION NODE_VERSION REVISION COMMIT SHA256 IMAGE TAG REPO URL BUILD_DATE FEATURES \
         HOME ROOT BIN INSTALL_DIR USER UID GID PID MODE ENV DEBUG LOG LOG_LEVEL TOKEN SERVICE_ACCOUNT \
         POSTGRES_BIN PYTHON PROGRAM EMBEDDED RELEASED REWRITE SEED STAGE STORY SURVEY SHRINK BIAS \
-        FAULTS FUZZ JSON MUTANT ZIPKIN_JAR TEST_CHILD TEST_REPLICA PORT SEEDS";
+        FAULTS FUZZ JSON MUTANT ZIPKIN_JAR TEST_CHILD TEST_REPLICA";
 
     let refused: Vec<_> = names.split(' ').filter_map(|name| single_with(name).err()).collect();
     assert!(refused.is_empty(), "{refused:#?}");
@@ -27,7 +27,7 @@ fn variables_of_images_and_tools_are_accepted() {
 #[test]
 fn near_misses_are_refused() {
     let names = "PEER TSL TLS_CERT IDD _ID NODE_ID DATADIR LISTEN_ADDRESS DRAIN DRAIN_LIMIT_MS PROMISE \
-        ELECTION_TIMEOUT TOLERANCE CRON MEMBERS CONFIG COMMAND";
+        ELECTION_TIMEOUT TOLERANCE CRON MEMBERS PORT SEEDS CONFIG COMMAND";
     let doubled_letters = Key::all().iter().map(|key| format!("{}{}", &key.name[..1], key.name));
 
     for name in names.split(' ').map(str::to_owned).chain(doubled_letters) {

@@ -118,9 +118,9 @@ fn flattened_settings_take_strings_and_aliases_and_refuse_unknown_keys() {
         election: Settings,
     }
     let typed = parsed(json!({"id": 1, "join": true, "priority": 7, "data": "d", "group": null,
-        "peers": {"2": "b:1", "3": "c:1"}, "timing": {"heartbeat": "1.5s"}}));
-    let strings = json!({"model": "m", "node": "1", "join_existing": "true", "priority": "7",
-        "data_dir": "d", "peers": "2=b:1, 3=c:1", "heartbeat": "1500ms"});
+        "peers": {"2": "b:1", "3": "c:1"}, "heartbeat": "1.5s"}));
+    let strings = json!({"model": "m", "node": "1", "join": "true", "priority": "7",
+        "data": "d", "peers": "2=b:1, 3=c:1", "heartbeat": "1500ms"});
     let config: Config = serde_json::from_value(strings).expect("valid");
     assert_eq!((&*config.model, &config.election), ("m", &typed));
     assert_eq!(typed.peers, parsed(json!({"peers": ["2=b:1", "3=c:1"]})).peers);
@@ -133,6 +133,7 @@ fn a_wrong_document_names_the_key_and_a_remedy() {
     for (document, words) in [
         (r#"{"peer": []}"#, "peer: unknown setting; did you mean peers?"),
         (r#"{"members": []}"#, "did you mean peers?"),
+        (r#"{"join_existing": true}"#, "did you mean join?"),
         (r#"{"secure": true}"#, "did you mean tls?"),
         (r#"{"hartbeat": "1s"}"#, "did you mean heartbeat?"),
         (r#"{"listen_address": ""}"#, "did you mean listen?"),
@@ -193,7 +194,7 @@ fn variables_tolerate_quotes_whitespace_and_unrelated_names() {
     assert_eq!(from_variables(untidy), clean);
     let foreign = "FENCE=3;TERM=3;NODE=n;CLUSTER=other;PORT=tcp://10.0.0.1:7300;SERVICE_HOST=10.0.0.1;\
         SERVICE_PORT_GRPC=7300;PORT_7300_TCP_ADDR=10.0.0.1;HEADLESS_PORT=tcp://10.0.0.2:1;SEED=7;\
-        OPERATOR=1;TEST_CHILD=x";
+        TEST_CHILD=x";
     let own = parsed(json!({"cluster": "mine", "id": "a"}));
     assert_eq!(own.clone().with_variables(variables(foreign)), Ok(own.clone()));
     let overridden = own.with_variables(variables("NODE=n;CLUSTER=other"));
@@ -219,8 +220,8 @@ fn a_wrong_setting_names_its_key_its_source_and_a_value_that_works() {
     assert_eq!(checked(&data, "EXPECT_MEMBERS=2;JOIN=1"), Ok(()));
     for (changes, variable, words) in [
         ("PEER=b=b:1", "PEER", "did you mean HUSTINGS_PEERS?"),
-        ("OPERATOR=admin", "OPERATOR", "did you mean HUSTINGS_OPERATORS?"),
-        ("DATA_DIR=d", "DATA_DIR", "HUSTINGS_DATA sets it too"),
+        ("OPERATOR=1", "OPERATOR", "did you mean HUSTINGS_OPERATORS?"),
+        ("DRAIN_LIMIT=1s;DRAIN__LIMIT=2s", "DRAIN__LIMIT", "HUSTINGS_DRAIN_LIMIT sets it too"),
         ("CLUSTER=a b", "CLUSTER", "Try"),
         ("GROUP=a/b", "GROUP", "Try"),
         ("LISTEN=7300", "LISTEN", "Try"),
@@ -258,7 +259,11 @@ fn a_wrong_setting_names_its_key_its_source_and_a_value_that_works() {
         ("TIMING_DRIFT_PPM=900000", "TIMING_DRIFT_PPM", "Try"),
         (pod, "STATEFULSET_SERVICE", "app-1.app:7300 is not a loopback address"),
         (&*format!("{pod};INSECURE=1;ID=laptop"), "ID", "Try"),
-        (&*format!("{pod};INSECURE=1;FIRST_ORDINAL=2"), "FIRST_ORDINAL", "above the ordinal"),
+        (
+            &*format!("{pod};INSECURE=1;STATEFULSET_FIRST_ORDINAL=2"),
+            "STATEFULSET_FIRST_ORDINAL",
+            "above the ordinal",
+        ),
         (&*format!("{pod};INSECURE=1;EXPECT_MEMBERS=5"), "EXPECT_MEMBERS", "gives 3"),
     ] {
         let said = checked(&data, changes).expect_err(changes);

@@ -23,9 +23,9 @@ impl Settings {
     /// `drain_limit`, and `HUSTINGS_TIMING_PROMISE` sets `timing.promise`.
     ///
     /// White space and quotes around a value are removed, and an empty value counts as unset.
-    /// Variables that Kubernetes sets for a Service, such as `HUSTINGS_PORT`, are ignored. In a
-    /// child of `hustings run`, `HUSTINGS_CLUSTER` and `HUSTINGS_NODE` only fill in unset settings.
-    /// `HUSTINGS_SOCKET` is for the clients of `hustings run`, and does not set `socket`.
+    /// Variables that Kubernetes sets for a Service, such as `HUSTINGS_PORT=tcp://...`, are ignored.
+    /// In a child of `hustings run`, `HUSTINGS_CLUSTER` and `HUSTINGS_NODE` only fill in unset
+    /// settings. `HUSTINGS_SOCKET` is for the clients of `hustings run`, and does not set `socket`.
     ///
     /// A variable that resembles no setting, such as `HUSTINGS_VERSION`, is ignored too.
     /// [`Settings::builder`] warns of it: in the log, or on stderr if there is no subscriber.
@@ -74,10 +74,7 @@ impl Settings {
 
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let Some(key) = Key::named(&spelled) else {
-                // Earlier releases start with these, although they resemble settings.
-                let was_accepted =
-                    name == "PORT" || name == "SEEDS" || (name == "OPERATOR" && value == "1");
-                if Key::is_near_miss(&spelled) && !was_accepted {
+                if Key::is_near_miss(&spelled) {
                     return Err(SettingsError::unknown(&spelled, &source));
                 }
                 self.origins.foreign_variables.insert(format!("{PREFIX}{name}"));

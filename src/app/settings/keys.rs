@@ -101,25 +101,18 @@ static KEYS: &[Key] = keys! {
     kill_holder as Switch: "true", "true with standby, else false", "Kill the process that runs the work for a socket client if that work hangs or outlasts drain_limit. The kill can wait up to 5m if no other application is up";
 };
 
-/// Other names that are accepted: those of the builder and of `Timing`.
-const ALIASES: &[(&str, &str)] = &[
-    ("node", "id"),
-    ("data_dir", "data"),
-    ("join_existing", "join"),
-    ("remove_after", "statefulset.remove_after"),
-    ("first_ordinal", "statefulset.first_ordinal"),
-    ("timing_heartbeat", "heartbeat"),
-    ("statefulset_founders", "statefulset.bootstrap_replicas"),
-];
+/// Other names that are accepted. `hustings run` sets `HUSTINGS_NODE` for its command.
+const ALIASES: &[(&str, &str)] = &[("node", "id"), ("remove_after", "statefulset.remove_after")];
 
-/// Likely guesses that no edit distance finds. They are suggested, and not accepted.
+/// Likely guesses, such as the builder's names. Each is refused, with its key as the suggestion.
 const GUESSES: &[(&str, &[&str])] = &[
     ("id", &["name", "node_id", "node_name", "member"]),
     ("cluster", &["cluster_name", "cluster_id"]),
     ("listen", &["port", "address", "addr", "bind", "host"]),
     ("peers", &["members", "nodes", "seeds"]),
-    ("data", &["dir", "directory", "path", "storage", "state_dir"]),
+    ("data", &["data_dir", "datadir", "dir", "directory", "path", "storage", "state_dir"]),
     ("expect_members", &["size", "cluster_size", "replicas", "bootstrap_expect"]),
+    ("join", &["join_existing"]),
     ("single", &["standalone"]),
     ("tls", &["secure"]),
     ("journal_bytes_max", &["no_journal", "journal_size"]),
@@ -128,7 +121,9 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("stop_signal", &["kill_signal", "stopsignal"]),
     ("stop_target", &["kill_mode", "stopasgroup"]),
     ("tolerate_pauses", &["tolerance", "pause_tolerance"]),
-    ("statefulset.bootstrap_replicas", &["statefulset_replicas"]),
+    ("heartbeat", &["timing_heartbeat"]),
+    ("statefulset.bootstrap_replicas", &["statefulset_replicas", "statefulset_founders"]),
+    ("statefulset.first_ordinal", &["first_ordinal"]),
 ];
 
 /// The arguments of `hustings run` that are not settings.
@@ -172,6 +167,15 @@ impl Key {
         KEYS.iter().find(|key| normalize(key.name) == name)
     }
 
+    /// Finds a key by its name, an alias or a likely guess. Only for the errors of `hustings run`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn meant_by(name: &str) -> Option<&'static Key> {
+        let name = normalize(name);
+        let guess = GUESSES.iter().find(|(_, guesses)| guesses.contains(&name.as_str()));
+        Key::named(guess.map_or(&name, |(key, _)| key))
+    }
+
     /// Returns the first key of a table such as `timing`, or `None` if there is no such table.
     pub(super) fn in_table(table: &str) -> Option<&'static Key> {
         KEYS.iter().find(|key| key.name.split_once('.').is_some_and(|(own, _)| own == table))
@@ -189,7 +193,7 @@ impl Key {
 
         resembles_key
             || ALIASES.iter().any(|(alias, _)| is_typo(&unknown, alias))
-            || GUESSES.iter().any(|(_, guesses)| guesses.contains(&unknown.as_str()))
+            || Key::meant_by(&unknown).is_some()
             || ARGUMENTS.contains(&unknown.as_str())
     }
 

@@ -44,7 +44,8 @@ fn main() -> ExitCode {
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         // Escape the error: it quotes an argument, which may be an untrusted file name.
-        Err(error) if error.use_stderr() => {
+        Err(mut error) if error.use_stderr() => {
+            run::suggest_flag(&mut error);
             let _ = write!(output::stderr(), "{}", error.render());
             if let Some(tip) = run::separator_tip(&error) {
                 let _ = writeln!(output::stderr(), "\n{tip}");

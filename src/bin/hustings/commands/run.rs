@@ -55,8 +55,9 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use hustings::logging::{self, StderrLine};
+use hustings::settings::Key;
 
 #[cfg(unix)]
 use self::arguments::{Arguments, Restart};
@@ -78,13 +79,28 @@ pub(crate) fn run(command_line: &CommandLine) -> ExitCode {
     supervise(command_line).unwrap_or_else(|reason| fail(2, &reason))
 }
 
+/// If `error` is about an unknown flag of `run` whose setting has another name, suggests that one.
+pub(crate) fn suggest_flag(error: &mut clap::Error) {
+    let word = unknown_argument(error).unwrap_or_default();
+    let Some(key) = word.strip_prefix("--").and_then(Key::meant_by) else { return };
+
+    // These come from clap's own guess, which goes by the spelling.
+    error.remove(ContextKind::Suggested);
+    error.remove(ContextKind::Usage);
+    error.insert(ContextKind::SuggestedArg, ContextValue::String(key.flag()));
+}
+
 /// Returns advice if `error` is about a command that follows the flags of `run` without `--`.
 pub(crate) fn separator_tip(error: &clap::Error) -> Option<String> {
+    let word = unknown_argument(error).filter(|word| !word.starts_with('-'))?;
+    Some(format!("If `{word}` is the command, write `--` before it: hustings run ... -- {word}"))
+}
+
+/// Returns the argument of `run` that `error` refuses as unknown.
+fn unknown_argument(error: &clap::Error) -> Option<String> {
     let is_run = std::env::args_os().nth(1).is_some_and(|it| it == "run");
     let word = error.get(ContextKind::InvalidArg)?.to_string();
-    (is_run && error.kind() == ErrorKind::UnknownArgument && !word.starts_with('-')).then(|| {
-        format!("If `{word}` is the command, write `--` before it: hustings run ... -- {word}")
-    })
+    (is_run && error.kind() == ErrorKind::UnknownArgument).then_some(word)
 }
 
 /// Runs this process as the supervisor. An error means that the member did not start.

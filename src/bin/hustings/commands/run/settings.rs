@@ -10,8 +10,6 @@ use hustings::Settings;
 use hustings::settings::{Key, SettingsError, Source};
 
 const DEFAULT_CLUSTER: &str = "demo";
-/// The keys whose flags take a bare number as milliseconds, as in the example program `node`.
-const MILLISECOND_KEYS: [&str; 3] = ["heartbeat", "fastest_heartbeat", "tolerate_pauses"];
 
 /// `--config FILE`, and a flag for each key of [`Settings`].
 #[derive(Debug, Default)]
@@ -50,8 +48,6 @@ impl Flags {
         let mut settings = file.with_default_journal().with_env()?;
 
         for (key, text) in &self.given {
-            let is_bare = MILLISECOND_KEYS.contains(&key.name) && text.parse::<u64>().is_ok();
-            let text = if is_bare { &format!("{text}ms") } else { text };
             settings.set(key.name, text, Source::Flag(key.flag()))?;
         }
         if let Some(path) = &self.socket {
