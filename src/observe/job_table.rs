@@ -74,7 +74,7 @@ pub(crate) struct Entry {
     /// The due time of the last run.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) due: Option<WallTime>,
-    /// The attempts of that run that count against its limit. `Entry::starts` counts all.
+    /// The attempts of that run. Readers use `Entry::starts`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) attempt: u32,
     /// The last attempt's outcome. `Running` in an earlier term means that it is unknown.

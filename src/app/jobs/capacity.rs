@@ -3,9 +3,6 @@
 //! The table (`job_table.rs`) is that *proclaimed* value. `admit` reserves room for each job's
 //! essential fields, and `encode` drops the optional ones if needed. A job is `undeclared` since
 //! the time that the leader's application stopped listing it.
-//!
-//! A leader of release 0.1.2 cannot drop the *added* fields: history, details and orders. So those
-//! stay out of the room that it reserves, or could reserve for a list of the largest size.
 
 use std::time::Duration;
 
@@ -19,14 +16,12 @@ use crate::raft::record::PROCLAIMED_LEN_MAX;
 /// The bytes reserved for an entry without its name and the parts that `encode` can leave out.
 const ENTRY_LEN: usize = 244;
 const HEADER_LEN: usize = 256;
-/// The bytes reserved for 128 jobs with names of 64 bytes.
-const LARGEST_LIST_LEN: usize = HEADER_LEN + 128 * (64 + ENTRY_LEN);
 /// The bytes reserved for an order's record and its run.
 const ORDER_LEN: usize = 1024;
 /// The finished orders that even a full table keeps, so that their senders can read the results.
 const ORDERS_MIN: usize = 4;
-/// The most by which the keys of an entry's added fields exceed the same values in a list.
-const ADDED_KEYS_LEN: usize = 16;
+/// The bytes reserved for the key of a pause.
+const PAUSE_KEY_LEN: usize = 16;
 /// A rollback is unlikely to bring back a job that no leader has declared for this long.
 const EVICT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -37,8 +32,7 @@ impl Table {
             return true;
         }
 
-        while self.reserved_len() + self.orders_len() + name.len() + ENTRY_LEN > PROCLAIMED_LEN_MAX
-        {
+        while !self.has_room(name.len() + ENTRY_LEN) {
             if !self.evict(now) {
                 return false;
             }
@@ -59,8 +53,10 @@ impl Table {
         }
     }
 
-    fn reserved_len(&self) -> usize {
-        HEADER_LEN + self.jobs.keys().map(|name| name.len() + ENTRY_LEN).sum::<usize>()
+    /// Whether `len` more bytes can be reserved.
+    fn has_room(&self, len: usize) -> bool {
+        let entries_len: usize = self.jobs.keys().map(|name| name.len() + ENTRY_LEN).sum();
+        HEADER_LEN + entries_len + self.orders_len() + len <= PROCLAIMED_LEN_MAX
     }
 
     /// The bytes reserved for pauses and orders, which are never dropped.
@@ -69,7 +65,7 @@ impl Table {
         let finished = (self.orders.len() - open).min(ORDERS_MIN);
         let pauses = self.jobs.values().filter_map(|entry| entry.paused.as_ref());
         (open + finished) * ORDER_LEN
-            + pauses.map(|it| json(it).len() + ADDED_KEYS_LEN).sum::<usize>()
+            + pauses.map(|it| json(it).len() + PAUSE_KEY_LEN).sum::<usize>()
     }
 
     /// Evicts jobs until an order fits, if that is possible. Returns whether it has evicted any.
@@ -80,19 +76,7 @@ impl Table {
     }
 
     pub(super) fn has_room_for_order(&self) -> bool {
-        self.orders_len() + ORDER_LEN <= self.room_for_added()
-    }
-
-    fn room_for_added(&self) -> usize {
-        PROCLAIMED_LEN_MAX.saturating_sub(self.reserved_len().max(LARGEST_LIST_LEN))
-    }
-
-    fn added_fields_overflow(&self) -> bool {
-        let added = self.jobs.values().map(|entry| {
-            let Entry { run, success, lost, paused, ordered, .. } = entry;
-            json(&(run, success, lost, paused, ordered)).len() + ADDED_KEYS_LEN
-        });
-        json(&self.orders).len() + added.sum::<usize>() > self.room_for_added()
+        self.has_room(ORDER_LEN)
     }
 
     /// Drops the oldest finished orders, until `count` of them are left.
@@ -114,45 +98,46 @@ impl Table {
             |entry| keep_last(&mut entry.lost, 3),
             |entry| keep_last(&mut entry.lost, 1),
         ];
-        const ADDED: [fn(&mut Entry); 5] = [
+        const REPEATS_AND_ERRORS: [fn(&mut Entry); 3] = [
             // The outcome of the last run tells of that success too.
             |entry| entry.success = entry.success.filter(|success| Some(success.due) != entry.due),
+            |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
+            |entry| entry.error = None,
+        ];
+        const OPTIONAL: [fn(&mut Entry); 7] = [
             |entry| entry.lost.clear(),
             |entry| entry.success = None,
-            |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
-            |entry| drop(entry.run.take_if(|details| !details.excused)),
-        ];
-        const OPTIONAL: [fn(&mut Entry); 5] = [
-            |entry| entry.error = None,
             |entry| entry.schedule = None,
             |entry| entry.span = None,
             |entry| entry.merge_ranges(2, WallTime::MAX),
+            |entry| drop(entry.run.take_if(|details| !details.excused)),
             |entry| entry.merge_ranges(1, WallTime::MAX),
         ];
 
         let value = json(self);
-        let fits = value.len() <= PROCLAIMED_LEN_MAX;
-        if value.len() <= self.room_for_added() || (fits && !self.added_fields_overflow()) {
+        if value.len() <= PROCLAIMED_LEN_MAX {
             return value.into();
         }
 
         // Measuring the table is slow, so all jobs that may be evicted go at once.
         while self.evict(now) {}
-        self.reduce(&HISTORY, |table| table.added_fields_overflow() || table.is_too_long());
-        if self.added_fields_overflow() {
-            self.trim_orders(ORDERS_MIN);
-        }
+        self.reduce(&HISTORY);
 
         // Drop the rest only from the stored copy, so that this leader keeps the full values.
         let mut stored = self.clone();
-        stored.reduce(&ADDED, Table::added_fields_overflow);
-        stored.reduce(&OPTIONAL, Table::is_too_long);
+        stored.reduce(&REPEATS_AND_ERRORS);
+        if stored.is_too_long() {
+            self.trim_orders(ORDERS_MIN);
+            stored.trim_orders(ORDERS_MIN);
+            stored.reduce(&OPTIONAL);
+        }
         json(&stored).into()
     }
 
-    fn reduce(&mut self, reductions: &[fn(&mut Entry)], is_needed: fn(&Table) -> bool) {
+    /// Applies one reduction after another to all jobs, until the table fits.
+    fn reduce(&mut self, reductions: &[fn(&mut Entry)]) {
         for reduction in reductions {
-            if !is_needed(self) {
+            if !self.is_too_long() {
                 return;
             }
             self.jobs.values_mut().for_each(reduction);

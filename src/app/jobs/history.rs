@@ -22,7 +22,7 @@ impl Entry {
         let details = self.run.get_or_insert_default();
         details.due = self.due;
         if details.last.term != self.term {
-            // An older release has retried the run, and did not count the planned stop before.
+            // The stored details are those of an earlier attempt, whose planned stop is uncounted.
             let last = AttemptDetails { term: self.term, ..AttemptDetails::default() };
             let stale = std::mem::replace(&mut details.last, last);
             details.stops += u32::from(stale.drain_ms.is_some() && stale.reason.is_none());
@@ -55,7 +55,7 @@ impl Entry {
         self.run_details().is_some_and(|details| details.cancelled)
     }
 
-    /// Cancels the last run. `gave_up` keeps older releases from retrying it; `given_up` stays.
+    /// Cancels the last run. `gave_up` closes it, so that it is not retried; `given_up` stays.
     pub(super) fn mark_cancelled(&mut self) {
         let given_up = self.given_up();
         self.details_mut().cancelled = true;

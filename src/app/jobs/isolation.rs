@@ -38,7 +38,7 @@ impl Risk {
         // A run is unfinished until it succeeds or gives up.
         let is_retry = entry.unfinished().is_some();
 
-        // The table has no reason for a continuous job, or from an older release.
+        // The table has no reason for a continuous job, or if it lacks the details.
         let has_crashed = match entry.reason() {
             Some(reason) => reason == Reason::Crashed,
             None => matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted)),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::plan::Spec;
 use crate::member::elector::{RETRY_MAX, RETRY_MIN};
-use crate::observe::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, Reason, WallTime};
+use crate::observe::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Reason, WallTime};
 
 pub(super) const ATTEMPTS_DEFAULT: u32 = 3;
 /// Under `retry_for`, a run that kills its process must not do so for hours.
@@ -115,27 +115,6 @@ impl Budget {
     /// The starts that use up `ATTEMPTS_DEFAULT` and double the backoff: all but the `stops`.
     fn counted(self) -> u32 {
         self.starts.saturating_sub(self.stops)
-    }
-}
-
-impl Entry {
-    /// Splits the run's starts into `attempt`, those charged against its limit, and `uncharged`.
-    /// A leader of release 0.1.2 reads only `attempt` to decide whether the run has given up.
-    pub(super) fn charge(&mut self, spec: &Spec) {
-        let budget = Budget::of(spec, self);
-        let is_running = self.outcome == Some(Outcome::Running);
-        let is_stopping = is_running && self.details_mut().last.drain_ms.is_some();
-
-        // A running attempt is charged as if it were cut off: by a planned stop, or else a crash.
-        let counted = budget.counted().saturating_sub(u32::from(is_stopping));
-        let crashes = budget.crashes.saturating_add(u32::from(is_running && !is_stopping));
-        self.attempt = match (spec.attempts, spec.retry_for) {
-            (Some(_), _) => budget.starts,
-            (None, None) => counted,
-            // Such a leader knows no `retry_for`, so leave it one attempt.
-            (None, Some(_)) => counted.min(crashes.max(ATTEMPTS_DEFAULT - 1)),
-        };
-        self.details_mut().uncharged = budget.starts - self.attempt;
     }
 }
 

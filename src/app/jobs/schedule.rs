@@ -88,8 +88,8 @@ impl Schedule {
         self.after(next).since(next)
     }
 
-    /// Corrects a due time that another leader has stored. Release 0.1.2 reads `*/1` in a day field
-    /// as every day, whatever the other day field says.
+    /// Corrects a due time that another leader has stored. Release 0.1.2 stored one for every day
+    /// if a day field was `*/1`, whatever the other day field said.
     pub(super) fn corrected(&self, stored: WallTime) -> WallTime {
         match &self.rule {
             Rule::Cron(cron, _) if cron::needs_both_days(cron) => {

@@ -10,7 +10,7 @@ pub(crate) struct Success {
     pub(crate) term: u64,
     /// When it ended.
     pub(crate) at: WallTime,
-    /// The duration of its last attempt; `None` if an older release ran it.
+    /// The duration of its last attempt; `None` if that was not stored.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) ran_ms: Option<u64>,
 }
@@ -32,8 +32,8 @@ pub(crate) struct Loss {
 }
 
 impl Entry {
-    /// Returns the last success, or `None` if it is unknown. A leader of release 0.1.2 does not
-    /// update `success`, so that field is trusted only if no such leader can have had a later one.
+    /// Returns the last success, or `None` if it is unknown. In a table that release 0.1.2 has
+    /// stored, `success` can be stale, so it is trusted only if there can have been no later one.
     pub(crate) fn last_success(&self) -> Option<Success> {
         let is_up_to_date = self.due.is_none() || self.attempt_details().is_some();
         match (self.outcome, self.success) {
@@ -41,9 +41,9 @@ impl Entry {
             (Some(Outcome::Succeeded), _) => {
                 Some(Success { due: self.due?, term: self.term, at: self.at?, ran_ms: None })
             }
-            // An older release has retried the last run, but has not begun or completed a run.
+            // Only the last attempt's details are stale, so no run has begun or succeeded since.
             _ if self.run_details().is_some() => self.success,
-            // A full table drops the details of a run that this release has recorded as lost.
+            // A full table drops the details of a run that is recorded as lost.
             _ if self.lost.iter().any(|loss| Some(loss.due) == self.due) => self.success,
             _ => None,
         }

@@ -59,7 +59,7 @@ impl OrderRecord {
 }
 
 impl Entry {
-    /// The pause, unless a leader of an older release is running the job in spite of it.
+    /// The pause, unless the table shows that a later leader ran the job in spite of it.
     pub(crate) fn pause(&self) -> Option<&Pause> {
         self.paused.as_ref().filter(|pause| pause.term >= self.term)
     }

@@ -1,7 +1,7 @@
 //! The details of a job's last run: why its attempts ended, and where they ran.
 //!
-//! A leader of release 0.1.2 writes them back unchanged while it goes on with the job. So they name
-//! their due time and term, and readers use the methods here, which ignore stale values.
+//! In a table that release 0.1.2 has stored, they can be those of an earlier run or attempt. So they
+//! name their due time and term, and readers use the methods here, which ignore stale values.
 
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +40,7 @@ pub(crate) enum Reason {
 #[serde(default)]
 pub(crate) struct RunDetails {
     pub(crate) due: Option<WallTime>,
-    /// The starts that `Entry::attempt` leaves out, so that an older leader does not give up early.
+    /// The starts that `Entry::attempt` leaves out in a table that release 0.1 has stored.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) uncharged: u32,
     /// The attempts that a planned stop ended.
@@ -93,12 +93,12 @@ pub(crate) struct AttemptDetails {
 }
 
 impl Entry {
-    /// The details of the last run, unless an older release began it.
+    /// The details of the last run, unless they are missing or stale.
     pub(crate) fn run_details(&self) -> Option<&RunDetails> {
         self.run.as_deref().filter(|run| run.due == self.due)
     }
 
-    /// The details of the last attempt, unless an older release started it.
+    /// The details of the last attempt, unless they are missing or stale.
     pub(crate) fn attempt_details(&self) -> Option<&AttemptDetails> {
         self.run_details().map(|run| &run.last).filter(|last| last.term == self.term)
     }
@@ -108,7 +108,12 @@ impl Entry {
         self.attempt.saturating_add(self.run_details().map_or(0, |run| run.uncharged))
     }
 
-    /// Why the last attempt ended; `None` if it has not, or if an older release did not record it.
+    /// The starts of the last run, without those that a planned stop has cut off.
+    pub(crate) fn counted_starts(&self) -> u32 {
+        self.starts().saturating_sub(self.run_details().map_or(0, |run| run.stops))
+    }
+
+    /// Why the last attempt ended; `None` if it has not, or if the table does not say.
     pub(crate) fn reason(&self) -> Option<Reason> {
         match self.outcome? {
             Outcome::Succeeded => Some(Reason::Succeeded),

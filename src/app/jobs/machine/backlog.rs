@@ -176,11 +176,11 @@ impl Entry {
         let run = ordered.unwrap_or(self);
         let details = run.run_details();
 
-        // An older release records no overrun, but the length of a success.
+        // A stored table may lack the overrun, and have only the length of the success.
         let success = self.success.filter(|success| Some(success.due) == run.due);
         let is_slow = success.and_then(|it| it.ran_ms).map(Duration::from_millis) > Some(period);
         let has_failed = details.is_some_and(|details| details.first_failure.is_some());
-        let was_behind = success.is_some() && run.attempt == 1 && run.next < run.at;
+        let was_behind = success.is_some() && run.counted_starts() == 1 && run.next < run.at;
         let tried_until = run.at.max(run.attempt_details().and_then(|last| last.retry_at));
         let overran_until = details.and_then(|details| details.overran_until);
         let until =

@@ -22,7 +22,6 @@ impl Machine {
             let Some(started) = slot.started() else { continue };
             let run = started.lane.of_mut(entry_of(&mut self.table, slot));
             if run.details_mut().last.drain_ms.replace(millis(drain_limit)).is_none() {
-                run.charge(&slot.spec);
                 self.is_dirty = true;
             }
         }
@@ -101,7 +100,6 @@ impl Machine {
         let order = self.order_of(job, lane);
         let slot = &mut self.slots[job];
         let run = lane.of_mut(entry_of(&mut self.table, slot));
-        run.charge(&slot.spec);
 
         let ended = run.at.unwrap_or(now.wall);
         let is_done = end.reason == Reason::Succeeded || run.is_cancelled();

@@ -173,7 +173,6 @@ impl Machine {
             let node = Some(self.node.clone());
             run.details_mut().last = AttemptDetails { term: self.term, node, ..Default::default() };
             run.attempt = run.attempt.saturating_add(1);
-            run.charge(&slot.spec);
         } else if slot.spec.serving.is_some() {
             // Its `failures` are those of checks, and not of attempts.
             run.attempt = 1;

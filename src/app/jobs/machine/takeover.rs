@@ -1,5 +1,5 @@
-//! Takes over the job table from the leaders before, which may have crashed, have had other clocks
-//! or other jobs, or be of an older release.
+//! Takes over the job table from the leaders before, which may have crashed, or have had other
+//! clocks or other jobs.
 
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ impl Machine {
     fn resume_job(&mut self, job: usize, now: Now) {
         let Some(entry) = self.table.jobs.get_mut(&self.slots[job].spec.name) else { return };
 
-        // An older release keeps no history.
+        // A stored table may lack the history.
         entry.success = entry.last_success();
         if let Some(due) = entry.given_up()
             && entry.loss_of(due).is_none()

@@ -62,6 +62,32 @@ fn old_jobs_and_the_details_of_losses_go_before_any_order_or_loss() {
     (0..2).for_each(check_seed);
 }
 
+#[test]
+fn orders_may_fill_the_table_and_it_still_fits_when_their_runs_fail() {
+    let names = Vec::from_iter((0..60).map(|job| format!("{job:064}")));
+    let mut plan = Plan::default();
+    for name in &names {
+        plan.add(name, Some("1d"), None, None).unwrap();
+    }
+    let mut leaders = Leaders::new(&plan);
+
+    let accepted = names.iter().filter(|name| leaders.order(name, Action::Run).is_ok()).count();
+    assert_eq!(accepted, 45);
+    assert!(leaders.order(&names[59], Action::Run).unwrap_err().contains("table is full"));
+
+    for _ in 0..2 {
+        for start in leaders.start() {
+            let error = Some("\u{1}".repeat(256));
+            leaders.machine.end(start.job, End { error, ..end(Outcome::Failed) }, leaders.now);
+        }
+        leaders.commit();
+        leaders.advance(HOUR);
+    }
+
+    let runs = leaders.committed.jobs.values().filter_map(|entry| entry.ordered.as_ref());
+    assert_eq!(runs.filter(|run| run.starts() == 2).count(), accepted);
+}
+
 mod long {
     #[test]
     #[ignore = "slow: .ci/simulate runs it"]

@@ -171,25 +171,32 @@ fn assert_opens_and_retries(stored: &[u8]) {
 }
 
 #[test]
-fn the_stored_attempt_leaves_an_older_leader_a_retry() {
-    let mut plan = Plan::default();
-    plan.add_retrying("a", Some("1d"), None, None, Some(HOUR)).unwrap();
+fn starts_that_a_stored_table_has_left_uncharged_still_count() {
+    let plan = plan(&[("a", "1d")]);
     let mut leaders = Leaders::new(&plan);
     leaders.advance(DAY);
-
-    for _ in 0..3 {
+    for _ in 0..2 {
         leaders.start();
         leaders.machine.plan_stop(SECOND);
         leaders.commit();
-        assert_eq!(leaders.committed.jobs["a"].attempt, 0); // A planned stop uses no attempt.
         leaders.elect(&plan);
     }
-    for stored in [1, 2, 2, 2] {
+    leaders.commit();
+
+    let entry = leaders.committed.jobs.get_mut("a").unwrap();
+    assert_eq!((entry.attempt, entry.counted_starts()), (2, 0));
+    entry.attempt = 0;
+    entry.details_mut().uncharged = 2;
+    leaders.elect(&plan);
+
+    // The planned stops have used none of the three attempts.
+    for attempt in 3..=5 {
         let start = leaders.start().remove(0);
-        assert_eq!(leaders.committed.jobs["a"].attempt, stored); // An older leader gives up at 3.
+        assert_eq!(start.attempt, attempt);
         leaders.end(&start, Outcome::Failed);
-        leaders.advance(MINUTE);
+        leaders.advance(MINUTE * 10);
     }
+    assert!(leaders.start().is_empty());
 }
 
 #[test]
@@ -224,6 +231,21 @@ fn the_longest_list_keeps_a_success_and_a_loss_of_each_job() {
 
     for entry in leaders.committed.jobs.values() {
         assert!(entry.last_success().is_some() && entry.lost.len() == 1, "{entry:?}");
+    }
+}
+
+#[test]
+fn the_history_of_a_short_list_may_fill_the_table() {
+    let mut leaders = Leaders::new(&many("a", 40));
+    for _ in 0..9 {
+        leaders.run(1, MINUTE);
+        leaders.advance(MINUTE);
+        leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+    }
+    leaders.commit();
+
+    for entry in leaders.committed.jobs.values() {
+        assert_eq!(entry.lost.len(), 9, "{entry:?}");
     }
 }
 

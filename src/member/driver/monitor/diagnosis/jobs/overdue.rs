@@ -95,7 +95,7 @@ impl Overdue {
 
             // A run that keeps failing blocks the next one. Each retry or new leader moves
             // `deadline`, so the blocked run is judged by its own due time.
-            let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
+            let has_failed = entry.counted_starts() > 1 || entry.outcome == Some(Outcome::TimedOut);
             let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
             let blocked_at =
                 if is_retried { next.max(excused_until) + grace(entry) } else { WallTime::MAX };
