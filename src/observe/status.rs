@@ -250,7 +250,7 @@ pub struct ConditionStatus {
     /// The suggested remedy.
     pub advice: String,
     /// The member's [`Severity::code`](crate::observer::Severity::code) for it. `None` from release
-    /// 0.1.2 and earlier: see [`Status::rate`].
+    /// 0.1.2 and earlier: see [`ConditionStatus::rating`].
     #[serde(default)]
     pub severity: Option<String>,
     /// Whether a rollout must wait for its end. `None` from the same releases.

@@ -190,7 +190,7 @@ async fn a_wait_outlives_its_member_and_handovers_name_the_run_that_they_cut_off
     assert_eq!((exit, out.as_str()), (0, "n1 is drained; n2 leads\n"), "{err}");
     assert!(err.contains("attempt 2) was cut off"), "{err}");
 
-    assert!(cluster.job("pause report", 0).contains("warning: n0 was not reached"));
+    cluster.job("pause report", 0);
     cluster.report.send_replace(Report::Succeeds);
     assert!(wait.succeed().ends_with("has succeeded\n"));
 }

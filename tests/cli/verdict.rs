@@ -38,11 +38,11 @@ async fn the_members_rating_counts_even_for_a_condition_of_a_later_release() {
 }
 
 #[tokio::test]
-async fn the_table_rates_the_conditions_of_an_older_member() {
-    let old = json!([{"kind": "other_timing", "for_ms": 0, "message": "", "advice": ""}]);
-    let [a, ..] = group(|[_, b, _]| b["conditions"] = old).await;
+async fn a_condition_without_a_rating_is_a_page_that_blocks_a_rollout() {
+    let unrated = json!([{"kind": "other_timing", "for_ms": 0, "message": "", "advice": ""}]);
+    let [a, ..] = group(|[_, b, _]| b["conditions"] = unrated).await;
 
-    assert_verdict(&a, 0, "degraded ticket other_timing").await;
+    assert_verdict(&a, 1, "degraded page other_timing").await;
 }
 
 #[tokio::test]
@@ -138,8 +138,9 @@ async fn a_voter_that_does_not_hear_the_leader_pages_only_if_it_reaches_no_quoru
     for (conditions, severity, codes) in [
         (json!([]), "ticket", ""),
         (json!([condition("no_leader", "ticket", true)]), "ticket", "no_leader "),
-        // Release 0.1.3 reports these for one broken link.
-        (json!([page("no_leader"), page("job_overdue")]), "ticket", ""),
+        // Its job table is old.
+        (json!([page("job_gave_up")]), "ticket", ""),
+        (json!([page("no_leader")]), "page", "no_leader "),
         (json!([page("no_quorum")]), "page", "no_quorum "),
     ] {
         let [a, ..] = group(|[a, b, _]| {
@@ -168,21 +169,6 @@ async fn the_view_from_behind_a_broken_link_has_the_members_rating() {
         let unseen = "the conditions of a, c are not known from here";
         let verdict = format!("UNKNOWN ({severity}): no_leader; {unseen}; a rollout must wait");
         assert_headline(&[&b, "--alone"], 1, &verdict).await;
-    }
-}
-
-#[tokio::test]
-async fn a_small_clock_offset_blocks_no_rollout_although_release_0_1_3_says_so() {
-    for (offsets, exit) in [
-        ("b (b:7300): its clock is 120ms behind; c: its clock is 9999ms ahead", 0),
-        ("b (b:7300): its clock is 120ms behind; c: its clock is 10000ms ahead", 1),
-        ("in the words of a later release", 1),
-    ] {
-        let mut differs = condition("clocks_differ", "ticket", true);
-        differs["message"] = format!("the wall clocks of members differ: {offsets}").into();
-        let [a, ..] = group(|[a, ..]| a["conditions"] = json!([differs])).await;
-
-        assert_verdict(&a, exit, "degraded ticket clocks_differ").await;
     }
 }
 
@@ -378,16 +364,11 @@ async fn the_remedy_for_an_overrun_is_given_only_after_one() {
         json!({"name": name, "declared": true, "attempt": 1, "failures": 0, "missed": 1, "lost": lost})
     };
 
-    for (reasons, advice, expected) in [
-        (["downtime", "overrun"], "Repeat it.", 1),
-        (["overrun", "failed"], "Repeat it.", 1),
-        (["overrun", "downtime"], "Repeat it.", 0),
-        // Release 0.1.6 gives the remedy itself.
-        (["downtime", "overrun"], REMEDY, 1),
-    ] {
+    for (reasons, expected) in
+        [(["downtime", "overrun"], 1), (["overrun", "failed"], 1), (["overrun", "downtime"], 0)]
+    {
         let mut missed = condition("job_missed", "ticket", false);
         missed["jobs"] = json!(["report"]);
-        missed["advice"] = advice.into();
         let [a, ..] = group(|[a, ..]| {
             a["conditions"] = json!([missed]);
             a["jobs"] = json!([job("recovered", &["overrun"]), job("report", &reasons)]);
@@ -395,7 +376,7 @@ async fn the_remedy_for_an_overrun_is_given_only_after_one() {
         .await;
 
         let (_, out, _) = ask(&["status", "--timeout", "60s", &a]).await;
-        assert!(out.contains(advice), "{out}");
+        assert!(out.contains("End job_missed."), "{out}");
         assert_eq!(out.matches(REMEDY).count(), expected, "{reasons:?}: {out}");
     }
 }

@@ -107,9 +107,7 @@ def health_of(status: dict[str, Any] | None) -> Health:
     if match := VERDICT.search(status["text"]):
         return Health(match[1].lower(), match[2], match[3])
 
-    # Release 0.1.2 prints no verdict.
-    if ": no leader\n" in status["text"]:
-        return Health("leaderless")
+    # Without an answer from any member, `status` prints no verdict.
     return Health("degraded" if status["exit"] else "healthy")
 
 

@@ -159,11 +159,6 @@ impl<'a> AdminClient<'a> {
                 CommandError::NotSent(format!("{address}: {error}"))
             }
             OrderError::Call(error) => CommandError::Unanswered { address, error },
-            OrderError::Refused(reason) if reason.contains("unknown variant `clear_jobs`") => {
-                let reason = "this member's release has no jobs. Nothing was changed: upgrade it, \
-                              or transfer leadership to an upgraded member";
-                CommandError::Refused { address, reason: reason.to_owned() }
-            }
             refused => CommandError::Refused { address, reason: refused.to_string() },
         })
     }

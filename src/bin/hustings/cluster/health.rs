@@ -4,7 +4,7 @@
 //! not answer, and whether the members agree on a leader. It also rates a leader that admits no
 //! requests, for which there is no condition.
 
-pub(crate) mod disks;
+mod disks;
 pub(crate) mod partial;
 mod problem;
 pub(crate) mod requests;
@@ -166,24 +166,21 @@ fn conditions(group: &Group, status: &Status) -> Vec<Problem> {
     let own = status.conditions.iter().filter(|condition| {
         let is_shared = reporter.is_some_and(|reporter| {
             let mut alike = reporter.conditions.iter().filter(|it| it.kind == condition.kind);
-            alike.any(|it| it.jobs == condition.jobs && reporter.rate(it) == status.rate(condition))
+            alike.any(|it| it.jobs == condition.jobs && it.rating() == condition.rating())
         });
         !(is_shared && condition.kind.starts_with("job_"))
     });
 
-    // Behind a broken link, the job table is old, and release 0.1.3 pages as if no member led.
+    // Behind a broken link, the job table is old.
     let misses_leader = status.leader.is_none() && !group.leaders().is_empty();
-    let own = own.filter(|it| {
-        let is_false_page = it.kind == "no_leader" && !reports_broken_link(status);
-        !(misses_leader && (is_false_page || it.kind.starts_with("job_")))
-    });
+    let own = own.filter(|it| !(misses_leader && it.kind.starts_with("job_")));
     own.map(|condition| Problem::of_condition(group, status, condition)).collect()
 }
 
 /// Whether the member knows from other voters that there is a leader, which it does not hear.
 fn reports_broken_link(status: &Status) -> bool {
     let mut conditions = status.conditions.iter();
-    conditions.any(|it| it.kind == "no_leader" && status.rate(it).0 == Severity::Ticket)
+    conditions.any(|it| it.kind == "no_leader" && it.rating().0 == Severity::Ticket)
 }
 
 /// Returns the members that do not answer, are not ready, or do not follow the leader.
@@ -198,10 +195,7 @@ fn outside_view(group: &Group) -> Vec<Problem> {
         problems.extend(cut_off_from_leader(group, &status.node));
         problems.extend(other_leader(group, status));
         problems.extend(unestablished_leader(status));
-        if group.on_replaced_disks.contains(&status.node) {
-            // Its own reason would promise an admission.
-            problems.extend(disks::unreported_problem(group, &status.node));
-        } else if let Some(reason) = &status.unready {
+        if let Some(reason) = &status.unready {
             let text = format!("not ready: {}", printable(reason));
             // A member whose driver does not answer lists no members, and raises no conditions.
             let problem = match status.members.is_empty() && status.conditions.is_empty() {

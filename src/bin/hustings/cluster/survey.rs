@@ -12,9 +12,7 @@ use std::time::Duration;
 use clap::Args;
 use hustings::NodeId;
 use hustings::message::CallError;
-use hustings::observer::DiskState;
 use hustings::status::Status;
-use hustings::transport::Unready;
 #[cfg(feature = "tls-no-provider")]
 use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::{Security, status};
@@ -110,8 +108,6 @@ pub(crate) struct Group {
     pub(crate) unreachable: BTreeMap<NodeId, (String, CallError)>,
     /// Set if a missing reply does not imply that the member is down.
     pub(crate) partial: Option<PartialView>,
-    /// The members of release 0.1.6 or earlier whose disks the record has replaced.
-    pub(crate) on_replaced_disks: BTreeSet<NodeId>,
     /// The [`ConnectionArgs::tls_flag`] that a suggested command needs.
     pub(crate) tls_flag: String,
 }
@@ -186,8 +182,6 @@ impl<'a> Surveyor<'a> {
             // A view in which every member replied is complete.
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
-
-        find_replaced(&mut survey);
 
         // Omit an address with the port of an unreachable member: it is assumed to be that member.
         survey.unanswered.retain(|(address, _)| {
@@ -408,23 +402,6 @@ impl Group {
     /// Whether one voter is the whole group, as with `hustings run --single`.
     pub(crate) fn is_single(&self) -> bool {
         self.members().len() == 1 && self.reporter().is_some_and(is_only_member)
-    }
-}
-
-/// Fills in each group's [`Group::on_replaced_disks`].
-pub(crate) fn find_replaced(survey: &mut Survey) {
-    // A member has one readiness for all its groups, so a new disk in any of them explains it.
-    let statuses = survey.groups.values().flat_map(|group| group.statuses.values());
-    let explained = statuses.filter(|status| own_disk(status) != Some(DiskState::Good.code()));
-    let explained = BTreeSet::from_iter(explained.map(|it| (it.cluster.clone(), it.node.clone())));
-
-    let is_replaced = |status: &&Status| {
-        status.unready.as_deref() == Some(Unready::DiskNotAdmitted.sentence())
-            && !explained.contains(&(status.cluster.clone(), status.node.clone()))
-    };
-    for group in survey.groups.values_mut() {
-        let replaced = group.statuses.values().filter(is_replaced);
-        group.on_replaced_disks = replaced.map(|status| status.node.clone()).collect();
     }
 }
 

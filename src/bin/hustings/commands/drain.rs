@@ -62,12 +62,10 @@ impl Target {
         let address = self.resolve_address(security).await?;
         let client = AdminClient::new(&address, security, self.reach.timeout());
         handover::send(&client, order, None).await.map_err(|error| match error {
-            OrderError::Refused(reason) if reason.contains("unknown variant") => format!(
-                "{address}: this member runs an older release without drain and undrain. Nothing was changed: \
-                 upgrade it, or move leadership with `hustings transfer`"
-            ),
             OrderError::Call(error) if !was_not_sent(&error) => {
-                format!("{address}: {error}. The outcome is unknown: it is safe to repeat the command")
+                format!(
+                    "{address}: {error}. The outcome is unknown: it is safe to repeat the command"
+                )
             }
             error => format!("{address}: {error}"),
         })

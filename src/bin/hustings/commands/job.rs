@@ -13,7 +13,6 @@ use hustings::status::{JobOrder, JobOrderStatus, Status};
 use hustings::trace::printable;
 
 use crate::cluster::admin::Target;
-use crate::cluster::survey::Group;
 use crate::terminal::output::stderr;
 use crate::verdict::Verdict;
 use cluster::Cluster;
@@ -141,7 +140,6 @@ async fn execute(command: &Command, out: &mut dyn Write) -> Result<Verdict, Fail
 
     let mut record = cluster.commit(order.by(operator()), &id).await?;
     if !is_cancel && !matches!(command, Command::Resume(_)) && record.result.is_none() {
-        warn_of_older_members(&cluster.survey().await);
         warn_of_other_run(&cluster.newest_status().await, &record);
     }
     if wait && record.result.is_none() {
@@ -223,28 +221,6 @@ fn warn_of_other_run(status: &Status, order: &JobOrderStatus) {
     {
         warn(&format!("the ordered run waits for the unfinished one that was due {due}. {remedy}"));
     }
-}
-
-/// Warns of each member that would, or might, ignore a pause or an ordered run on taking over.
-fn warn_of_older_members(group: &Group) {
-    for node in group.members() {
-        match group.statuses.get(node) {
-            Some(status) if knows_orders(status) || status.witness => {}
-            Some(_) => warn(&format!(
-                "{node} runs an older release, which ignores pauses and ordered runs while it leads: \
-                 upgrade or drain it"
-            )),
-            None => warn(&format!(
-                "{node} was not reached. If it runs an older release, it ignores pauses and ordered \
-                 runs while it leads"
-            )),
-        }
-    }
-}
-
-/// Whether the member's release has orders. It began to report its drain limit at the same time.
-pub(crate) fn knows_orders(status: &Status) -> bool {
-    status.drain_limit_ms.is_some()
 }
 
 fn warn(text: &str) {

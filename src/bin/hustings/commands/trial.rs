@@ -6,7 +6,6 @@
 mod evidence;
 mod gate;
 mod group;
-mod older;
 mod transfer;
 
 use std::io::{self, Write};

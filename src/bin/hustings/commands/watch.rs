@@ -18,8 +18,7 @@ use hustings::status::{ConditionStatus, JobLossStatus, JobStatus, Status};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::health::{Health, Problem, describe_rating, remedy};
-use crate::cluster::health::{disks, several_leaders};
+use crate::cluster::health::{Health, describe_rating, remedy, several_leaders};
 use crate::cluster::jobs;
 use crate::cluster::summary::{self, partial, work};
 use crate::cluster::survey::{ConnectionArgs, Group, Survey, Surveyor, is_only_member};
@@ -183,10 +182,6 @@ fn facts(survey: &Survey) -> Facts {
                 let subject = format!("{name} {node} {}", condition.kind);
                 facts.insert(subject, condition_fact(name, group, status, condition));
             }
-            // Even if the leader reports it too: a fact that disappears reads as an all-clear.
-            if let Some(problem) = disks::replaced_problem(group, node) {
-                facts.insert(format!("{name} {node} {}", problem.code), problem_fact(problem));
-            }
         }
         for node in group.absent() {
             let state = match (group.partial, group.unreachable.get(node)) {
@@ -228,7 +223,7 @@ fn condition_fact(name: &str, group: &Group, status: &Status, condition: &Condit
         _ => Topic::Condition,
     };
 
-    let rating @ (severity, blocks) = status.rate(condition);
+    let rating @ (severity, blocks) = condition.rating();
     Fact {
         fields: json!({ "severity": severity.code(), "blocks_rollout": blocks, "advice": advice }),
         rating: Some(rating),
@@ -238,19 +233,6 @@ fn condition_fact(name: &str, group: &Group, status: &Status, condition: &Condit
         ),
         remedy: Some(remedy(group, status, condition)),
         ..Fact::new(topic, message.clone())
-    }
-}
-
-/// Shows a problem like the condition that a member of a later release would report.
-fn problem_fact(problem: Problem) -> Fact {
-    let Problem { code, severity, blocks_rollout, text, remedy, .. } = problem;
-    let text = format!("{text} [{code}: {}]", describe_rating(severity, blocks_rollout));
-    let code = severity.map(Severity::code);
-    Fact {
-        fields: json!({ "severity": code, "blocks_rollout": blocks_rollout, "advice": remedy }),
-        rating: severity.map(|severity| (severity, blocks_rollout)),
-        remedy,
-        ..Fact::new(Topic::Condition, text)
     }
 }
 

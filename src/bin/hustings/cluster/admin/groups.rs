@@ -18,7 +18,6 @@ pub(super) async fn change_all(
 ) -> io::Result<Result<String, String>> {
     // The status of the member's default group (`None`) lists all of its groups.
     let groups = match client.fetch_status(None).await {
-        Ok(status) if status.groups.is_empty() => vec![status.group],
         Ok(status) => status.groups,
         Err(failure) => return Ok(Err(failure.to_string())),
     };

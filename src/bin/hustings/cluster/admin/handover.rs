@@ -19,8 +19,6 @@ use crate::terminal::output::stderr;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-/// The drain limit that is assumed for release 0.1.2 and earlier, which do not report theirs.
-const UNKNOWN_DRAIN_LIMIT: Duration = Duration::from_secs(24 * 3600);
 /// Besides the work, a drain has three waits of two leases each.
 const LEASES_MAX: u32 = 6;
 /// A run is cut off up to this long before the drain limit, to leave time for its cleanup.
@@ -54,7 +52,7 @@ pub(crate) async fn send(
         return send(client.timeout + REPLY_MAX).await;
     };
 
-    let drain_limit = first.drain_limit_ms.map_or(UNKNOWN_DRAIN_LIMIT, Duration::from_millis);
+    let drain_limit = Duration::from_millis(first.drain_limit_ms.unwrap_or(0));
     let leases = Duration::from_millis(first.promise_ms.unwrap_or(0)) * LEASES_MAX;
     let limit = client.timeout + REPLY_MAX + drain_limit + leases;
 
@@ -65,7 +63,7 @@ pub(crate) async fn send(
     };
     handover.poll().await;
 
-    // An older member ends every request after a minute, as a proxy may. The handover goes on.
+    // A proxy may end a long request. The handover goes on.
     if matches!(reply, Err(OrderError::Call(_)))
         && handover.groups.iter().any(|group| group.shown_at.is_some())
         && timeout_at(handover.began + limit, handover.follow_to_end()).await == Ok(true)

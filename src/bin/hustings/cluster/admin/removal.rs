@@ -45,7 +45,7 @@ pub(super) async fn change_group(
     }
 
     let at_leader = AdminClient { address: &leader, ..*client };
-    match hand_over(&at_leader, group).await {
+    match at_leader.send(&leader, &Order::HandOverForRemoval, group).await {
         Ok(done) => writeln!(out, "{prefix}handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
@@ -60,18 +60,6 @@ pub(super) async fn change_group(
         }
         sleep(RETRY_INTERVAL).await;
     }
-}
-
-async fn hand_over(
-    leader: &AdminClient<'_>,
-    group: Option<&GroupId>,
-) -> Result<String, CommandError> {
-    // A leader without `status.work` runs release 0.1.0 (b7a8ccd), which knows only `Transfer`.
-    let order = match leader.fetch_status(group).await?.work {
-        Some(_) => Order::HandOverForRemoval,
-        None => Order::Transfer { to: None },
-    };
-    leader.send(leader.address, &order, group).await
 }
 
 /// Whether a leader has refused for a reason that may end moments after its election.

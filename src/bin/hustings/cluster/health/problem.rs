@@ -49,7 +49,7 @@ impl Problem {
         status: &Status,
         condition: &ConditionStatus,
     ) -> Problem {
-        let (severity, blocks_rollout) = status.rate(condition);
+        let (severity, blocks_rollout) = condition.rating();
         Problem {
             code: printable(&condition.kind).into_owned(),
             node: Some(status.node.clone()),
@@ -76,8 +76,7 @@ pub(crate) fn describe_rating(severity: Option<Severity>, blocks_rollout: bool) 
 pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus) -> String {
     let advice = filled_in(group, &condition.advice, &condition.jobs);
 
-    // The advice of release 0.1.6 and earlier has this sentence for every missed run.
-    if has_overrun(status, condition) && !advice.contains(OVERRUN_REMEDY) {
+    if has_overrun(status, condition) {
         return format!("{advice} {OVERRUN_REMEDY}");
     }
     advice
@@ -121,8 +120,8 @@ fn has_overrun(status: &Status, condition: &ConditionStatus) -> bool {
         && last_misses.any(|miss| miss.reason == "overrun")
 }
 
-/// Gives a condition the default rating of its kind, since its member cannot be asked or does not
-/// report it.
+/// Gives a condition the default rating of its kind, since its member cannot be asked or has not
+/// raised it yet.
 pub(super) fn inferred(kind: ConditionKind, node: Option<&NodeId>, text: String) -> Problem {
     Problem {
         severity: Some(kind.severity()),

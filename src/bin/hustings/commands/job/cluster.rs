@@ -13,7 +13,7 @@ use hustings::transport::grpc::status::{self, OrderError};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
-use super::{Failure, knows_orders, warn};
+use super::{Failure, warn};
 use crate::cluster::admin::{AdminClient, Target, was_not_sent};
 use crate::cluster::survey::{Group, Surveyor};
 
@@ -162,7 +162,7 @@ impl<'a> Cluster<'a> {
                 }
             }
 
-            // Any one member may be cut off, behind, or of an older release.
+            // Any one member may be cut off or behind.
             if !has_answered
                 || record.is_none()
                 || !self.status.ready
@@ -207,13 +207,8 @@ impl<'a> Cluster<'a> {
             };
         }
 
-        // Not the scheduler's refusal: the member is older, rejects this operator, or is leaving.
+        // Not the scheduler's refusal: the member rejects this operator, or is leaving.
         match self.ask(address).await {
-            Ok(status) if !knows_orders(&status) => SendError::NotAccepted(format!(
-                "{} runs an older release, which takes no orders about jobs. Nothing was changed: \
-                 upgrade it, or move leadership to an upgraded member with `hustings transfer`",
-                status.node
-            )),
             Ok(_) => SendError::NotAccepted(format!("{address}: {body}")),
             Err(_) => SendError::NoLeader(format!("{address}: {body}")),
         }

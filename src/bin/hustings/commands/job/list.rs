@@ -6,7 +6,7 @@ use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, OrderedRunStatu
 use serde_json::json;
 
 use super::cluster::Cluster;
-use super::{Failure, knows_orders, warn, warn_of_older_members};
+use super::{Failure, warn};
 use crate::cluster::admin::Target;
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::table::table;
@@ -43,7 +43,9 @@ pub(super) async fn run(
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         return Err(Failure::NotDone(format!("there is no job {name}. Known jobs: {known}")));
     }
-    warn_of_gaps(&group, status);
+    if status.leader.is_none() {
+        warn(&format!("{} knows no leader, so this list may be outdated", status.node));
+    }
 
     if is_json {
         for job in jobs {
@@ -63,30 +65,12 @@ pub(super) async fn run(
     Ok(Verdict::Success)
 }
 
-/// Returns the leader's status, or a follower's if only that has history and orders.
+/// Returns the leader's status, or else the newest that another member has.
 fn best_status(group: &Group) -> Option<&Status> {
     group.statuses.values().max_by_key(|status| {
         let leads = status.leader.as_ref() == Some(&status.node);
-        (status.leader.is_some(), status.term, knows_orders(status), leads)
+        (status.leader.is_some(), status.term, leads)
     })
-}
-
-/// Warns if the list may be outdated or incomplete, or if an order may not be obeyed.
-fn warn_of_gaps(group: &Group, status: &Status) {
-    let node = &status.node;
-    if status.leader.is_none() {
-        warn(&format!("{node} knows no leader, so this list may be outdated"));
-    }
-    if !knows_orders(status) {
-        warn(&format!("{node} runs an older release, which reports no history and no orders"));
-    }
-
-    // A pause that an older leader is ignoring is not listed.
-    let has_older_leader = group.leaders().into_iter().any(|leader| !knows_orders(leader));
-    let is_ordered = |job: &JobStatus| job.paused.is_some() || job.ordered.is_some();
-    if status.jobs.iter().any(is_ordered) || (has_older_leader && !status.job_orders.is_empty()) {
-        warn_of_older_members(group);
-    }
 }
 
 /// Prints a table under a title, unless it has no rows.

@@ -19,7 +19,7 @@ use super::deadline::Timestamp;
 use super::launcher::{Listener, ROLE, SOCKET_VAR};
 
 /// The variables that the command does not inherit. A nested `hustings run` would apply them to its
-/// own command, and a command that embeds release 0.1.1 would refuse them as unknown.
+/// own command.
 const NOT_INHERITED: [&str; 10] = [
     "HUSTINGS_RESTART",
     "HUSTINGS_SCHEDULE",

@@ -336,8 +336,8 @@ impl Supervisor {
             ("HUSTINGS_TERM", fence.term().0.to_string()),
             ("HUSTINGS_CLUSTER", member.cluster.to_string()),
             ("HUSTINGS_NODE", lead.node().to_string()),
-            // These lack our prefix: a command that embeds release 0.1.1 refuses unknown
-            // `HUSTINGS_*` variables, and would take `HUSTINGS_GROUP` for its own group.
+            // These lack our prefix: a command that embeds a member reads its settings from
+            // `HUSTINGS_*`, and would take `HUSTINGS_GROUP` for its own group.
             ("RAFT_FENCE_BOOTSTRAP", lead.bootstrap_hex().unwrap_or_default()),
             ("RAFT_FENCE_GROUP", member.group.to_string()),
             ("RAFT_LEADER_ADDRESS", self.advertise.clone()),

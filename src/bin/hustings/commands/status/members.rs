@@ -4,10 +4,9 @@ use hustings::NodeId;
 use hustings::status::MemberStatus;
 use serde_json::{Value, json};
 
-use crate::cluster::health::disks;
 use crate::cluster::health::partial::{Contact, contact, member_view};
 use crate::cluster::summary::partial::state;
-use crate::cluster::survey::Group;
+use crate::cluster::survey::{Group, own_disk};
 
 const HEADER: [&str; 9] =
     ["member", "address", "role", "term", "ready", "disk", "traces", "work", "note"];
@@ -43,7 +42,7 @@ pub(super) fn rows(group: &Group) -> Vec<Vec<String>> {
             format!("{}{voter}", status.role),
             status.term.to_string(),
             if status.ready { "yes" } else { "no" }.to_owned(),
-            or_dash(disks::state(group, status)),
+            or_dash(own_disk(status)),
             match status.telemetry.as_ref().and_then(|telemetry| telemetry.exported) {
                 Some(true) => "yes",
                 Some(false) => "no",

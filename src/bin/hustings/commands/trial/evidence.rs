@@ -57,7 +57,7 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
         "job_overdue" if !condition.jobs.is_empty() && condition.jobs.iter().all(is_long_run) => {
             false
         }
-        _ => status.rate(condition).1, // This is whether it blocks a rollout.
+        _ => condition.rating().1, // This is whether it blocks a rollout.
     })
 }
 
@@ -147,7 +147,6 @@ fn required_progress(status: &Status) -> impl Iterator<Item = Progress> {
 
 fn progress(status: &Status) -> Vec<Progress> {
     match &status.work {
-        _ if super::older::is_older(status) => Vec::new(),
         Some(work) if work.jobs.is_empty() => vec![Progress {
             name: "the work".to_owned(),
             ago_ms: work.progress_ago_ms,
@@ -171,7 +170,7 @@ pub(super) fn job_result(status: &Status, job: &JobStatus, began: Instant) -> &'
         Some(own) if is_since(own.succeeded_ago_ms, began) => "succeeded",
         _ if job.paused.is_some() => "not seen to finish (paused)",
         Some(own) if job.next_due.is_none() && is_running(job) => {
-            running_result(status, own.progress_ago_ms, began)
+            running_result(own.progress_ago_ms, began)
         }
         _ if is_running(job) => "not seen to finish (still running)",
         _ => "not seen to finish (--run JOB tries one now)",
@@ -179,12 +178,8 @@ pub(super) fn job_result(status: &Status, job: &JobStatus, began: Instant) -> &'
 }
 
 /// Says what a trial that began at `began` has seen of continuous work that still runs.
-pub(super) fn running_result(
-    status: &Status,
-    progress_ago_ms: Option<u64>,
-    began: Instant,
-) -> &'static str {
-    if super::older::is_older(status) || is_since(progress_ago_ms, began) {
+pub(super) fn running_result(progress_ago_ms: Option<u64>, began: Instant) -> &'static str {
+    if is_since(progress_ago_ms, began) {
         "kept running"
     } else {
         "kept running, but reported no progress"

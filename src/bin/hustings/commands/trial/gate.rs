@@ -8,7 +8,7 @@ use hustings::status::Status;
 use tokio::time::Instant;
 
 use super::evidence::{blocking, describe, exit_since};
-use super::{Arguments, Step, Stop, older};
+use super::{Arguments, Step, Stop};
 use crate::cluster::admin::handover::leads;
 
 /// How long TLS errors and rejected queries are tolerated. A starting member may cause a few.
@@ -24,7 +24,7 @@ pub(super) struct Gate<'a> {
     /// The application was seen outside of a crash loop, so a later one is this release's.
     was_healthy: bool,
     is_up: bool,
-    /// How often the member's process has ended. The first may be that of the former release.
+    /// How often the member's process has ended. The first may be the restart that deploys it.
     exits: u32,
 }
 
@@ -87,16 +87,12 @@ impl<'a> Gate<'a> {
         let cause = match (self.arguments.ready_only, status.witness, status.drained) {
             (false, true, _) => "it is a witness, and runs no work: use --ready-only",
             (false, _, true) => "it is drained: run `hustings undrain` first, or use --ready-only",
-            (true, false, true) if older::is_older(status) => {
-                "it is drained, and its release of hustings then does not report its application: \
-                 run `hustings undrain` first"
-            }
             _ => return Ok(()),
         };
         Err(Stop::Undecided(cause.to_owned()))
     }
 
-    /// A sidecar still reports the former release's crash loop for a while after the fix.
+    /// A sidecar still reports a crash loop for a while after a release has fixed it.
     fn check_crash_loop(&mut self, status: &Status) -> Result<(), Stop> {
         if application(status) != "failing" {
             self.was_healthy = true;
@@ -143,8 +139,7 @@ impl<'a> Gate<'a> {
 }
 
 pub(super) fn application(status: &Status) -> &str {
-    let reported = status.work.as_ref().and_then(|work| work.application.as_deref());
-    reported.unwrap_or_else(|| older::application(status))
+    status.work.as_ref().and_then(|work| work.application.as_deref()).unwrap_or("absent")
 }
 
 /// Whether the release adds this group, which starts only when all members run it.

@@ -9,7 +9,7 @@ use hustings::status::Status;
 use tokio::time::Instant;
 
 use super::transfer::{self, Reply, Request};
-use super::{Arguments, Step, Stop, evidence, gate, older, say};
+use super::{Arguments, Step, Stop, evidence, gate, say};
 use crate::cluster::admin::handover::leads;
 use crate::cluster::admin::{AdminClient, CommandError, Target};
 use crate::commands::job;
@@ -26,9 +26,8 @@ const FIRST_PROGRESS_WAIT: Duration = Duration::from_secs(30);
 pub(super) struct GroupTrial {
     began: Instant,
     first_term: u64,
-    /// The member's last status, and its time.
+    /// The member's last status.
     status: Status,
-    read_at: Instant,
     /// The jobs that the group ran before the trial.
     declared_before: BTreeSet<String>,
     /// The jobs of `--run`, each with the id of its order once that is committed.
@@ -48,11 +47,6 @@ pub(super) struct GroupTrial {
 
 /// Returns a trial for each group, after checking that every job of `--run` can be ordered.
 pub(super) fn plan(statuses: Vec<Status>, runs: &[String]) -> Result<Vec<GroupTrial>, Stop> {
-    if !runs.is_empty() && !job::knows_orders(&statuses[0]) {
-        let cause = "its release of hustings takes no orders about jobs: leave out --run";
-        return Err(Stop::Undecided(cause.to_owned()));
-    }
-
     let (new, running): (Vec<_>, Vec<_>) = statuses.into_iter().partition(gate::is_new_group);
     let known: Vec<&str> = running.iter().flat_map(scheduled_jobs).collect();
     if let Some(unknown) = runs.iter().find(|name| !known.contains(&name.as_str())) {
@@ -88,7 +82,6 @@ impl GroupTrial {
         GroupTrial {
             began: now,
             first_term: status.term,
-            read_at: now,
             declared_before: declared.map(|job| job.name.clone()).collect(),
             runs: runs.map(|name| (name.clone(), None)).collect(),
             status,
@@ -152,14 +145,9 @@ impl GroupTrial {
 
     /// Takes this group's status, and stops at a failure that it shows.
     fn update(&mut self, statuses: &[Status]) -> Result<(), Stop> {
-        let Some(mut status) = statuses.iter().find(|it| it.group == self.status.group).cloned()
-        else {
+        let Some(status) = statuses.iter().find(|it| it.group == self.status.group).cloned() else {
             return Err(Stop::Failed("it no longer runs this group: read its log".to_owned()));
         };
-        if older::is_older(&status) {
-            let age_ms = self.read_at.elapsed().as_millis().try_into().unwrap_or(0);
-            older::fill_own_jobs(&mut status, &self.status, age_ms);
-        }
 
         // Work that returns at once can come and go between two polls.
         let past_terms = self.first_term.saturating_add(1)..status.term;
@@ -173,7 +161,6 @@ impl GroupTrial {
             self.working_since = None;
         }
         self.status = status;
-        self.read_at = Instant::now();
 
         if let Some(failure) = evidence::failure_since(&self.status, self.began) {
             return Err(Stop::Failed(failure));
@@ -317,7 +304,7 @@ impl GroupTrial {
             && work.state == "running"
             && work.jobs.is_empty()
         {
-            let result = evidence::running_result(&self.status, work.progress_ago_ms, self.began);
+            let result = evidence::running_result(work.progress_ago_ms, self.began);
             results.entry(result).or_default().push("the work");
         }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hustings::status::{Order, Status};
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::{evidence, older};
+use super::evidence;
 use crate::cluster::admin::runs::Run;
 use crate::cluster::admin::{AdminClient, CommandError};
 
@@ -31,9 +31,7 @@ pub(super) fn request(client: &AdminClient<'_>, tried: Status, must_move: bool) 
         let order = Order::Trial { member: tried.node.clone() };
 
         // This also checks, before the work moves, that the member accepts our admin commands.
-        if !older::is_older(&tried) {
-            client.send(&address, &order, Some(&tried.group)).await?;
-        }
+        client.send(&address, &order, Some(&tried.group)).await?;
         if !must_move {
             return Ok(Reply::default());
         }
@@ -50,11 +48,7 @@ async fn ask_leader(
 ) -> Result<Reply, CommandError> {
     let group = Some(&tried.group);
     let leader = client.fetch_status(group).await?;
-    let mut text = if older::is_older(&leader) {
-        older::transfer(client, tried).await?
-    } else {
-        client.send(client.address, order, group).await?
-    };
+    let mut text = client.send(client.address, order, group).await?;
 
     let runs: Vec<String> = Run::in_progress(&leader).iter().map(Run::to_string).collect();
     if !runs.is_empty() {

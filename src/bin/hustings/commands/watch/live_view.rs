@@ -21,8 +21,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use super::work_lanes::JobLanes;
 use super::{ChangeLog, POLL_INTERVAL, Watch};
 use crate::cluster::health::Health;
-use crate::cluster::health::disks;
-use crate::cluster::survey::{Group, Survey, Surveyor, format_age};
+use crate::cluster::survey::{Group, Survey, Surveyor, format_age, own_disk};
 use crate::cluster::{admin, summary};
 use crate::terminal::screen::draw::{PANEL_MIN, panel_width};
 use crate::terminal::screen::lanes::{Lanes, Mark, Sample, Work};
@@ -471,7 +470,7 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
         status.term.to_string(),
         heard,
         if status.ready { "yes" } else { "no" }.to_owned(),
-        disks::state(group, status).unwrap_or("-").to_owned(),
+        own_disk(status).unwrap_or("-").to_owned(),
         status.working.clone(),
         own.and_then(|own| own.says.clone()).unwrap_or_default(),
     ]

@@ -119,11 +119,11 @@ impl JobLane {
 fn severity(group: &Group, job: &JobStatus) -> Option<Severity> {
     let leader = group.reporter()?;
     let severities = leader.conditions.iter().filter_map(|condition| {
-        // An older release does not name the affected jobs, so all are shown as degraded.
+        // `job_table` names no job, because it concerns them all.
         if condition.jobs.is_empty() && condition.kind.starts_with("job_") {
             return Some(Severity::Ticket);
         }
-        condition.jobs.contains(&job.name).then(|| leader.rate(condition).0)
+        condition.jobs.contains(&job.name).then(|| condition.rating().0)
     });
     severities.max()
 }

@@ -159,6 +159,7 @@ fn status(
             let named = jobs.choose(random).filter(|_| kind.code().starts_with("job_"));
             conditions.push(json!({
                 "kind": kind.code(), "for_ms": 5_000, "advice": kind.advice(),
+                "severity": kind.severity().code(), "blocks_rollout": kind.blocks_rollout(),
                 "message": format!("{} (case {})", kind.words(), random.random_range(0..3)),
                 "jobs": Vec::from_iter(named.map(|job| &job["name"])),
             }));

@@ -1,4 +1,4 @@
-//! Tests of the size and the wording of `status`. The members' texts are those of release 0.1.7.
+//! Tests of the size and the wording of `status`.
 
 use std::time::Duration;
 
