@@ -1,7 +1,7 @@
 //! The table of conditions: each one's severity, its effect on a rollout, and its remedy.
 //!
 //! The member applies this table, and every view shows the member's answer. A view reads the table
-//! itself only for members and records of release 0.1.2 and earlier. The remedies are in
+//! itself only for a condition that it infers, or whose record has no rating. The remedies are in
 //! `observer/conditions.md`, which is also the table's page in the manual.
 
 use std::fmt;
@@ -21,8 +21,7 @@ pub(crate) const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
 /// The words and the advice for that cause. Those of the kind are about the reporter's own disk.
 pub(crate) const FOLLOWER_DISK_WORDS: &str =
     "a follower cannot vote, because it runs on a disk that the membership record has replaced";
-pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Upgrade that follower if it runs release 0.1.6 or earlier, or empty its data directory. \
-     With a later release, stop any second process that runs under its name, and restart it. \
+pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Stop any second process that runs under that follower's name, and restart the follower. \
      Stop no other member until it is ready.";
 
 /// The words and the advice for that cause if it blocks no rollout. The member then votes, and the

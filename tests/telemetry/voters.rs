@@ -250,10 +250,10 @@ async fn a_leader_reports_an_old_member_on_a_replaced_disk() {
     assert_eq!(cluster.disk_of_n1(0).await, "amnesiac");
     assert_eq!(Vec::from_iter(condition.peers.iter().map(|it| it.node.as_str())), ["n1"]);
     let advice = cluster.members[0][0].status().await.conditions.remove(0).advice;
-    assert!(advice.starts_with("Upgrade") && advice.contains("empty its data"), "{advice}");
+    assert!(advice.starts_with("Stop any second") && advice.contains("restart"), "{advice}");
 
     let parts =
-        ["DEGRADED (ticket)", "disk_not_admitted (ticket) on n1:", "spare 1", "on n1: upgrade"];
+        ["DEGRADED (ticket)", "disk_not_admitted (ticket) on n1:", "spare 1", "on n1: stop any"];
     for text in cluster.why_says("main", &parts).await {
         assert_eq!(voters_without_vote(&text), ["n1"], "{text}");
         assert!(!text.contains("wait"), "{text}");
@@ -298,7 +298,7 @@ async fn why_does_not_blame_the_leader_if_only_its_signs_of_life_list_the_condit
     .await;
 
     assert!(text.contains("(ticket) on a follower") && text.contains("spare 0"), "{text}");
-    assert!(text.contains("Do: upgrade") && voters_without_vote(&text).is_empty(), "{text}");
+    assert!(text.contains("Do: stop any") && voters_without_vote(&text).is_empty(), "{text}");
 }
 
 #[tokio::test]

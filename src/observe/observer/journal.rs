@@ -4,7 +4,7 @@
 //! Each line names its version and is one of four:
 //!
 //! ```text
-//! {"v":2,"run":{"library":"0.1.1","cluster":"planner","group":"main","node":"n3",...,"wall_unix_ns":...,"at":...}}
+//! {"v":2,"run":{"library":"0.2.0","cluster":"planner","group":"main","node":"n3",...,"wall_unix_ns":...,"at":...}}
 //! {"v":2,"event":{"at":153204000,"sequence":7,"who":{...},"term":4,...,"kind":{"event":"term_advanced","from":3}},"wall_unix_ns":...}
 //! {"v":2,"repeated":{"who":{...},"since":...,"until":...,"events":9240,"elections":[["quorum_unreachable",840]]},"wall_unix_ns":...}
 //! {"v":2,"dropped":12}

@@ -1,5 +1,5 @@
 //! Serializes a member report for the journal. It becomes a `run` line, with extra fields that
-//! earlier releases ignore. `src/observe/reports.rs` declares those fields.
+//! `src/observe/reports.rs` declares.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -44,8 +44,7 @@ pub(super) struct SummaryLine<'a> {
     summary: &'a Summary,
 }
 
-/// The line for the application's status text. It has no term, so earlier releases take it for a
-/// plain header.
+/// The line for the application's status text. It has no term.
 #[derive(Serialize)]
 pub(super) struct StatusLine<'a> {
     v: u64,

@@ -19,8 +19,7 @@ pub(super) struct Summary {
     pub(super) who: Arc<Identity>,
     #[serde(skip)]
     pub(super) at: Time,
-    /// The term. It has its own name so that earlier releases skip the line, as they do any that
-    /// has neither `term` nor `in_term`.
+    /// The term. By this name, readers tell the line from the other reports.
     jobs_term: Term,
     /// The sequence numbers of the first and the last omitted event.
     #[serde(skip_serializing_if = "Option::is_none")]

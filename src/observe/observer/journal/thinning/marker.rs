@@ -1,5 +1,4 @@
-//! The marker that replaces a thinned range of lines. It is written as a `run` line without `term`,
-//! which earlier releases skip. Their `hustings check` then reports the missing events.
+//! The marker that replaces a thinned range of lines. It is written as a `run` line with `thinned`.
 
 use std::collections::BTreeMap;
 
@@ -30,10 +29,6 @@ pub(super) struct Marker<'a> {
     /// The index of the newest record that those events committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     committed: Option<u64>,
-    /// Set only if the range has a restart. Omitting a whole process leaves no sequence gap, so the
-    /// `check` of earlier releases would pass. This field makes them report an unknown line.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    term: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     attempts: Vec<Attempts>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -106,7 +101,6 @@ impl<'a> Marker<'a> {
             restarts,
             terms,
             lacks_events,
-            term: (restarts > 0).then_some(terms.1),
             attempts: attempts(omitted),
             losses: losses(omitted),
             omitted: first.zip(last),

@@ -198,7 +198,7 @@ impl History {
 
     /// Returns the conditions that hold, except those about jobs from a member that is `apart` or
     /// removed, whose job table is old. Lowers `no_leader` to a ticket for a member that is
-    /// `apart`, because release 0.1.3 pages although the group has a leader.
+    /// `apart`, which release 0.1.3 recorded as a page although the group had a leader.
     fn open_conditions(&self, apart: &[Name]) -> Vec<Reported> {
         let mut open =
             Vec::from_iter(self.conditions.iter().filter(|it| it.until.is_none()).cloned());
