@@ -19,9 +19,9 @@ groups:
       - record: raft:gone
         expr: (timestamp(raft_node_term) unless topk by (raft_cluster_id, raft_group_id, raft_node_id) (1, (timestamp(raft_node_term) and on (job, instance) up == 1) or on (raft_cluster_id, raft_group_id, raft_node_id) timestamp(raft_node_term))) or (timestamp(raft_node_term) unless on (job, instance) up == 1) <= time() - 30 # seconds
 
-      # 1 for the leader of the newest term. Members of version 33b8a1e are scraped as `raft_node_status_ratio`.
+      # 1 for the leader of the newest term.
       - record: raft:leads
-        expr: (raft_node_status{raft_role="leader"} or raft_node_status_ratio{raft_role="leader"}) == 1 and ignoring (raft_role) (raft_node_term unless raft:gone) == on (raft_cluster_id, raft_group_id) group_left () max by (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)
+        expr: raft_node_status{raft_role="leader"} == 1 and ignoring (raft_role) (raft_node_term unless raft:gone) == on (raft_cluster_id, raft_group_id) group_left () max by (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)
 
       - record: raft:members
         expr: group by (raft_cluster_id, raft_group_id, raft_node_id) (raft_node_term)
@@ -49,13 +49,12 @@ groups:
           )
           - (max_over_time(raft:leader_contact[1h]) or min_over_time(raft:contact_or_start[1h]))
 
-      # The number of voters that may still fail. A leader of release 0.1.2 also counts those that cannot vote.
+      # The number of voters that may still fail.
       - record: raft:spares
         expr: |
           min by (raft_cluster_id, raft_group_id) (
             raft:leads * ignoring (raft_role) (
-              ((raft_members_can_vote and timestamp(raft_members_can_vote) + 1 > timestamp(raft_node_term)) or raft_members_in_contact)
-              - floor((raft_members_voting > 2) / 2) - 1
+              raft_members_can_vote - floor((raft_members_voting > 2) / 2) - 1
             )
           )
 
@@ -77,17 +76,6 @@ groups:
             > ignoring (raft_condition_kind, raft_condition_severity, raft_condition_blocks_rollout, raft_condition_link, raft_job_name) group_left ()
             timestamp(raft_node_term)
 
-      # Members of release 0.1.2 have only a gauge for each of these conditions.
-      - record: raft:reported
-        expr: |
-          max without () (raft_job_fault == 1 or label_replace(
-            {__name__=~"raft_(work_failing|work_absent|command_failing|job_gave_up|job_overdue|job_failing)"} == 1,
-            "raft_condition_kind", "$1", "__name__", "raft_(.*)"
-          ))
-          unless on (job, instance, raft_cluster_id, raft_group_id, raft_node_id) raft:reported{raft_condition_blocks_rollout!=""}
-        labels:
-          raft_condition_severity: page
-
       # 1 for each condition of each running member.
       - record: raft:condition
         expr: |
@@ -100,17 +88,9 @@ groups:
             )
           )
 
-      # The voters that lack only the link to a live leader. Release 0.1.3 rates that as a page, and shows it by refused campaigns.
+      # The voters that lack only the link to a live leader.
       - record: raft:broken_link
-        expr: |
-          max without (severity) (raft:condition{raft_condition_kind="no_leader"})
-          and on (raft_cluster_id, raft_group_id) raft:leads
-          and on (raft_cluster_id, raft_group_id, raft_node_id) (
-            raft:condition{raft_condition_kind="no_leader", severity="ticket"}
-            or increase(raft_elections_total{raft_election_outcome="pre_vote_refused"}[3m]) > 0
-          )
-        labels:
-          severity: ticket
+        expr: raft:condition{raft_condition_kind="no_leader", severity="ticket"} and on (raft_cluster_id, raft_group_id) raft:leads
 
       # STEP 2: the problems, which are the conditions and what no member can know. Each has the severity that it has on its own, and an area.
 
@@ -130,7 +110,7 @@ groups:
 
       - record: raft:problem
         expr: |
-          max without (raft_node_id, raft_job_name) (raft:broken_link or ignoring (severity) raft:condition)
+          max without (raft_node_id, raft_job_name) (raft:condition)
           unless on (raft_condition_kind) raft:problem{area="work"}
         labels:
           area: members

@@ -18,7 +18,7 @@ tests:
         values: '1x6'
       - series: 'raft_members_voting{job="j", instance="old", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '3x6'
-      - series: 'raft_members_in_contact{job="j", instance="old", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
+      - series: 'raft_members_can_vote{job="j", instance="old", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '3x6'
       - series: 'raft_peer_contact_age_seconds{job="j", instance="old", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_peer_id="b"}'
         values: '0x6'
@@ -30,7 +30,7 @@ tests:
         values: '_x7 0x60'
       - series: 'raft_members_voting{job="j", instance="new", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '_x7 3x60'
-      - series: 'raft_members_in_contact{job="j", instance="new", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
+      - series: 'raft_members_can_vote{job="j", instance="new", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '_x7 2x60'
       - series: 'raft_peer_contact_age_seconds{job="j", instance="new", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_peer_id="b"}'
         values: '_x7 200x60'
@@ -66,10 +66,10 @@ tests:
           - labels: '{alertname="RaftNoSpare"}'
             value: 1
 
-  # Scraped once a minute, under the name of version 33b8a1e: all is well for ten minutes, then the only target dies.
+  # Scraped once a minute: all is well for ten minutes, then the only target dies.
   - interval: 1m
     input_series:
-      - series: 'raft_node_status_ratio{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_role="leader"}'
+      - series: 'raft_node_status{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_role="leader"}'
         values: '1x10 stale'
       - series: 'raft_node_term{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '1x10 stale'
@@ -77,7 +77,7 @@ tests:
         values: '1x10 stale'
       - series: 'raft_members_voting{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '3x10 stale'
-      - series: 'raft_members_in_contact{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
+      - series: 'raft_members_can_vote{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
         values: '3x10 stale'
       - series: 'raft_peer_contact_age_seconds{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_peer_id="b"}'
         values: '0x10 stale'

@@ -1,5 +1,4 @@
-//! Tests `examples/kubernetes/rollout-guard.yaml` through its deletion, its upgrade and a broken
-//! application.
+//! Tests `examples/kubernetes/rollout-guard.yaml` through its deletion and a broken application.
 //!
 //! The guard is an admission policy. It *holds* a pod by refusing to let the controller delete it,
 //! if that could cost the quorum. `node` is the tests' stand-in for the kubelet.
@@ -8,9 +7,6 @@ use serde_json::json;
 
 use super::kubelet::Kubelet;
 use super::{GUARD, MANIFEST, node, started};
-
-/// The guard of an earlier release, which read the `StatefulSet`'s status.
-const RELEASED: &str = include_str!("released-guard.yaml");
 
 impl Kubelet {
     /// Waits until the API server acts on all changes of policies so far. It loads them in order, so
@@ -139,18 +135,11 @@ mod long {
 
     #[test]
     #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
-    fn the_guard_replaces_a_broken_released_one_and_notices_a_pod_without_an_address() {
+    fn the_guard_notices_a_pod_without_an_address() {
         let Some(mut node) = started() else { return };
-        node.api.apply(RELEASED);
-        node.crash_and_expect_a_hold();
-
-        // After a deletion, the API server no longer watches the `StatefulSet` for the released
-        // guard (kubernetes/kubernetes#130887). The current guard must work in spite of that.
-        node.delete_and_apply(RELEASED);
         node.api.apply(GUARD);
         node.await_policies();
-        assert!(node.guard_holds("planner-2"));
-        node.restart_and_expect_no_hold();
+        node.until("the guard to allow with 3 of 3 ready", |node| !node.guard_holds("planner-2"));
 
         node.unschedulable = Some("planner-0");
         node.api.must("delete pod planner-0 --wait=false");

@@ -69,21 +69,12 @@ impl Incident {
         self.add(nodes, "raft_condition_active", &format!("{subject},{rating}"), value);
     }
 
-    /// Member b hears no leader while a leads, and rates its `no_leader` with `severity`. With
-    /// `is_refused`, its pre-votes are refused, which shows that it still reaches other members.
-    fn unheard_leader(&mut self, severity: &str, is_refused: bool) {
+    /// Member b hears no leader while a leads, and rates its `no_leader` with `severity`.
+    fn unheard_leader(&mut self, severity: &str) {
         let labels = format!(
             r#"raft_condition_kind="no_leader",raft_condition_severity={severity:?},raft_condition_blocks_rollout="true""#
         );
         self.add("b", "raft_condition_active", &labels, |at| Some((100..FIX).contains(&at).into()));
-
-        let refusals = |at: u32| Some(if is_refused { at.clamp(60, FIX) - 60 } else { 0 });
-        self.add(
-            "b",
-            "raft_elections_total",
-            r#"raft_election_outcome="pre_vote_refused""#,
-            refusals,
-        );
     }
 
     fn expect_ticket(&mut self, name: &str) {
@@ -114,7 +105,6 @@ impl Incident {
 
         let spareless = self.spareless.clone();
         self.add("a", "raft_members_voting", "", |_| Some(3));
-        self.add("a", "raft_members_in_contact", "", |_| Some(3));
         self.add("a", "raft_members_can_vote", "", |at| {
             Some(3 - u32::from(spareless.contains(&at)))
         });
@@ -139,19 +129,6 @@ fn a_broken_job_pages_once_until_it_is_fixed() {
         incident.expect_ticket(ticket);
     }
     incident.expect_no_page_after(FIX);
-    incident.assert_pages(&["RaftJobGaveUp"]);
-}
-
-#[test]
-#[ignore = "needs promtool"]
-fn a_broken_job_pages_once_among_older_members() {
-    let mut incident = Incident { elections: 60..FIX, ..Incident::new() };
-    let holds = |at| Some((60..FIX).contains(&at).into());
-    incident.add("abc", "raft_job_gave_up", r#"raft_job_name="report""#, holds);
-    incident.add("abc", "raft_work_failing", "", holds);
-    incident.condition("c", "job_gave_up report", 60..FIX);
-    incident.condition("c", "work_failing", 60..FIX);
-
     incident.assert_pages(&["RaftJobGaveUp"]);
 }
 
@@ -186,15 +163,13 @@ fn a_lost_quorum_pages_once_for_all_groups() {
 #[test]
 #[ignore = "needs promtool"]
 fn one_broken_link_beside_a_live_leader_is_only_a_ticket() {
-    // Release 0.1.3 rates it as a page, and finds the runs in its old job table overdue.
-    for severity in ["ticket", "page"] {
-        let mut incident = Incident { spareless: 60..FIX, ..Incident::new() };
-        incident.unheard_leader(severity, true);
-        incident.condition("b", "job_overdue tick", 80..FIX);
+    let mut incident = Incident { spareless: 60..FIX, ..Incident::new() };
+    incident.unheard_leader("ticket");
+    // Its job table is old.
+    incident.condition("b", "job_overdue tick", 80..FIX);
 
-        incident.expect_ticket("RaftConditionTicket");
-        incident.assert_pages(&[]);
-    }
+    incident.expect_ticket("RaftConditionTicket");
+    incident.assert_pages(&[]);
 }
 
 #[test]
@@ -205,7 +180,7 @@ fn a_member_that_reaches_no_quorum_pages_beside_a_live_leader() {
     isolated.assert_pages(&["RaftConditionPage"]);
 
     let mut unanswered = Incident { spareless: 60..FIX, ..Incident::new() };
-    unanswered.unheard_leader("page", false);
+    unanswered.unheard_leader("page");
     unanswered.assert_pages(&["RaftConditionPage"]);
 }
 
@@ -213,7 +188,7 @@ fn a_member_that_reaches_no_quorum_pages_beside_a_live_leader() {
 #[ignore = "needs promtool"]
 fn a_broken_link_does_not_hide_the_loss_of_the_leader() {
     let mut incident = Incident { leaderless: 600..FIX, spareless: 60..FIX, ..Incident::new() };
-    incident.unheard_leader("ticket", true);
+    incident.unheard_leader("ticket");
 
     incident.assert_pages(&["RaftNoLeader"]);
 }
