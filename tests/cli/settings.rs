@@ -157,7 +157,7 @@ fn another_name_of_a_setting_is_refused_with_the_right_one() {
         ("port", "listen"),
     ] {
         let flag = |name: &str| format!("--{}", name.replace(['.', '_'], "-"));
-        let variable = |name: &str| variable_of(&flag(name)[2..]);
+        let variable = |name: &str| variable_of(&name.replace('.', "_"));
 
         let in_file = Run::single().file(format!("{other} = '1'"));
         in_file.assert_refused_with(&format!("did you mean {key}?"));
