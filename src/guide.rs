@@ -68,12 +68,3 @@ pages! {
     performance: "internals/performance.md";
     contributing: "internals/contributing.md";
 }
-
-/// Long jobs are covered in [`work`], and scheduled jobs in [`schedules`].
-pub mod jobs {}
-
-/// Draining, witnesses and failback are covered in [`operations`].
-pub mod maintenance {}
-
-/// Tests of an application are covered in [`service`](service#test-your-service).
-pub mod testing {}

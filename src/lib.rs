@@ -94,7 +94,7 @@
 //! | `testing` | no | `TestCluster`: kill, pause and partition members in your tests, in virtual time |
 //! | `sim` | no | the deterministic simulator |
 //! | `trace` | no | reading, verifying and explaining exported traces and journals |
-//! | `cli` | no | the `hustings` command |
+//! | `cli` | no | the `hustings` command, with `tls` and `otlp-tls` |
 //!
 //! # Running the core yourself
 //!

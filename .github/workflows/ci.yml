@@ -42,7 +42,7 @@ jobs:
       - name: Install the command
         working-directory: hustings
         run: |
-          cargo install --locked --path . --features cli,tls,otlp-tls
+          cargo install --locked --path . --features cli
           hustings --version
       - name: Build the service in a new project
         run: |

@@ -27,8 +27,7 @@ use self::declaration::{FieldType, fields, report, reports};
 /// The default interval between signs of life.
 pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-// The journal's keys for the term. An older reader complains of an unknown report if it knows this
-// key, and otherwise skips it. Release 0.1.0 knows only `term`, and 0.1.1 also `in_term`.
+// The journal's keys for the term. Stored journals have each of them, so a kind keeps its key.
 pub(crate) const TERM: &str = "term";
 pub(crate) const IN_TERM: &str = "in_term";
 /// The key for new kinds: every release skips an unknown report that has it.
@@ -74,7 +73,7 @@ reports! {
         minor_conditions: Vec<String> = "minor" "raft.conditions.minor" Sparse;
         /// present if the application supplies the transport
         has_custom_transport: Option<bool> = "custom_transport" "raft.transport.custom" Plain;
-        /// the member's release and main settings, as `release=0.1.4 priority=100`; only in the first
+        /// the member's release and main settings, as `release=0.2.0 priority=100`; only in the first
         /// report of a process
         settings: Vec<String> = "settings" "raft.settings" Sparse;
         /// the number of continuous jobs that run; absent if none does

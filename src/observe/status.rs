@@ -62,7 +62,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub election_trace_id: Option<String>,
     /// Whether this member leads, and the leases of all former leaders have ended. `None` if its
-    /// driver does not answer, and from release 0.1.0 (commit b7a8ccd) and earlier.
+    /// driver does not answer.
     pub exclusive: Option<bool>,
     /// The leader's advertised text:
     /// [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
@@ -77,7 +77,7 @@ pub struct Status {
     /// The member's health, as a [`Health::code`](crate::Health::code).
     pub health: String,
     /// `healthy` if the member has no condition, and else `degraded`. `None` if its driver does not
-    /// answer, and from release 0.1.2 and earlier.
+    /// answer.
     #[serde(default)]
     pub verdict: Option<String>,
     /// Whether the member passes its readiness check: [`Readiness`](crate::Readiness).
@@ -86,7 +86,7 @@ pub struct Status {
     pub unready: Option<String>,
     /// Whether the application's work runs here: `no`, `yes`, `stalled`.
     pub working: String,
-    /// The state of its work; `None` from older releases.
+    /// The state of its work.
     #[serde(default)]
     pub work: Option<WorkStatus>,
     /// Whether it admits requests. Absent in JSON without a `Requests`, and until it first leads.
@@ -98,8 +98,7 @@ pub struct Status {
     /// The open orders about jobs and the latest others, oldest first. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub job_orders: Vec<JobOrderStatus>,
-    /// Its [drain limit](crate::ElectorBuilder::drain_limit), in milliseconds. `None` from release
-    /// 0.1.2 and earlier, which ignore orders about jobs.
+    /// Its [drain limit](crate::ElectorBuilder::drain_limit), in milliseconds.
     #[serde(default)]
     pub drain_limit_ms: Option<u64>,
     /// The number of log lines that its process dropped because the log was blocked or closed.
@@ -113,7 +112,7 @@ pub struct Status {
     pub witness: bool,
     /// The milliseconds until the first certificate of its chain expires; `None` without TLS.
     pub certificate_remaining_ms: Option<u64>,
-    /// Whether its elections are exported as traces; `None` from older releases.
+    /// Whether its elections are exported as traces.
     #[serde(default)]
     pub telemetry: Option<TelemetryStatus>,
     /// The last known state of each member. Empty if this member's driver does not answer.
@@ -141,8 +140,8 @@ pub struct MemberStatus {
     pub role: Option<String>,
     /// The time since it was last heard from, in milliseconds; `None` if never.
     pub heard_ms: Option<u64>,
-    /// The reporting member's connection to it: `open` or `lost`. `None` for that member itself, if
-    /// the transport has reported neither, and from release 0.1.4 and earlier.
+    /// The reporting member's connection to it: `open` or `lost`. `None` for that member itself, and
+    /// if the transport has reported neither.
     #[serde(default)]
     pub connection: Option<String>,
     /// Why that connection is lost. Absent in JSON otherwise.
@@ -204,7 +203,7 @@ pub struct WorkStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<CommandStatus>,
     /// The application's state, even on a drained member: `ready`, `absent` (nothing asks to lead),
-    /// `exited` (recently) or `failing` (it keeps exiting). `None` from release 0.1.2 and earlier.
+    /// `exited` (recently) or `failing` (it keeps exiting).
     #[serde(default)]
     pub application: Option<String>,
     /// The jobs that this member declares, by name. Absent in JSON if empty.
@@ -266,11 +265,10 @@ pub struct ConditionStatus {
     pub message: String,
     /// The suggested remedy.
     pub advice: String,
-    /// The member's [`Severity::code`](crate::observer::Severity::code) for it. `None` from release
-    /// 0.1.2 and earlier: see [`ConditionStatus::rating`].
+    /// The member's [`Severity::code`](crate::observer::Severity::code) for it.
     #[serde(default)]
     pub severity: Option<String>,
-    /// Whether a rollout must wait for its end. `None` from the same releases.
+    /// Whether a rollout must wait for its end.
     #[serde(default)]
     pub blocks_rollout: Option<bool>,
     /// The jobs that it concerns. Absent in JSON if empty.

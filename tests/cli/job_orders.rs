@@ -227,7 +227,6 @@ async fn a_transfer_outlasts_its_connection_and_a_cancel_ends_its_wait() {
     assert_eq!(transfer.succeed(), "n1 leads\n");
 }
 
-#[cfg(feature = "tls")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_order_needs_an_operators_certificate_and_records_its_name() {
     let authority = crate::support::authority::Authority::new();

@@ -110,7 +110,7 @@ pub struct JobSuccessStatus {
     pub due: String,
     /// The time at which it ended.
     pub at: String,
-    /// The duration of its last attempt, in milliseconds; `None` if an older release ran it.
+    /// The duration of its last attempt, in milliseconds; `None` if the job table lacks it.
     pub ran_ms: Option<u64>,
 }
 

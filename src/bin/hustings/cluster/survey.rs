@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::net::SocketAddr;
-#[cfg(feature = "tls-no-provider")]
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,6 @@ use clap::Args;
 use hustings::NodeId;
 use hustings::message::CallError;
 use hustings::status::Status;
-#[cfg(feature = "tls-no-provider")]
 use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::{Security, status};
 use hustings::types::{ClusterId, GroupId};
@@ -30,7 +28,6 @@ pub(crate) struct ConnectionArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout, help_heading = "Connection")]
     timeout: Option<Duration>,
     /// Connect with mutual TLS, using ca.crt, tls.crt and tls.key in this directory.
-    #[cfg(feature = "tls-no-provider")]
     #[arg(long, value_name = "DIR", help_heading = "Connection")]
     tls: Option<PathBuf>,
 }
@@ -42,7 +39,6 @@ impl ConnectionArgs {
 
     /// Returns one of these flags that the user has set, for an error where they have no effect.
     pub(crate) fn given_flag(&self) -> Option<&'static str> {
-        #[cfg(feature = "tls-no-provider")]
         if self.tls.is_some() {
             return Some("--tls");
         }
@@ -50,9 +46,7 @@ impl ConnectionArgs {
     }
 
     /// Returns ` --tls DIR` if that option was given, for use in suggested commands.
-    #[cfg_attr(not(feature = "tls-no-provider"), allow(clippy::unused_self, reason = "no flag"))]
     pub(crate) fn tls_flag(&self) -> String {
-        #[cfg(feature = "tls-no-provider")]
         if let Some(directory) = &self.tls {
             return format!(
                 " --tls {}",
@@ -64,7 +58,6 @@ impl ConnectionArgs {
 
     /// Returns mutual TLS with `--tls`, or else plaintext. Fails if the files cannot be loaded.
     pub(crate) fn security(&self) -> Result<Security, String> {
-        #[cfg(feature = "tls-no-provider")]
         if let Some(directory) = &self.tls {
             let tls = Tls::from_directory(directory).map_err(|error| error.to_string())?;
             return Ok(Security::Tls(tls));

@@ -37,8 +37,6 @@ pub struct Download {
 pub enum DownloadError {
     /// The member did not respond.
     Call(CallError),
-    /// The member's release has no `/journal` route.
-    NoRoute,
     /// The member has no journal to serve. Holds its error message.
     NoJournal(String),
     /// The member does not let this caller read its journal. Holds its error message.
@@ -86,8 +84,10 @@ pub async fn journal(
             Ok(Download { cluster, node, time, lines, write_error: text(WRITE_ERROR) })
         }
         _ if is_journal => Err(DownloadError::Failed("a proxy has removed its headers".to_owned())),
-        // A member that has the route names itself even in a 404.
-        (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoRoute),
+        // A member names itself even in a 404.
+        (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::Failed(
+            "a server that is no member answers at its address".to_owned(),
+        )),
         _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(body_text())),
         _ if head.status == StatusCode::FORBIDDEN => Err(DownloadError::Refused(body_text())),
         _ => Err(DownloadError::Failed(body_text())),

@@ -195,11 +195,6 @@ impl LiveJournals {
                     None => return,
                 }
             }
-            Err(DownloadError::NoRoute) => (
-                "old_release",
-                "its release does not serve journals".to_owned(),
-                "upgrade it, or copy its journal from its host if it keeps one",
-            ),
             Err(DownloadError::NoJournal(reason)) => (
                 "no_journal",
                 reason,

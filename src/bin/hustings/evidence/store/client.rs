@@ -1,15 +1,15 @@
 //! HTTP requests to a trace backend (Jaeger or Tempo), with retries while it is overloaded.
 
+use std::error::Error;
 use std::fmt::Display;
 use std::io::Read;
 use std::time::Duration;
 
 use hustings::telemetry::backend_proxy;
 use hustings::trace::printable;
-use reqwest::Url;
+use reqwest::blocking::Response;
+use reqwest::{Proxy, StatusCode, Url, redirect};
 use serde::de::DeserializeOwned;
-use ureq::Body;
-use ureq::http::{Response, StatusCode, Uri};
 
 use super::address::Address;
 
@@ -28,7 +28,7 @@ const WEB_PAGE: &str = "the response is a web page, not JSON: give the backend's
 
 /// An HTTP client that requests JSON, and sends the `--header` values.
 pub(crate) struct Client {
-    agent: ureq::Agent,
+    http: reqwest::blocking::Client,
     headers: Vec<(String, String)>,
     pub(super) sleep: Box<dyn Fn(Duration)>,
 }
@@ -58,17 +58,20 @@ impl Client {
             // Do not echo the header, which may hold a secret.
             _ => Err("--header must have the form `Name: value`".to_owned()),
         };
-        let config = ureq::Agent::config_builder()
-            .timeout_global(Some(REQUEST_TIMEOUT))
-            .http_status_as_error(false)
-            // Proxies and redirects are handled below: ureq would use one proxy for every scheme,
-            // and send the `--header` values to any origin.
-            .proxy(None)
-            .max_redirects(0);
-        #[cfg(feature = "tls")]
-        let config = config.tls_config(tls());
         let headers = headers.iter().map(split).collect::<Result<_, _>>()?;
-        Ok(Client { agent: config.build().into(), headers, sleep: Box::new(std::thread::sleep) })
+
+        #[allow(
+            deprecated,
+            reason = "rustls 0.23.48 deprecates ring, which the feature `tls` promises"
+        )]
+        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let http = reqwest::blocking::Client::builder()
+            .proxy(Proxy::custom(|url| Some(proxy_for(url).ok()??.1)))
+            // Redirects are followed below: reqwest would send the `--header` values to any origin.
+            .redirect(redirect::Policy::none())
+            .build()
+            .map_err(|error| format!("cannot make an HTTP client: {}", causes(&error)))?;
+        Ok(Client { http, headers, sleep: Box::new(std::thread::sleep) })
     }
 
     pub(super) fn at<'a>(&'a self, address: &'a Address) -> Backend<'a> {
@@ -110,13 +113,18 @@ impl Backend<'_> {
 
         for _ in 0..=REDIRECTS_MAX {
             let is_same_origin = target.origin() == origin;
-            let url = match is_same_origin {
+            let mut url = match is_same_origin {
                 true => shown.clone(),
                 false => format!(
                     "{shown} (redirected to {}, which gets no --header and no credentials)",
                     target.origin().ascii_serialization()
                 ),
             };
+            if let Some((variable, _)) = proxy_for(&target).map_err(|error| failed(&url, &error))? {
+                url += &format!(
+                    " (through the proxy in {variable}; for a direct connection, list the backend in NO_PROXY)"
+                );
+            }
 
             let response =
                 self.get(&target, is_same_origin).map_err(|error| failed(&url, &error))?;
@@ -137,10 +145,13 @@ impl Backend<'_> {
     }
 
     /// Sends one request, through a proxy if the environment names one.
-    fn get(self, url: &Url, with_secrets: bool) -> Result<Response<Body>, String> {
+    fn get(self, url: &Url, with_secrets: bool) -> Result<Response, String> {
         let Backend { client, address } = self;
-        let uri = url.as_str().parse::<Uri>().map_err(|error| error.to_string())?;
-        let mut request = client.agent.get(&uri).header("accept", "application/json");
+        let mut request = client
+            .http
+            .get(url.clone())
+            .timeout(REQUEST_TIMEOUT)
+            .header("accept", "application/json");
         if with_secrets {
             for (name, value) in &client.headers {
                 request = request.header(name, value);
@@ -154,23 +165,25 @@ impl Backend<'_> {
             }
         }
 
-        let Some((variable, proxy)) = backend_proxy(&uri, &|name| std::env::var(name).ok())? else {
-            return request.call().map_err(|error| error.to_string());
-        };
-        let proxy = ureq::Proxy::new(&proxy).map_err(|error| format!("{variable}: {error}"))?;
-        request.config().proxy(Some(proxy)).build().call().map_err(|error| {
-            format!(
-                "{error} (through the proxy in {variable}, which must allow CONNECT; for a direct \
-                 connection, list the backend in NO_PROXY)"
-            )
-        })
+        // The error's own text would repeat the URL, with its query.
+        request.send().map_err(|error| causes(&error.without_url()))
     }
 }
 
-fn read(response: Response<Body>) -> Result<Vec<u8>, String> {
-    let (mut from, mut body) =
-        (response.into_body().into_reader().take(BODY_BYTES_MAX), Vec::new());
-    from.read_to_end(&mut body).map_err(|error| error.to_string())?;
+/// Returns the variable and the URL of the proxy that the environment names for `url`, if any.
+fn proxy_for(url: &Url) -> Result<Option<(String, String)>, String> {
+    let uri = url.as_str().parse::<http::Uri>().map_err(|error| error.to_string())?;
+    backend_proxy(&uri, &|name| std::env::var(name).ok())
+}
+
+fn causes(error: &dyn Error) -> String {
+    let chain = std::iter::successors(Some(error), |error| (*error).source());
+    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
+}
+
+fn read(response: Response) -> Result<Vec<u8>, String> {
+    let (mut from, mut body) = (response.take(BODY_BYTES_MAX), Vec::new());
+    from.read_to_end(&mut body).map_err(|error| causes(&error))?;
     if body.len() as u64 == BODY_BYTES_MAX {
         return Err(format!("the response exceeds {BODY_BYTES_MAX} bytes"));
     }
@@ -242,14 +255,4 @@ fn parse_retry_after(retry_after: &str) -> Option<Duration> {
     }
     let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(retry_after).ok()?;
     date.duration_since(jiff::Timestamp::now()).try_into().ok()
-}
-
-#[cfg(feature = "tls")]
-fn tls() -> ureq::tls::TlsConfig {
-    #[allow(deprecated, reason = "rustls 0.23.48 deprecates ring, which this feature promises")]
-    let ring = std::sync::Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
-    ureq::tls::TlsConfig::builder()
-        .root_certs(ureq::tls::RootCerts::PlatformVerifier)
-        .unversioned_rustls_crypto_provider(ring)
-        .build()
 }

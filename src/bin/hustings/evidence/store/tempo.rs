@@ -78,7 +78,7 @@ struct Trace {
     duration_ms: u64,
     #[serde(default)]
     span_sets: Vec<SpanSet>,
-    /// The field of older releases, which `span_sets` replaced.
+    /// The field of older versions of Tempo, which `span_sets` replaced.
     span_set: Option<SpanSet>,
 }
 

@@ -330,8 +330,8 @@ impl Jobs {
     fn ignored_orders(&self, date: WallTime) -> Vec<Affected> {
         let Some(Term(term)) = self.summary.leader_term else { return Vec::new() };
 
-        // Only a release that supports orders stores attempt details, so look for any in this term.
-        let supports_orders =
+        // A leader that runs jobs stores the details of its attempts, so look for any in this term.
+        let has_started_runs =
             self.summary.runs().filter_map(Entry::attempt_details).any(|last| last.term >= term);
         let backs_off = |run: &Entry| {
             let retry_at = run.attempt_details().and_then(|last| last.retry_at);
@@ -344,7 +344,7 @@ impl Jobs {
                 entry.ordered.as_ref().is_some_and(|run| !backs_off(run) && !backs_off(entry));
             if entry.paused.as_ref().is_some_and(|pause| pause.term < term) {
                 ignored.push((name.clone(), ", pause".to_owned()));
-            } else if is_ready && !supports_orders {
+            } else if is_ready && !has_started_runs {
                 ignored.push((name.clone(), ", ordered run".to_owned()));
             }
         }

@@ -72,7 +72,7 @@ pub(super) fn has_agent_spans(
         api.search(service, Search { operation, starts }, SAMPLE_SIZE)
     };
 
-    // Older releases ignore attributes in v3, and newer ones cannot search in v1.
+    // Older versions of Jaeger ignore attributes in v3, and newer ones cannot search in v1.
     for (key, value) in MODEL_TAGS {
         let tags = percent_encoded(&format!(r#"{{"{key}":"{value}"}}"#));
         let mut used = Api::V1;
