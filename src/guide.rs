@@ -68,3 +68,9 @@ pages! {
     performance: "internals/performance.md";
     contributing: "internals/contributing.md";
 }
+
+#[doc = include_str!("telemetry/registry.md")]
+pub mod telemetry_reference {}
+
+#[doc = include_str!("app/agent/conventions.md")]
+pub mod agent_reference {}

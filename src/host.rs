@@ -7,7 +7,6 @@
 pub mod clock;
 pub(crate) mod debug;
 pub(crate) mod heap;
-#[doc(hidden)]
 pub mod logging;
 pub(crate) mod panics;
 pub(crate) mod private_files;

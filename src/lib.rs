@@ -64,8 +64,8 @@
 //! | for | modules |
 //! |---|---|
 //! | **a service** | [`jobs`](jobs/index.html), [`settings`], [`elector`], [`telemetry`](telemetry/index.html), [`agent`](agent/index.html), [`status`], [`testing`](testing/index.html) |
-//! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`promise`], [`config`], [`types`], [`clock`] |
-//! | **its own tools** and tests | [`trace`](trace/index.html), [`sim`](sim/index.html), [`quorum`], [`properties`] |
+//! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`config`], [`types`], [`clock`] |
+//! | **its own tools** and tests | [`trace`](trace/index.html), [`properties`] |
 //!
 //! hustings only elects leaders. It does not replicate your data, and has no service discovery.
 //!
@@ -92,7 +92,7 @@
 //! | `agent` | no | spans and metrics for AI agents, durable tasks, HTTP middleware that checks fencing tokens |
 //! | `jobs` | no | named and periodic jobs |
 //! | `testing` | no | `TestCluster`: kill, pause and partition members in your tests, in virtual time |
-//! | `sim` | no | the deterministic simulator |
+//! | `sim` | no | the deterministic simulator behind `hustings sim`, which has no public API |
 //! | `trace` | no | reading, verifying and explaining exported traces and journals |
 //! | `cli` | no | the `hustings` command, with `tls` and `otlp-tls` |
 //!
@@ -180,26 +180,16 @@ pub use app::jobs;
 pub use app::settings;
 #[cfg(feature = "testing")]
 pub use app::testing;
-#[doc(hidden)]
-pub use host::logging;
 pub use host::{clock, storage};
 pub use member::elector;
 pub use net::{transport, wire};
 pub use observe::{observer, status};
-pub use raft::{config, event, message, node, promise, quorum, record, types};
-#[cfg(feature = "sim")]
-pub use tools::sim;
+pub use raft::{config, event, message, node, record, types};
 #[cfg(feature = "trace")]
 pub use tools::trace;
 
-/// Private code that benchmarks and fuzz targets call. Not part of the API.
-#[cfg(feature = "_internals")]
 #[doc(hidden)]
-pub mod internals {
-    pub use crate::member::driver::bench::Watch;
-    pub use crate::net::transport::grpc::address::check_address;
-    pub use crate::telemetry::otlp::check_settings;
-}
+pub mod internal;
 
 // The manual, as rustdoc pages.
 #[cfg(doc)]

@@ -63,14 +63,14 @@
 //! collector or with a hostile `traceparent`.
 
 mod automatic;
-mod bridge;
+pub(crate) mod bridge;
 mod context;
 mod downtime;
 mod ids;
 #[cfg(feature = "jobs")]
 mod job_span;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
-mod json;
+pub(crate) mod json;
 mod keys;
 mod last_event;
 mod metrics;
@@ -79,7 +79,7 @@ pub(crate) mod otlp;
 pub(crate) mod propagation;
 #[cfg(feature = "otel-sdk")]
 mod provider;
-pub mod registry;
+pub(crate) mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
 #[cfg(feature = "service")]
@@ -90,9 +90,9 @@ mod spans;
 mod stamp;
 
 #[doc(no_inline)]
-pub use crate::observe::observer::log::TARGET;
+pub(crate) use crate::observe::observer::log::TARGET;
 pub(crate) use automatic::Automatic;
-pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
+pub use bridge::LinkOutcome;
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
@@ -100,11 +100,7 @@ pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
 pub(crate) use job_span::attribute_to_job;
 #[cfg(feature = "jobs")]
 pub(crate) use job_span::{JobAttempt, JobSpan};
-#[cfg(all(feature = "otel-sdk", feature = "trace"))]
-pub use json::to_json;
 pub use metrics::Metrics;
-#[cfg(feature = "cli")]
-pub use otlp::backend_proxy;
 #[cfg(feature = "otlp")]
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]
@@ -130,13 +126,13 @@ pub(crate) use {
 
 /// The `opentelemetry` release that this crate uses. Each release has its own global providers, so
 /// a provider installed through another release is not seen here.
-pub const OPENTELEMETRY_VERSION: &str = "0.33";
+pub(crate) const OPENTELEMETRY_VERSION: &str = "0.33";
 
 /// The name of the instrumentation scope of every span.
-pub const SCOPE: &str = "hustings";
+pub(crate) const SCOPE: &str = "hustings";
 
 /// The semantic conventions that general attributes (`server.address`, `rpc.system.name`) follow.
-pub const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
+pub(crate) const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 
 fn scope() -> opentelemetry::InstrumentationScope {
     let scope = opentelemetry::InstrumentationScope::builder(SCOPE);

@@ -47,7 +47,7 @@
 
 mod backlog;
 mod content;
-pub mod conventions;
+pub(crate) mod conventions;
 mod costs;
 mod failures;
 mod http;
@@ -87,7 +87,7 @@ pub use step::{Step, StepError};
 pub use task::Task;
 
 /// The `tracing` target of all spans of this module, for use in log filters.
-pub const TARGET: &str = "hustings::agent";
+pub(crate) const TARGET: &str = "hustings::agent";
 
 /// An agent's identity, from which its spans are created. Clones are cheap.
 #[derive(Clone)]

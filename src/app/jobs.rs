@@ -2,7 +2,7 @@
 //!
 //! The [guide](crate::guide::schedules) has an example, the forms of a schedule, and the promise.
 
-pub(in crate::app) mod attempt;
+pub(crate) mod attempt;
 mod capacity;
 mod due_times;
 mod health;
@@ -10,12 +10,12 @@ mod history;
 mod isolation;
 mod log;
 mod machine;
-mod plan;
+pub(crate) mod plan;
 mod policy;
 mod requests;
 pub(super) mod runtime;
 mod schedule;
-mod scheduler;
+pub(crate) mod scheduler;
 mod serve;
 mod span;
 mod store;
@@ -40,14 +40,6 @@ pub use requests::{Admission, RequestGuard, Requests};
 
 use crate::member::elector::{BoxError, Elector, Leadership};
 use plan::Plan;
-
-/// The scheduler, for `hustings run`. Not part of the API.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::attempt::{Attempt, Ending};
-    pub use super::plan::Plan;
-    pub use super::scheduler::{defers_stop, record_orphaned_attempts, schedule};
-}
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 

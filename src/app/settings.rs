@@ -10,10 +10,10 @@ mod document;
 mod environment;
 mod error;
 mod filesystem;
-mod keys;
+pub(crate) mod keys;
 #[cfg(feature = "grpc")]
 mod network;
-mod run;
+pub(crate) mod run;
 mod timing;
 mod value;
 
@@ -22,9 +22,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use self::error::{SettingsError, Source};
-pub use self::keys::Key;
-#[doc(hidden)]
-pub use self::run::RunSettings;
+pub(crate) use self::keys::Key;
+pub(crate) use self::run::RunSettings;
 use self::value::Value;
 use crate::member::elector::StartWhen;
 use crate::raft::types::pem::without_keys;
@@ -245,9 +244,8 @@ impl Settings {
     }
 
     /// Returns where the value of `key` came from. Public only for the errors of `hustings run`.
-    #[doc(hidden)]
     #[must_use]
-    pub fn source_of(&self, key: &str) -> Source {
+    pub(crate) fn source_of(&self, key: &str) -> Source {
         let value = Key::named(key).and_then(|key| (key.write)(self));
         match self.origins.by_key.get(key) {
             Some(origin) if origin.value == value => origin.source.clone(),

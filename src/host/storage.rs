@@ -13,8 +13,10 @@ use crate::raft::record::HardState;
 use crate::raft::types::{DiskId, GroupId, Incarnation};
 
 pub mod contract;
-pub mod file;
-pub mod memory;
+pub(crate) mod file;
+pub(crate) mod memory;
+
+pub use file::FileStorage;
 
 /// The error of a storage that keeps the default of [`Storage::start_over`].
 pub(crate) const CANNOT_START_OVER: &str =

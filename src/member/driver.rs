@@ -58,7 +58,6 @@ pub(crate) use caller::Caller;
 use command::AddressCheck;
 #[cfg(feature = "service")]
 pub(crate) use command::RuntimeState;
-#[doc(hidden)]
 pub use command::{ApplicationEvent, WorkEnd, WorkEvent};
 pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
@@ -98,7 +97,6 @@ pub(crate) use policy::target::{self, Obstacle};
 #[cfg(feature = "jobs")]
 pub(crate) use run_gate::Hold;
 use run_gate::RunGate;
-#[doc(hidden)]
 pub use stop_reason::StopReason;
 
 use crate::host::clock::Clock;

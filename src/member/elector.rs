@@ -78,8 +78,7 @@ mod statefulset;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+pub(crate) use crate::member::driver::{ApplicationEvent, StopReason};
 #[doc(no_inline)]
 pub use crate::member::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
@@ -118,7 +117,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
 use crate::member::driver::{Command, Handle};
 use crate::net::transport::HandleError;
-use crate::observe::observer::explain::Recent;
+use crate::observe::observer::explain::recent::Recent;
 #[cfg(feature = "service")]
 use crate::observe::observer::journal;
 use crate::raft::event::Role;

@@ -24,7 +24,8 @@ pub(crate) mod proto;
 /// The maximum length of the address list that a request carries, in bytes.
 pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
 /// The maximum encoded length of a membership record, in bytes.
-pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
+pub(crate) const RECORD_LEN_MAX: usize =
+    PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
 /// The maximum encoded length of a message, in bytes: a record, plus 64 KiB for the other fields.
 pub const FRAME_LEN_MAX: usize = 64 * 1024 + RECORD_LEN_MAX;
 

@@ -2,56 +2,57 @@
 //! the trace context of its requests.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use crate::host::debug::debug_in_one_line;
 use crate::raft::event::Event;
-use crate::raft::message::{Identity, RequestId};
-use crate::raft::types::{GroupId, NodeId, Term, Time, TraceContext};
+use crate::raft::message::RequestId;
+use crate::raft::types::{GroupId, Time, TraceContext};
 
+mod announcements;
 mod collective;
-mod command;
+pub(crate) mod command;
 pub mod condition;
 pub mod explain;
-mod gauges;
+pub(crate) mod gauges;
 pub(crate) mod job_wait;
 mod jobs;
 pub mod journal;
 #[cfg(feature = "service")]
 pub(crate) mod leader_log;
 mod lifecycle;
-pub mod log;
+pub(crate) mod log;
 mod pace;
-mod peers;
-mod progress;
+pub(crate) mod peers;
+pub(crate) mod progress;
 mod repeats;
 pub(crate) mod report;
 pub(crate) mod requests;
-mod reservation;
-mod sample;
-mod work;
+pub(crate) mod reservation;
+pub(crate) mod sample;
+pub(crate) mod work;
 
 #[doc(no_inline)]
 pub use crate::raft::message::{HandoverReason, STATUS_LEN_MAX};
+pub(crate) use announcements::{ElectionTrace, LateRequest, RoutineEvents, UnlistedAddresses};
 pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
-pub use command::{UserCommand, UserCommandKind};
+pub(crate) use command::{UserCommand, UserCommandKind};
 #[doc(no_inline)]
 pub use condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
 };
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
-pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
+pub use gauges::Traffic;
+pub(crate) use gauges::{DriverGauges, Gauges};
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub use lifecycle::{WorkFailure, WorkState};
-pub use peers::{PeerGauges, Peers};
-#[doc(hidden)]
-pub use progress::Progress;
-pub use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
-pub use reservation::{Reservation, Reserver};
-pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
-pub use work::RunningWork;
+pub(crate) use peers::PeerGauges;
+pub(crate) use progress::Progress;
+pub(crate) use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
+pub(crate) use reservation::{Reservation, Reserver};
+pub use sample::ClockOffset;
+pub(crate) use sample::{HeartbeatSample, SampleKind};
+pub(crate) use work::RunningWork;
 pub(crate) use work::{
     ApplicationFault, CommandSummary, FailedRun, Liveness, SilentWork, WorkSummary,
 };
@@ -60,7 +61,7 @@ pub(crate) use work::{
 ///
 /// A member's observers share one thread, which has no Tokio runtime. An observer that blocks
 /// delays the others, but no heartbeat. If thousands of notifications are queued, heartbeat samples
-/// are dropped; at tens of thousands, events are too. [`ObserverBacklog`] counts both.
+/// are dropped; at tens of thousands, events are too. The log and the metrics count both.
 ///
 /// If a [`Propagator`] is set and [is tracing](Propagator::is_tracing), each outgoing request waits
 /// until its `RequestSent` event has been observed, for at most a tenth of the election timeout.
@@ -71,9 +72,9 @@ pub trait Observer: Send + 'static {
     /// Receives an event.
     fn observe(&mut self, event: &Event);
 
-    /// Receives a notice, which is anything other than a Raft event: gauges, sampled heartbeats,
-    /// user commands, the group's state, conditions and liveness reports. Most observers need none
-    /// of them.
+    /// Receives a notice, which is anything other than a Raft event, such as the group's state or a
+    /// condition. An observer that wraps a [`Journal`](journal::Journal) or `Spans` must pass on every
+    /// notice, because those also record the ones that are hidden here.
     fn notice(&mut self, _notice: &Notice) {}
 
     /// Exports what a kill would lose with the open spans. Returns when to call it again.
@@ -89,10 +90,13 @@ pub trait Observer: Send + 'static {
 pub enum Notice {
     /// The gauges of a group, which the driver keeps up to date. Comes once, before the first event
     /// of the group.
+    #[doc(hidden)]
     Gauges(Arc<Gauges>),
     /// A sampled heartbeat: one round in many, the first of a leadership, or one that ends a gap.
+    #[doc(hidden)]
     Heartbeat(HeartbeatSample),
     /// The application asked for a campaign or a transfer. The resulting events come next.
+    #[doc(hidden)]
     Command(UserCommand),
     /// The state of the whole group as this node sees it. Comes right after `Established`, when a
     /// leader sees it change, and when the application sets another status; after the first, at
@@ -100,8 +104,8 @@ pub enum Notice {
     Collective(Box<CollectiveState>),
     /// A condition began, still lasts, or ended.
     Condition(Box<ConditionNews>),
-    /// A liveness report, a peer that was lost or regained, or a change of a condition. An observer
-    /// that wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.
+    /// A liveness report, a peer that was lost or regained, or a change of a condition.
+    #[doc(hidden)]
     Report(Box<MemberReport>),
     #[doc(hidden)]
     Routine(RoutineEvents),
@@ -111,60 +115,6 @@ pub enum Notice {
     LateRequest(LateRequest),
     #[doc(hidden)]
     Addresses(UnlistedAddresses),
-}
-
-/// Announces a traced request that waited while this process was paused, ahead of its events.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-#[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
-pub struct LateRequest {
-    pub(crate) group: GroupId,
-    pub(crate) id: RequestId,
-    pub(crate) context: TraceContext,
-    /// The time since the request was sent, by the two members' wall clocks.
-    pub(crate) age: Duration,
-}
-
-/// Announces the members' addresses that are not, or no longer, those of the configured list.
-#[doc(hidden)]
-#[derive(Clone)]
-#[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
-pub struct UnlistedAddresses(pub(crate) Arc<AddressLookup>);
-
-type AddressLookup = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
-
-debug_in_one_line!(UnlistedAddresses);
-
-/// Announces the exported trace of a leader's election, ahead of `Established` or `LeaderChanged`.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-pub struct ElectionTrace {
-    pub(crate) group: GroupId,
-    pub(crate) term: Term,
-    pub(crate) trace_id: u128,
-}
-
-impl ElectionTrace {
-    /// Returns the trace id as backends write it, if this is the election of `term`.
-    pub(crate) fn id_in(&self, term: Term) -> Option<String> {
-        (self.term == term).then(|| format!("{:032x}", self.trace_id))
-    }
-}
-
-/// Announces that a member's next events belong to a routine commit of the job table. Journals and
-/// spans summarize them. Other observers, such as metrics, need every event.
-#[doc(hidden)]
-#[derive(Debug, Clone)]
-pub struct RoutineEvents {
-    pub(crate) who: Arc<Identity>,
-    /// The sequence number of the last of them.
-    pub(crate) last: u64,
-}
-
-impl RoutineEvents {
-    pub(crate) fn contains(&self, event: &Event) -> bool {
-        event.sequence <= self.last && event.who == self.who
-    }
 }
 
 impl<F: FnMut(&Event) + Send + 'static> Observer for F {

@@ -44,7 +44,7 @@ macro_rules! described_codes {
 /// The protocol version that this release speaks. A later release understands the previous one too.
 pub const PROTOCOL_VERSION: u16 = 1;
 /// The oldest protocol version that this release understands.
-pub const PROTOCOL_VERSION_MIN: u16 = 1;
+pub(crate) const PROTOCOL_VERSION_MIN: u16 = 1;
 /// The maximum length in bytes of the text that a leader advertises to followers, such as a URL.
 pub const ADVERTISED_LEN_MAX: usize = 1024;
 /// The maximum length of an application's status text, in bytes.
@@ -690,7 +690,7 @@ impl CallError {
     }
 }
 
-/// A request or a reply produced by the state machine.
+/// A request or a reply, for a network that carries both in one channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// A request.

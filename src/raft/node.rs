@@ -62,6 +62,7 @@ use crate::raft::message::{HandoverReason, RequestId, Willingness};
 use crate::raft::record::HardState;
 use crate::raft::types::{Term, Time};
 
+pub use crate::raft::promise::Lease;
 pub use bootstrap::Consent;
 pub use controls::Control;
 pub use io::{Input, Output, Persist};

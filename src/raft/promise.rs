@@ -33,7 +33,6 @@ pub struct Promise {
 }
 
 /// All lease grants that bind one node, and its quarantine: the time without votes after a restart.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Promises {
     current: Option<Promise>,
@@ -58,19 +57,19 @@ impl Promises {
 
     /// Extends the quarantine to `promise_max` from `now`, because another process on a copy of
     /// this disk may have given grants until now.
-    pub fn quarantine_again(&mut self, now: Time, promise_max: Duration) {
+    pub(crate) fn quarantine_again(&mut self, now: Time, promise_max: Duration) {
         self.others_until = self.others_until.max(now + promise_max);
         self.quarantine_until = self.quarantine_until.max(now + promise_max);
     }
 
     /// Lets the node vote at once after a bootstrap. The elected leader's lease still begins only
     /// when a grant to the leader of an earlier cluster would have ended.
-    pub fn clear_quarantine(&mut self) {
+    pub(crate) fn clear_quarantine(&mut self) {
         self.quarantine_until = Time::ZERO;
     }
 
     /// Lets a sole member lead at once after its bootstrap: it has granted no lease to another.
-    pub fn forget_earlier_life(&mut self) {
+    pub(crate) fn forget_earlier_life(&mut self) {
         self.others_until = Time::ZERO;
         self.quarantine_until = Time::ZERO;
     }
@@ -119,7 +118,7 @@ impl Promises {
 
     /// Ends the grant to the current leader early. This is safe only if that leader has crashed. A
     /// node calls it if the leader refuses a connection and `trust_connection_refused` is set.
-    pub fn drop_current(&mut self) {
+    pub(crate) fn drop_current(&mut self) {
         self.current = None;
     }
 

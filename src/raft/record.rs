@@ -88,13 +88,13 @@ impl Record {
 
     /// Whether `node` is a member, voting or not, with this disk id.
     #[must_use]
-    pub fn has_member(&self, node: &NodeId, disk: DiskId) -> bool {
+    pub(crate) fn has_member(&self, node: &NodeId, disk: DiskId) -> bool {
         self.member(node).is_some_and(|m| m.disk == disk)
     }
 
     /// Whether both records have the same members and voters, ignoring disk ids.
     #[must_use]
-    pub fn has_members_of(&self, other: &Record) -> bool {
+    pub(crate) fn has_members_of(&self, other: &Record) -> bool {
         let same = |(a, b): (&Member, &Member)| a.node == b.node && a.voter == b.voter;
         self.members.len() == other.members.len()
             && self.members.iter().zip(&other.members).all(same)

@@ -1,8 +1,6 @@
 //! Tables of every span, span event, link, attribute and metric. The instruments take their names
 //! and units from here, tests compare the tables with the exported telemetry and the sources, and
-//! the page below is generated from them.
-//!
-#![doc = include_str!("registry.md")]
+//! `registry.md` is generated from them.
 
 mod attributes;
 mod events;
@@ -15,7 +13,8 @@ mod spans;
 pub use attributes::ATTRIBUTES;
 pub use events::{EVENT_ATTRIBUTES, events, log_lines};
 pub use links::LINKS;
-pub use metrics::{DRIVER_ATTRIBUTES, GROUP_ATTRIBUTES, METRICS};
+pub(crate) use metrics::DRIVER_ATTRIBUTES;
+pub use metrics::{GROUP_ATTRIBUTES, METRICS};
 pub use page::page;
 pub use spans::{ANY_SPAN_ATTRIBUTES, LINKED_SPAN_ATTRIBUTES, SPAN_ATTRIBUTES, SPANS};
 

@@ -4,7 +4,7 @@
 
 use opentelemetry_sdk::trace::SpanData;
 
-use crate::telemetry::to_json;
+use crate::telemetry::json::to_json;
 use crate::tools::trace::{Each, Evidence, Reader};
 
 impl Evidence for [SpanData] {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use hustings::Elector;
 use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::FileStorage;
 use hustings::storage::Storage;
-use hustings::storage::file::FileStorage;
 use hustings::types::{ClusterId, DiskId, GroupId, NodeId, Term};
 
 use crate::support::electors::shipped;

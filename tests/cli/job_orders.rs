@@ -4,9 +4,9 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 use hustings::jobs::{Job, Jobs};
-use hustings::status::Order;
-use hustings::transport::grpc::{Security, status};
 use hustings::{Elector, GiveUp};
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};

@@ -1,7 +1,7 @@
 //! Admin commands against running members.
 
 use hustings::Elector;
-use hustings::storage::file::recovery;
+use hustings::internal::recovery;
 
 use super::commands::run;
 use crate::support::site::{Site, lead, ready, start, start_one, stop, voters};

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use hustings::Elector;
-use hustings::agent::conventions;
+use hustings::internal::Key;
+use hustings::internal::conventions;
+use hustings::internal::registry;
 use hustings::jobs::{Job, Jobs};
-use hustings::settings::Key;
-use hustings::telemetry::registry;
 use serde_json::Value;
 
 use super::commands::{ask, run};

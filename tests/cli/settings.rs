@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use hustings::settings::Key;
+use hustings::internal::Key;
 
 use super::{advice, help};
 

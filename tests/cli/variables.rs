@@ -1,7 +1,8 @@
 //! `HUSTINGS_*` variables that are not settings: a near miss is refused, and any other is warned of.
 
 use hustings::Settings;
-use hustings::settings::{Key, SettingsError};
+use hustings::internal::Key;
+use hustings::settings::SettingsError;
 
 use crate::support::{log, process};
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hustings::elector::{Elector, ElectorBuilder};
-use hustings::status::Order;
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 use hustings::telemetry::Spans;
-use hustings::transport::grpc::{Security, status};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::TraceContext;
 

@@ -7,7 +7,7 @@
 #![cfg(feature = "grpc")]
 
 use hustings::elector::{ConditionKind, Elector, ElectorBuilder};
-use hustings::storage::file::recovery;
+use hustings::internal::recovery;
 use hustings::types::NodeId;
 
 use crate::support::electors::node;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{ConditionKind, Elector, ElectorBuilder, PeerCause};
 use hustings::event::{Alarm, Role};
-use hustings::observer::log::TARGET;
+use hustings::internal::TARGET;
 use hustings::telemetry::Spans;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;

@@ -13,10 +13,10 @@ use crate::support::waiting::{patiently, until};
 use hustings::config::FENCE_FLOOR_MAX;
 use hustings::elector::{Condition, Elector, ElectorBuilder, Health};
 use hustings::event::EventKind;
+use hustings::internal::VolatileStorage;
+use hustings::internal::recovery::recover;
 use hustings::record::HardState;
-use hustings::storage::file::FileStorage;
-use hustings::storage::file::recovery::recover;
-use hustings::storage::memory::VolatileStorage;
+use hustings::storage::FileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterId, GroupId};
@@ -146,7 +146,7 @@ async fn recover_and_add_members(floor: u64, recoveries: usize) {
 #[tokio::test]
 async fn a_member_whose_directory_is_deleted_rewrites_it() {
     use hustings::event::Event;
-    use hustings::storage::file::recovery::read;
+    use hustings::internal::recovery::read;
     use tokio::sync::mpsc;
 
     let machines = Machines::new();

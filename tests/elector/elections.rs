@@ -18,9 +18,9 @@ use hustings::elector::{
     StartError, StartWhen, TransferError,
 };
 use hustings::event::{Ballot, Event, EventKind, Role, StopCause};
+use hustings::internal::VolatileStorage;
 use hustings::message::Verdict;
 use hustings::observer::explain::{Answered, ElectionSummary, Perspective, Question};
-use hustings::storage::memory::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tokio::sync::{mpsc, oneshot};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hustings::elector::{Elector, ElectorBuilder};
+use hustings::internal::VolatileStorage;
 use hustings::message::{CallError, Reply, Request};
 use hustings::record::HardState;
-use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::transport::{Inbox, Transport, TransportError};

@@ -8,7 +8,7 @@ use crate::support::fakes::{Call, Fault, Faults};
 use crate::support::waiting::{PATIENCE, until, until_told};
 use hustings::elector::{ConditionKind, DiskState, Elector, ElectorBuilder, Health};
 use hustings::event::Role;
-use hustings::storage::file::FileStorage;
+use hustings::storage::FileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::ClusterId;
 

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use hustings::elector::Elector;
 use hustings::event::EventKind;
+use hustings::internal::VolatileStorage;
 use hustings::jobs::{Job, JobOrder, Jobs};
-use hustings::storage::memory::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};

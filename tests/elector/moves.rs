@@ -5,7 +5,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use hustings::elector::{DrainError, Willingness, balance};
-use hustings::storage::memory::VolatileStorage;
+use hustings::internal::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{Elector, Leadership, TransferError};
 use tokio::time::sleep;

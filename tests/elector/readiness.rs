@@ -14,7 +14,7 @@ use crate::support::{ports, virtual_time};
 use hustings::config::Timing;
 use hustings::elector::{ConditionKind, Elector, ElectorBuilder, Health, Unready};
 use hustings::event::{Event, EventKind, RecordCause};
-use hustings::storage::file::FileStorage;
+use hustings::storage::FileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tokio::sync::watch;

@@ -2,8 +2,8 @@
 #![cfg(feature = "grpc")]
 
 use hustings::elector::{ConditionKind, Elector, Unready};
-use hustings::status::Order;
-use hustings::transport::grpc::{Security, status};
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 
 use crate::support::electors::node;
 use crate::support::site::{Site, condition, lead, ready, start, stop, voters};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Leadership};
+use hustings::internal::VolatileStorage;
 use hustings::record::HardState;
-use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::GroupId;

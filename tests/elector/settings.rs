@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use hustings::config::Timing;
+use hustings::internal::Key;
 use hustings::message::{CallError, Reply, Request};
-use hustings::settings::{Key, Source};
+use hustings::settings::Source;
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::TraceContext;

@@ -215,7 +215,7 @@ async fn start_on_ports() -> (Vec<Elector>, Vec<String>) {
 /// Keeps the maximum number of requests in flight on several connections to each target.
 #[cfg(feature = "grpc")]
 async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, served: Arc<AtomicU64>) {
-    use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+    use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
     const CONNECTIONS: usize = 4;
     const STREAMS: usize = 256;
 

@@ -21,7 +21,7 @@ use crate::processes::member::{NodeCluster, wait_for};
 use crate::support::backends::program::{Program, addresses, config, escaped, get_json, port};
 use crate::support::backends::servers::{jaeger, otelcol, tempo};
 use crate::support::process::find;
-use hustings::telemetry::registry;
+use hustings::internal::registry;
 use read::{Span, of_jaeger, of_otlp, of_tempo, of_zipkin};
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];

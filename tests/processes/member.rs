@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use hustings::internal::grpc::{Security, status};
 use hustings::status::Status;
-use hustings::transport::grpc::{Security, status};
 use rustix::process::Signal;
 
 use super::node;

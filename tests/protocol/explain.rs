@@ -9,9 +9,10 @@ use hustings::event::{
     Ballot, CallId, Counted, ElectionEvidence, Event, EventKind, LeadershipEnd, LossOfLeader,
     LostLeader, Outcome, PersistCause, Role, RoundOutcome, Trigger, Vote, VoterAnswer, WriteId,
 };
+use hustings::internal::Recent;
 use hustings::message::{CallError, Identity, Instance, Reason, RequestId, RequestKind, Verdict};
 use hustings::observer::Observer;
-use hustings::observer::explain::{ElectionSummary, Perspective, PhaseName, Recent};
+use hustings::observer::explain::{ElectionSummary, Perspective, PhaseName};
 use hustings::record::RecordId;
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time, TraceContext,

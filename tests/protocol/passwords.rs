@@ -1,6 +1,6 @@
 //! Passwords in error texts and addresses are masked.
 
-use hustings::logging::{address_without_password, without_passwords};
+use hustings::internal::logging::{address_without_password, without_passwords};
 
 #[derive(serde::Deserialize)]
 struct Cases {

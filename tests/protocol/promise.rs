@@ -7,8 +7,9 @@
 
 use std::time::Duration;
 
+use hustings::internal::promise::Promises;
 use hustings::message::Instance;
-use hustings::promise::{Lease, Promises};
+use hustings::node::Lease;
 use hustings::types::{DiskId, Incarnation, NodeId, StartId, Term, Time};
 
 const MS: Duration = Duration::from_millis(1);

@@ -1,6 +1,6 @@
 //! The arithmetic of majorities.
 
-use hustings::quorum::{Tally, quorum, reached, within};
+use hustings::internal::quorum::{Tally, quorum, reached, within};
 
 #[test]
 fn a_quorum_is_a_strict_majority() {

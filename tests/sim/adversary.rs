@@ -1,7 +1,7 @@
 //! The adversary that attacks leases. Its seeds run in `seeds.rs`.
 
-use hustings::sim::Detail;
-use hustings::sim::adversary;
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::adversary;
 
 /// The fingerprint depends neither on the level of logging nor on which properties are checked.
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! The leader is `a`. Each story sends checkpoints faster than one of the members can follow.
 
-use hustings::sim::story::Story;
+use hustings::internal::sim::story::Story;
 
 /// Runs `setup`, and then a checkpoint every `interval_ms` for 3 s, after which `expected` must hold.
 fn assert_under_checkpoints(setup: &str, interval_ms: usize, expected: &str) {

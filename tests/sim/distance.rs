@@ -6,9 +6,9 @@
 use std::sync::mpsc;
 
 use hustings::event::{Event, EventKind};
+use hustings::internal::sim::story::Story;
 use hustings::message::RequestId;
 use hustings::observer::{Observer, Propagator};
-use hustings::sim::story::Story;
 use hustings::types::{GroupId, Term, Time, TraceContext};
 
 use crate::DOSES;

@@ -8,7 +8,7 @@
 //!
 //! `cargo run --release --features cli -- sim graph` runs all 81,920 cases of five nodes.
 
-use hustings::sim::graph::{Case, Graph, Survey, cases, survey};
+use hustings::internal::sim::graph::{Case, Graph, Survey, cases, survey};
 
 /// The sampling step. Unoptimized builds run only one in this many cases, and `tests/mutants` runs all.
 const SAMPLE_STEP: usize = if crate::DOSES == 1 { 47 } else { 1 };

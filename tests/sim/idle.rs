@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::event::Role;
+use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::message::Willingness::{self, Idle, Willing};
-use hustings::sim::{Cluster, Death, Detail};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// The interval at which the test samples the cluster.

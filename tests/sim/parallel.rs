@@ -1,6 +1,6 @@
 //! Running numbered cases on several threads.
 
-use hustings::sim::run_parallel;
+use hustings::internal::sim::run_parallel;
 
 #[test]
 fn each_number_runs_once_until_the_callback_returns_false() {

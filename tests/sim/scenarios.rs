@@ -10,13 +10,13 @@ use std::time::Duration;
 use hustings::config::{Config, Timing};
 use hustings::elector::{Elector, LeadError, Leadership, TransferError};
 use hustings::event::{CallId, Event, EventKind, Role};
+use hustings::internal::sim::{Cluster, Death, Detail};
+use hustings::internal::slot::SLOT_LEN;
 use hustings::message::{Message, Reason, Verdict};
 use hustings::node::{Input, Node, Output};
 use hustings::record::{HardState, Member, Record};
-use hustings::sim::{Cluster, Death, Detail};
+use hustings::storage::FileStorage;
 use hustings::storage::Storage;
-use hustings::storage::file::FileStorage;
-use hustings::storage::file::slot::SLOT_LEN;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Term, Time, TraceContext};
 
@@ -371,7 +371,7 @@ fn term(cluster: &Cluster, at: usize) -> u64 {
 mod addresses {
     use std::net::TcpListener;
 
-    use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+    use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Tests of parsing and running simulator scripts.
 
-use hustings::sim::story::{Failure, Story, Told};
+use hustings::internal::sim::story::{Failure, Story, Told};
 
 fn parse_error(text: &str) -> String {
     Story::parse("s.txt", text).expect_err(text).to_string()

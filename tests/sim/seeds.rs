@@ -16,11 +16,13 @@ use std::thread;
 use std::time::Duration;
 
 use hustings::config::{Config, Timing};
-use hustings::sim::Detail;
-use hustings::sim::adversary::{self, Chains};
-use hustings::sim::stack;
-use hustings::sim::story::Story;
-use hustings::sim::swarm::{self, Bias, Report};
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::adversary;
+use hustings::internal::sim::adversary::Chains;
+use hustings::internal::sim::stack;
+use hustings::internal::sim::story::Story;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::{Bias, Report};
 use hustings::types::{ClusterId, NodeId};
 
 use crate::DOSES;

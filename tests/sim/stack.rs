@@ -1,8 +1,8 @@
 //! The full-stack simulator, which runs whole electors and their work in virtual time. Its seeds
 //! run in `seeds.rs`.
 
-use hustings::sim::Detail;
-use hustings::sim::stack;
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::stack;
 
 /// The other member has only the witness's old address, so every handover to it fails. The leader
 /// also stretches its timing while its group is steady.

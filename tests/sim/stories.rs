@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hustings::sim::story::Story;
+use hustings::internal::sim::story::Story;
 
 #[test]
 fn every_story_gives_its_recorded_output() {

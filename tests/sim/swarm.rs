@@ -8,9 +8,10 @@
 use std::path::Path;
 use std::time::Instant;
 
-use hustings::sim::Detail;
-use hustings::sim::story::Story;
-use hustings::sim::swarm::{self, Bias};
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::story::Story;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::Bias;
 
 /// The same seed gives the same run, to the last event.
 #[test]
@@ -163,7 +164,7 @@ fn bias() -> Bias {
 fn shrinks() {
     let seed = std::env::var("HUSTINGS_SHRINK").expect("set HUSTINGS_SHRINK");
     let seed = seed.parse().expect("HUSTINGS_SHRINK is a number");
-    match hustings::sim::shrink(seed, bias(), 2000) {
+    match hustings::internal::sim::shrink(seed, bias(), 2000) {
         Some(shrunk) => println!(
             "{}\n{} commands of {}, {} runs",
             shrunk.story, shrunk.commands, shrunk.commands_before, shrunk.runs

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::event::{Event, EventKind, Outcome};
+use hustings::internal::Log;
+use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::observer::Observer;
 use hustings::observer::journal::{Journal, Line, Repeated, read_from};
-use hustings::observer::log::Log;
-use hustings::sim::{Cluster, Death, Detail};
 
 use crate::support::log::Buffer;
 use crate::support::process;

@@ -12,9 +12,10 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hustings::internal::VolatileStorage;
+use hustings::internal::slot;
 use hustings::record::HardState;
-use hustings::storage::file::{FileStorage, slot};
-use hustings::storage::memory::VolatileStorage;
+use hustings::storage::FileStorage;
 use hustings::storage::{Storage, StorageError, contract};
 use hustings::types::{ClusterId, GroupId};
 use tempfile::TempDir;

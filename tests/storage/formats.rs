@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hustings::observer::journal::{self, Line};
 use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::FileStorage;
 use hustings::storage::Storage;
-use hustings::storage::file::FileStorage;
 use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, Term};
 use serde_json::Value;
 

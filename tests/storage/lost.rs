@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hustings::internal::recovery::{read, recover, recovered};
+use hustings::internal::slot;
 use hustings::record::{HardState, Member, Record, RecordId};
-use hustings::storage::file::recovery::{read, recover, recovered};
-use hustings::storage::file::slot;
 use hustings::storage::{Storage, StorageError};
 use hustings::types::{ClusterHash, DiskId, GroupId, Term};
 use tempfile::TempDir;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use hustings::internal::VolatileStorage;
 use hustings::record::HardState;
 use hustings::storage::Storage;
-use hustings::storage::memory::VolatileStorage;
 use hustings::types::{DiskId, GroupId, Term};
 
 #[test]

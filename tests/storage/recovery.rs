@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hustings::config::FENCE_FLOOR_MAX;
+use hustings::internal::recovery::{Plan, read, recover, recovered};
+use hustings::internal::slot::{Owner, Slot};
 use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::FileStorage;
 use hustings::storage::Storage;
-use hustings::storage::file::FileStorage;
-use hustings::storage::file::recovery::{Plan, read, recover, recovered};
-use hustings::storage::file::slot::{Owner, Slot};
 use hustings::types::{ClusterId, DiskId, GroupId, Term};
 
 use crate::support::bench::node;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hustings::record::HardState;
-use hustings::storage::file::FileStorage;
+use hustings::storage::FileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::types::{ClusterId, DiskId, GroupId, Term};
 

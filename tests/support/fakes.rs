@@ -5,8 +5,9 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 use hustings::event::{Event, EventKind};
+use hustings::internal::{Gauges, HeartbeatSample, SampleKind};
 use hustings::message::{CallError, Reply, ReplyBody, Request};
-use hustings::observer::{Gauges, HeartbeatSample, Notice, Observer, SampleKind};
+use hustings::observer::{Notice, Observer};
 use hustings::record::HardState;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryTransport;

@@ -21,7 +21,7 @@ pub(crate) fn start() {
 
 /// Flushes the library's log queue, and returns all captured lines.
 fn flushed() -> MutexGuard<'static, Vec<Line>> {
-    hustings::logging::flush();
+    hustings::internal::logging::flush();
     LINES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

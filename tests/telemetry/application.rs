@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hustings::elector::{CarrierError, Fence, LeadError, Leadership, LinkOutcome, TransferError};
 use hustings::event::{Ballot, EventKind, Outcome, Trigger};
-use hustings::observer::UserCommandKind;
+use hustings::internal::UserCommandKind;
 use hustings::telemetry::Spans;
 use hustings::types::TraceContext;
 use opentelemetry::trace::{
@@ -186,7 +186,7 @@ async fn a_span_that_cannot_be_linked_returns_the_reason() {
     assert_eq!(warned[0].level, tracing::Level::WARN);
     assert_eq!(
         warned[0].fields["tracing_opentelemetry"],
-        hustings::telemetry::TRACING_OPENTELEMETRY_VERSION
+        hustings::internal::TRACING_OPENTELEMETRY_VERSION
     );
 
     let provider = traced.application.provider();

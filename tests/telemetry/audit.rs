@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use hustings::telemetry::registry::{
-    self, ANY_SPAN_ATTRIBUTES, ATTRIBUTES, EVENT_ATTRIBUTES, Kind, LINKED_SPAN_ATTRIBUTES, LINKS,
+use hustings::internal::registry;
+use hustings::internal::registry::{
+    ANY_SPAN_ATTRIBUTES, ATTRIBUTES, EVENT_ATTRIBUTES, Kind, LINKED_SPAN_ATTRIBUTES, LINKS,
     SPAN_ATTRIBUTES, SPANS, Type,
 };
 use opentelemetry::trace::{Event, SpanId, SpanKind};

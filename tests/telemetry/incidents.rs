@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hustings::sim::story::Story;
+use hustings::internal::sim::story::Story;
 use hustings::telemetry::Spans;
 use hustings::types::NodeId;
 use opentelemetry::trace::{SpanId, SpanKind, TraceId};

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::sync::Once;
 
 use hustings::event::{Alarm, EventKind, Outcome};
-use hustings::telemetry::{OPENTELEMETRY_VERSION, Spans, TARGET};
+use hustings::internal::{OPENTELEMETRY_VERSION, TARGET};
+use hustings::telemetry::Spans;
 use opentelemetry_sdk::trace::SpanData;
 use serde_json::Value as Json;
 use tracing::Level;

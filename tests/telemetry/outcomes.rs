@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkEvent, WorkFailure, WorkState};
+use hustings::elector::{ElectorBuilder, OnStall, WorkFailure, WorkState};
+use hustings::internal::{LeadershipInternals, WorkEnd, WorkEvent};
 use hustings::trace::explain::{Histories, History, Wanted, review};
 use hustings::trace::{Evidence, Fact, Reader};
 use hustings::transport::memory::MemoryNetwork;

@@ -4,10 +4,9 @@ use hustings::event::{
     Alarm, Ballot, Change, ChangeOutcome, ElectionEvidence, EventKind, LeadershipEnd, LossOfLeader,
     Outcome, RecordCause, Revocation, Role, RoundOutcome, TransferCause, TransferOutcome, Trigger,
 };
+use hustings::internal::{HeartbeatSample, SampleKind, UserCommandKind};
 use hustings::message::{CallError, Reason, RequestId, RequestKind, Verdict, Willingness};
-use hustings::observer::{
-    ClockOffset, HeartbeatSample, Notice, Observer, SampleKind, UserCommandKind,
-};
+use hustings::observer::{ClockOffset, Notice, Observer};
 use hustings::record::RecordId;
 use hustings::types::{ClusterHash, DiskId, Term, Time, TraceContext};
 

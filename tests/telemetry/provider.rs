@@ -362,6 +362,6 @@ fn assert_votes_joined(exported: &Exported) {
 }
 
 fn warnings() -> usize {
-    hustings::logging::flush();
+    hustings::internal::logging::flush();
     log::lines(|line| line.field("message").contains("tracer_provider(exporter, sampler)")).len()
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use hustings::agent::conventions;
-use hustings::message::Reason;
-use hustings::telemetry::registry::{
-    self, ANY_SPAN_ATTRIBUTES, ATTRIBUTES, EVENT_ATTRIBUTES, GROUP_ATTRIBUTES,
-    LINKED_SPAN_ATTRIBUTES, LINKS, METRICS, SPAN_ATTRIBUTES, SPANS,
+use hustings::internal::conventions;
+use hustings::internal::registry;
+use hustings::internal::registry::{
+    ANY_SPAN_ATTRIBUTES, ATTRIBUTES, EVENT_ATTRIBUTES, GROUP_ATTRIBUTES, LINKED_SPAN_ATTRIBUTES,
+    LINKS, METRICS, SPAN_ATTRIBUTES, SPANS,
 };
+use hustings::message::Reason;
 use opentelemetry_sdk::trace::SpanData;
 
 use super::audit::Audit;

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
-use hustings::elector::ApplicationEvent::{
+use hustings::elector::{ConditionKind, Elector, ElectorBuilder, Unready, WorkFailure};
+use hustings::internal::ApplicationEvent::{
     ClientCrashed, CommandExited, CommandFinished, CommandStarted, HolderKilled, SocketOpened,
 };
-use hustings::elector::{ConditionKind, Elector, ElectorBuilder, Unready, WorkFailure};
+use hustings::internal::ElectorInternals;
 use hustings::trace::explain::{Wanted, review};
 use hustings::transport::memory::MemoryNetwork;
 use tokio::task::JoinHandle;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use hustings::internal::{HeartbeatSample, SampleKind};
 use hustings::message::{Reason, RequestKind};
-use hustings::observer::{HeartbeatSample, Notice, Observer, SampleKind};
+use hustings::observer::{Notice, Observer};
 use hustings::telemetry::{ElectionSampler, Spans};
 use hustings::types::{Term, Time, TraceContext};
 use opentelemetry::trace::{SpanId, Tracer, TracerProvider};

@@ -32,7 +32,7 @@ fn subscribe(layer_of: Option<&SdkTracerProvider>) {
 }
 
 fn lines(with: &str) -> Vec<String> {
-    hustings::logging::flush();
+    hustings::internal::logging::flush();
     LOG.text().lines().filter(|line| line.contains(with)).map(str::to_owned).collect()
 }
 

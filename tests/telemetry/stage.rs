@@ -12,10 +12,11 @@ use hustings::event::{
     Ballot, CallId, Counted, ElectionEvidence, Event, EventKind, Outcome, Role, RoundOutcome,
     TimeoutWait, Trigger, WriteId,
 };
+use hustings::internal::registry::SPANS;
+use hustings::internal::{UserCommand, UserCommandKind};
 use hustings::message::{Identity, Instance, RequestId, RequestKind, Verdict};
-use hustings::observer::{Notice, Observer, UserCommand, UserCommandKind};
+use hustings::observer::{Notice, Observer};
 use hustings::telemetry::Spans;
-use hustings::telemetry::registry::SPANS;
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
 };

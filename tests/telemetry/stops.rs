@@ -4,7 +4,7 @@ use std::fs;
 use std::future::{pending, ready};
 use std::net::TcpListener;
 
-use hustings::elector::ApplicationEvent;
+use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::telemetry::Spans;
 use hustings::trace::{Fact, Reader};
 use hustings::{Elector, ElectorBuilder, GiveUp};

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use hustings::event::Event;
+use hustings::internal::sim::story::Story;
 use hustings::message::RequestId;
 use hustings::observer::journal::Journal;
 use hustings::observer::{Notice, Observer, Propagator};
-use hustings::sim::story::Story;
 use hustings::telemetry::{Metrics, Spans};
 use hustings::trace::render::{Part, Timeline};
 use hustings::trace::{Ballots, Checker, Evidence, Reader, Record, Verdict};

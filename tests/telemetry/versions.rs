@@ -1,6 +1,6 @@
 //! The releases of OpenTelemetry that the crate says it uses.
 
-use hustings::telemetry::{OPENTELEMETRY_VERSION, TRACING_OPENTELEMETRY_VERSION};
+use hustings::internal::{OPENTELEMETRY_VERSION, TRACING_OPENTELEMETRY_VERSION};
 
 #[test]
 fn the_version_constants_match_the_manifest() {

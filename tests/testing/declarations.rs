@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings::jobs::internal::Plan;
+use hustings::internal::Plan;
 
 #[test]
 fn an_invalid_schedule_is_refused_with_its_cause() {

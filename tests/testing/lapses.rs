@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hustings::event::EventKind;
-use hustings::jobs::internal::{Ending, Plan, schedule};
+use hustings::internal::{Ending, Plan, schedule};
 use hustings::jobs::{Job, Jobs};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{Elector, Leadership, Timing};

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hustings::elector::{ConditionKind, Unready};
-use hustings::jobs::internal::{Attempt, Ending, Plan, schedule};
+use hustings::internal::{Attempt, Ending, Plan, schedule};
 use hustings::jobs::{Job, Jobs};
 use hustings::testing::TestCluster;
 use hustings::{BoxError, Leadership};

@@ -18,12 +18,13 @@ use std::task::{Context, Waker};
 use std::time::{Duration, SystemTime};
 
 use hustings::clock::Anchor;
+use hustings::internal::VolatileStorage;
+use hustings::internal::to_json;
 use hustings::jobs::{Job, JobOrder, Jobs, Run};
 use hustings::observer::journal::Journal;
 use hustings::record::HardState;
-use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
-use hustings::telemetry::{Spans, to_json};
+use hustings::telemetry::Spans;
 use hustings::testing::{TestCluster, TestClusterBuilder};
 use hustings::trace::explain::{Review, Status, Wanted, review};
 use hustings::trace::{Fact, Outcome, Overall, Reader, Record};

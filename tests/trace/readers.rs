@@ -285,7 +285,7 @@ fn collected_spans_keep_their_kind_and_status() {
         .with_kind(SpanKind::Client)
         .start(&tracer)
         .set_status(Status::error("no"));
-    let text = hustings::telemetry::to_json(&exporter.get_finished_spans().expect("spans"));
+    let text = hustings::internal::to_json(&exporter.get_finished_spans().expect("spans"));
     let export: serde_json::Value = serde_json::from_str(&text).expect("JSON");
     let spans = &export["resourceSpans"][0]["scopeSpans"][0]["spans"];
     assert_eq!([&spans[0]["kind"], &spans[1]["kind"], &spans[1]["status"]["code"]], [2, 3, 2]);

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::message::{CallError, Reply, ReplyBody, Request, Verdict};
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::transport::{ByteTransport, HandleError, ReceiveError, Transport, contract};
 use hustings::types::TraceContext;
 use hustings::wire::{self, FRAME_LEN_MAX};

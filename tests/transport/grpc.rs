@@ -22,13 +22,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hustings::elector::Elector;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::message::{
     CallError, Identity, Instance, Reply, ReplyBody, Request, RequestBody, RequestId, Verdict,
 };
 use hustings::node::Input;
 use hustings::record::{Member, PROCLAIMED_LEN_MAX, Record, RecordId};
 use hustings::transport::contract::{self, Arrival, Cluster, NODES};
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::transport::{Transport, TransportError};
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,

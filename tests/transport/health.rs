@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use hustings::elector::{Elector, ElectorBuilder, Health};
 use hustings::event::Role;
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 use hustings::record::HardState;
-use hustings::status::{Order, Status as MemberStatus};
+use hustings::status::Status as MemberStatus;
 use hustings::storage::{Storage, StorageError};
-use hustings::transport::grpc::{Security, status};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{GroupId, NodeId};
 use tonic::codec::Streaming;

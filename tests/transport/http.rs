@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use hustings::status::Order;
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, status};
+use hustings::internal::Order;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::{Elector, ElectorBuilder};
 use hyper::body::Body as _;
 use hyper_util::rt::{TokioExecutor, TokioIo};

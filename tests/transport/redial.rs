@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{BoxError, Elector, ElectorBuilder, LeadError, Leadership};
+use hustings::internal::VolatileStorage;
+use hustings::internal::sim::sockets::Machine;
 use hustings::record::HardState;
-use hustings::sim::sockets::Machine;
-use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::types::{GroupId, Term};
 use tokio::io::AsyncWriteExt as _;

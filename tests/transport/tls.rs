@@ -13,11 +13,13 @@ use std::time::Duration;
 
 use hustings::elector::{Elector, ElectorBuilder, PeerCause, StartError};
 use hustings::event::Event;
+use hustings::internal::Gauges;
+use hustings::internal::Order;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::message::{CallError, Identity, Reason, Request, RequestBody, RequestId, Verdict};
-use hustings::observer::{ConditionKind, Gauges, Notice, Observer};
-use hustings::status::Order;
+use hustings::observer::{ConditionKind, Notice, Observer};
+use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::tls::Plaintext;
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, Tls, status};
 use hustings::transport::{Transport, contract};
 use hustings::types::{ClusterId, DiskId, NodeId, StartId, Term, TraceContext};
 

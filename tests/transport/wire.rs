@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hustings::config::Timing;
+use hustings::internal::RECORD_LEN_MAX;
 use hustings::message::{
     Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request, RequestBody,
     RequestId, RequestKind, SentAt, Verdict, Willingness,
@@ -16,8 +17,7 @@ use hustings::types::{
     TraceContext,
 };
 use hustings::wire::{
-    FRAME_LEN_MAX, RECORD_LEN_MAX, WireError, decode_reply, decode_request, encode_reply,
-    encode_request,
+    FRAME_LEN_MAX, WireError, decode_reply, decode_request, encode_reply, encode_request,
 };
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use allocation_counter::measure;
 use hustings::event::CallId;
-use hustings::internals::Watch;
+use hustings::internal::Watch;
 use hustings::node::{Input, Output};
 use hustings::telemetry::Spans;
 use hustings::types::TraceContext;

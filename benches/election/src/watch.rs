@@ -1,6 +1,6 @@
 //! Attaches the driver's telemetry hooks to an in-memory cluster of state machines.
 
-use hustings::internals::Watch;
+use hustings::internal::Watch;
 use hustings::node::{Input, Node, Output};
 use hustings::types::{Time, TraceContext};
 use hustings_bare::Cluster;

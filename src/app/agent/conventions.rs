@@ -1,8 +1,6 @@
 //! Every span, event, metric and attribute of agents, and the convention that defines its name. A
-//! test compares these tables with the exported telemetry, and the page below is generated from
+//! test compares these tables with the exported telemetry, and `conventions.md` is generated from
 //! them.
-//!
-#![doc = include_str!("conventions.md")]
 
 pub(super) mod metrics;
 
@@ -14,9 +12,9 @@ pub use metrics::METRICS;
 
 /// The release of OpenTelemetry's GenAI conventions whose names are used here. They are not stable:
 /// a later release of this crate may follow their renames.
-pub const GENAI_VERSION: &str = "0.1.0";
+pub(crate) const GENAI_VERSION: &str = "0.1.0";
 /// The release of OpenTelemetry's general (not GenAI) semantic conventions that agents follow.
-pub const GENERAL_VERSION: &str = "1.45.0";
+pub(crate) const GENERAL_VERSION: &str = "1.45.0";
 
 /// The source of a span, metric or attribute name: an OpenTelemetry convention, or this library.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

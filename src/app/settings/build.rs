@@ -77,7 +77,7 @@ impl Settings {
     /// starting, before it had a builder.
     #[cfg(feature = "service")]
     #[doc(hidden)]
-    pub async fn record_failed_start(&self, error: &crate::member::elector::BoxError) {
+    pub(crate) async fn record_failed_start(&self, error: &crate::member::elector::BoxError) {
         let id = match self.statefulset.service {
             Some(_) => self.pod(),
             None => self.name("id", self.id.as_deref()),

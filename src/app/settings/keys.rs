@@ -168,7 +168,6 @@ impl Key {
     }
 
     /// Finds a key by its name, an alias or a likely guess. Only for the errors of `hustings run`.
-    #[doc(hidden)]
     #[must_use]
     pub fn meant_by(name: &str) -> Option<&'static Key> {
         let name = normalize(name);

@@ -23,9 +23,9 @@ pub(super) const RUN_KEYS: [&str; 11] = [
 ];
 
 /// The values of the keys with these names, for the `hustings` program. Not part of the API.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[allow(missing_docs, reason = "the table in `keys.rs` describes each")]
 pub struct RunSettings {
     pub restart: Option<String>,
     pub schedule: Option<String>,

@@ -21,7 +21,7 @@ use crate::raft::types::{
 ///
 /// ```
 /// use hustings::storage::contract;
-/// use hustings::storage::memory::VolatileStorage;
+/// use hustings::internal::VolatileStorage;
 ///
 /// contract::check(VolatileStorage::new).expect("it keeps the contract");
 /// ```

@@ -81,7 +81,6 @@ mod log;
 mod probe;
 pub mod recovery;
 mod shared;
-#[doc(hidden)]
 pub mod slot;
 mod store;
 

@@ -175,7 +175,7 @@ impl ElectorBuilder {
             served_journal: None,
             #[cfg(feature = "service")]
             metrics_page: None,
-            explain_capacity: explain::CAPACITY,
+            explain_capacity: explain::recent::CAPACITY,
             propagator: None,
             drain_limit: DRAIN_LIMIT,
             start_when: StartWhen::default(),
@@ -230,7 +230,7 @@ impl ElectorBuilder {
     /// [`Timing::drift_ppm`] nothing is guaranteed.
     #[cfg(feature = "sim")]
     #[doc(hidden)]
-    pub fn clock_rate(mut self, rate: u32) -> Self {
+    pub(crate) fn clock_rate(mut self, rate: u32) -> Self {
         self.clock = Clock::rated(rate);
         self
     }

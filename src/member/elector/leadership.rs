@@ -381,8 +381,7 @@ impl Leadership {
     }
 
     /// Reports how the work ended, and drops this handle. For `hustings run`; not part of the API.
-    #[doc(hidden)]
-    pub fn end(self, end: WorkEnd) {
+    pub(crate) fn end(self, end: WorkEnd) {
         match end {
             WorkEnd::Killed => drop(record_kill(&self.session)),
             end => self.session.set_work_end(end),
@@ -399,24 +398,21 @@ impl Leadership {
     }
 
     /// Reports news of work in another process. For `hustings run`; not part of the API.
-    #[doc(hidden)]
-    pub fn report_work(&self, event: WorkEvent) {
+    pub(crate) fn report_work(&self, event: WorkEvent) {
         self.session.record(event);
     }
 
     /// The start and the description of a hang whose handover is deferred. For `hustings run`; not
     /// part of the API.
-    #[doc(hidden)]
     #[must_use]
-    pub fn hang(&self) -> Option<(Time, WorkFailure)> {
+    pub(crate) fn hang(&self) -> Option<(Time, WorkFailure)> {
         self.session.hang()
     }
 
     /// The end of the lease, which is still renewed while the work drains; `None` once it is lost.
     /// For `hustings run`; not part of the API.
-    #[doc(hidden)]
     #[must_use]
-    pub fn lease_end(&self) -> Option<Time> {
+    pub(crate) fn lease_end(&self) -> Option<Time> {
         // Read the end first, so that it cannot come from a renewal after the loss.
         let end = self.session.lease.end();
         self.holds_lease().then_some(end)

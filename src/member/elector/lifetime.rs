@@ -44,8 +44,7 @@ impl Elector {
 
     /// For `hustings run`, and not part of the API: requests the shutdown without waiting for it.
     /// The member records the first reason.
-    #[doc(hidden)]
-    pub fn begin_shutdown(&self, reason: StopReason) {
+    pub(crate) fn begin_shutdown(&self, reason: StopReason) {
         self.shared.is_leaving.store(true, Ordering::Relaxed);
         self.shared.handle.send(Command::Shutdown(reason));
     }

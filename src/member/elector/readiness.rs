@@ -94,8 +94,7 @@ impl Elector {
     }
 
     /// Reports news of an application in another process. Only for `hustings run`.
-    #[doc(hidden)]
-    pub fn report_application(&self, event: ApplicationEvent) {
+    pub(crate) fn report_application(&self, event: ApplicationEvent) {
         self.shared.handle.send(Command::Application(event));
     }
 

@@ -162,7 +162,7 @@ impl Gauges {
 
     /// The number of heartbeats that this node sent to its followers.
     #[must_use]
-    pub fn heartbeats_sent(&self) -> u64 {
+    pub(crate) fn heartbeats_sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 
@@ -183,7 +183,7 @@ impl Gauges {
     /// The time since the last contact with a leader, or since the start if there was none; zero
     /// while this node leads with a quorum. `None` if no driver updates these gauges.
     #[must_use]
-    pub fn leader_contact_age(&self, now: Time) -> Option<Duration> {
+    pub(crate) fn leader_contact_age(&self, now: Time) -> Option<Duration> {
         if self.lease_end().is_some_and(|end| end > now) {
             return Some(Duration::ZERO);
         }
@@ -212,7 +212,7 @@ impl Gauges {
 
     /// The progress of the application code that runs while this node leads.
     #[must_use]
-    pub fn running_work(&self) -> &Arc<RunningWork> {
+    pub(crate) fn running_work(&self) -> &Arc<RunningWork> {
         &self.running_work
     }
 
@@ -378,7 +378,7 @@ impl DriverGauges {
     }
 
     /// Sets when the transport's certificate chain expires, on the clock of `clock::now`.
-    pub fn set_certificate_end(&self, end: Time) {
+    pub(crate) fn set_certificate_end(&self, end: Time) {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
 
@@ -440,13 +440,13 @@ impl ObserverBacklog {
 
     /// Returns how many heartbeat samples and group snapshots were dropped as observers lagged.
     #[must_use]
-    pub fn samples_left_out(&self) -> u64 {
+    pub(crate) fn samples_left_out(&self) -> u64 {
         self.samples.load(Ordering::Relaxed)
     }
 
     /// Returns how many events were dropped because the observers' queue was too long.
     #[must_use]
-    pub fn events_left_out(&self) -> u64 {
+    pub(crate) fn events_left_out(&self) -> u64 {
         self.events.load(Ordering::Relaxed)
     }
 
@@ -528,7 +528,7 @@ impl Lag {
 
     /// Returns the longest delay in handling a timer in the one to two minutes before `now`.
     #[must_use]
-    pub fn largest_lately(&self, now: Time) -> Duration {
+    pub(crate) fn largest_lately(&self, now: Time) -> Duration {
         let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         let current = if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };
         let previous = if age < LAG_WINDOW { self.previous.load(Ordering::Relaxed) } else { 0 };

@@ -111,10 +111,10 @@ pub(crate) use snapshot::Source;
 pub(crate) use space::Space;
 
 /// The format version of the journal lines that are written. Version 1 can still be read.
-pub const JOURNAL_VERSION: u64 = 2;
+pub(crate) const JOURNAL_VERSION: u64 = 2;
 /// The default number of events that may wait to be written to a journal, not counting the batch
 /// being written. The queue fills only while the disk stalls, and then takes a few megabytes.
-pub const QUEUE_MAX: usize = 16 * 1024;
+pub(crate) const QUEUE_MAX: usize = 16 * 1024;
 /// The default size limit of all files of a journal together, in bytes.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// [`BYTES_MAX`] for the default journal of `hustings run`.

@@ -23,7 +23,7 @@ use crate::raft::types::{Millis, NodeId, TraceContext, millis};
 /// While no leader is known, an election that repeats an earlier failure is logged at `DEBUG` too.
 /// A `raft.repeated` line counts those elections once a minute, and a `raft.condition` line at
 /// `WARN` gives the cause for each node every ten seconds (see [`condition`](super::condition)).
-pub const TARGET: &str = "hustings::election";
+pub(crate) const TARGET: &str = "hustings::election";
 
 /// Logs one event. `tracing` fixes the name per call site, so each kind of event needs its own.
 macro_rules! line {
@@ -93,7 +93,7 @@ impl Log {
     }
 
     /// Logs that a condition began, still lasts, or ended.
-    pub fn write_condition(&self, news: &ConditionNews) {
+    pub(crate) fn write_condition(&self, news: &ConditionNews) {
         let condition = &news.condition;
         let text = one_line(&condition.to_string());
         let lasted = Millis(std::time::Duration::from_millis(millis(news.lasted())));

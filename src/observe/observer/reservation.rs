@@ -6,7 +6,6 @@ use crate::raft::message::RequestId;
 use crate::raft::types::TraceContext;
 
 /// The part of a propagator that the driver's loop calls. It never waits for the observers.
-#[doc(hidden)]
 pub trait Reserver: Send + Sync {
     /// Returns ids for the election that has `started`, if the tracer provider accepts them.
     fn reserve(&self, started: &Event) -> Option<Reservation>;
@@ -22,7 +21,6 @@ pub trait Reserver: Send + Sync {
 }
 
 /// The trace and span ids reserved for an election.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reservation {
     pub(crate) trace_id: u128,

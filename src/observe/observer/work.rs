@@ -19,7 +19,7 @@ use crate::raft::types::{Term, Time, truncated};
 /// The progress of the application's work in one group on this node. Each call of `while_leader`
 /// or `campaign` that leads is one instance of work, and so is each running attempt of a job.
 #[derive(Default)]
-pub struct RunningWork {
+pub(crate) struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
     /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
     stalled: AtomicUsize,
@@ -148,7 +148,7 @@ impl RunningWork {
     /// Returns when the application's work last reported progress, or else when it began. If
     /// several instances run, the earliest time is returned; if none runs, `None`.
     #[must_use]
-    pub fn silent_since(&self) -> Option<Time> {
+    pub(crate) fn silent_since(&self) -> Option<Time> {
         self.running.lock().iter().map(|work| Time(work.active_at.load(Ordering::Relaxed))).min()
     }
 
@@ -188,7 +188,7 @@ impl RunningWork {
     /// Returns when work that has exceeded its progress timeout last reported progress: the
     /// earliest time, if several instances have stalled. Returns `None` if none has stalled.
     #[must_use]
-    pub fn stalled_since(&self) -> Option<Time> {
+    pub(crate) fn stalled_since(&self) -> Option<Time> {
         if self.stalled.load(Ordering::Relaxed) == 0 {
             return None;
         }

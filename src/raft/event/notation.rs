@@ -251,7 +251,7 @@ impl fmt::Display for TimeoutWait {
 /// Displays whether a request was granted or refused, and a remaining time: how long the reason for
 /// a refusal lasts or, for a granted vote, how long a former leader's lease may still last.
 #[derive(Debug, Clone, Copy)]
-pub struct Answer<'a> {
+pub(crate) struct Answer<'a> {
     /// The verdict.
     pub verdict: &'a Verdict,
     /// The time that remains; zero is not shown.

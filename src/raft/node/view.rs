@@ -89,7 +89,7 @@ impl Node {
 
     /// Returns the lease grants that this node has given, which restrict when it may vote.
     #[must_use]
-    pub fn promises(&self) -> &Promises {
+    pub(crate) fn promises(&self) -> &Promises {
         &self.common.promises
     }
 
@@ -186,7 +186,7 @@ impl Node {
     /// Whether this node leads and is in contact with a member that has a new disk. Such a member
     /// may not vote until the leader has committed a membership record that lists the disk.
     #[must_use]
-    pub fn is_admitting_disk(&self) -> bool {
+    pub(crate) fn is_admitting_disk(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_admitting_disk(&self.common))
     }
 

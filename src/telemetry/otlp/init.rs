@@ -126,7 +126,7 @@ impl Init {
     /// name `prometheus`.
     #[cfg(feature = "cli")]
     #[doc(hidden)]
-    pub fn without_default_endpoint(mut self) -> Init {
+    pub(crate) fn without_default_endpoint(mut self) -> Init {
         self.is_otlp_optional = true;
         self
     }
@@ -135,7 +135,7 @@ impl Init {
     /// not, it warns of the variables that are not read, as [`init`] would have.
     #[cfg(feature = "cli")]
     #[doc(hidden)]
-    pub fn check_for_endpoint() -> bool {
+    pub(crate) fn check_for_endpoint() -> bool {
         let has_endpoint = ENDPOINTS.into_iter().any(setup_check::is_set);
         if !has_endpoint {
             unread::warn();

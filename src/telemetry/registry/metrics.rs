@@ -472,4 +472,4 @@ pub const METRICS: &[Metric] = {
 pub const GROUP_ATTRIBUTES: &[&str] = &["raft.cluster.id", "raft.group.id", "raft.node.id"];
 
 /// The attributes that identify the source of a metric that all groups of a node share.
-pub const DRIVER_ATTRIBUTES: &[&str] = &["raft.cluster.id", "raft.node.id"];
+pub(crate) const DRIVER_ATTRIBUTES: &[&str] = &["raft.cluster.id", "raft.node.id"];

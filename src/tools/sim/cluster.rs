@@ -45,7 +45,7 @@ use crate::raft::types::{ClusterId, NameError, NodeId, Term, Time};
 /// use std::time::Duration;
 ///
 /// use hustings::config::Timing;
-/// use hustings::sim::{Cluster, Death, Detail};
+/// use hustings::internal::sim::{Cluster, Death, Detail};
 ///
 /// let mut cluster = Cluster::new(1, &["a", "b", "c"], &Timing::default(), Detail::Hash)?;
 /// (0..3).for_each(|at| cluster.start(at));

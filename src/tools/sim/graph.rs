@@ -7,7 +7,7 @@
 //! and stay. If there is none, no term may grow.
 //!
 //! ```
-//! use hustings::sim::graph::{Graph, cases, survey};
+//! use hustings::internal::sim::graph::{Graph, cases, survey};
 //!
 //! // Three nodes, all 8 graphs, 3 old leaders, 4 patterns of stale records.
 //! let graphs: Vec<Graph> = Graph::undirected(3).collect();

@@ -12,8 +12,9 @@ use hustings::clock;
 use hustings::elector::{BoxError, Elector, LeadError};
 use hustings::event::notation::Line;
 use hustings::event::{Event, EventKind};
+use hustings::internal::{BuilderInternals, Gauges};
 use hustings::observer::journal::Journal;
-use hustings::observer::{Gauges, Notice, Observer};
+use hustings::observer::{Notice, Observer};
 use hustings::transport::grpc::Tls;
 use hustings::types::{GroupId, Time};
 use rustix::process::{

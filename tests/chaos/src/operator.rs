@@ -17,8 +17,8 @@ use std::io;
 use std::time::Duration;
 
 use hustings::config::FENCE_FLOOR_MAX;
-use hustings::status::Order;
-use hustings::storage::file::recovery;
+use hustings::internal::Order;
+use hustings::internal::recovery;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};

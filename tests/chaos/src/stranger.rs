@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::BoxError;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::message::{CallError, Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
 use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::FileStorage;
 use hustings::storage::Storage;
-use hustings::storage::file::FileStorage;
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::transport::{Transport, contract};
 use hustings::types::{
     ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,

@@ -4,8 +4,8 @@ use super::{Source, none, only, root, sources};
 
 const LAYERS: [&str; 9] =
     ["raft", "host", "observe", "net", "telemetry", "member", "app", "tools", "bin"];
-/// Files that are in no layer: the crate root, which exports them all, and the manual.
-const OUTSIDE: [&str; 2] = ["lib", "guide"];
+/// Files that are in no layer: the crate root and `internal`, which export them, and the manual.
+const OUTSIDE: [&str; 3] = ["lib", "internal", "guide"];
 /// Within a layer, the first of each pair does not import the second.
 const WITHIN: [(&str, &str); 2] =
     [("member::driver", "member::elector"), ("app::", "app::service")];

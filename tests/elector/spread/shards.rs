@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hustings::config::Timing;
+use hustings::internal::VolatileStorage;
 use hustings::record::HardState;
-use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::GroupId;

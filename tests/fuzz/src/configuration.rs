@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use hustings::config::{Config, Timing};
-use hustings::internals::{check_address, check_settings};
+use hustings::internal::{check_address, check_settings};
 use hustings::node::{Input, Node, Output};
 use hustings::record::HardState;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, TraceContext};

@@ -13,14 +13,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use hustings::config::Timing;
 use hustings::event::{Event, EventKind};
+use hustings::internal::sim::story::Story;
+use hustings::internal::sim::{Cluster, Death, Detail};
+use hustings::internal::slot::{Owner, encode};
 use hustings::message::{
     Identity, Instance, LeaderHint, PROTOCOL_VERSION, Reason, Reply, ReplyBody, Request,
     RequestBody, RequestId, RequestKind, Verdict,
 };
 use hustings::record::{HardState, Member, Record, RecordId};
-use hustings::sim::story::Story;
-use hustings::sim::{Cluster, Death, Detail};
-use hustings::storage::file::slot::{Owner, encode};
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };

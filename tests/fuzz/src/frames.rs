@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use hustings::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
+use hustings::internal::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
 use hustings::{BoxError, Elector};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::{Mutex, mpsc};

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hustings::record::{HardState, Member, Record, RecordId};
-use hustings::storage::StorageError;
-use hustings::storage::file::slot::{
+use hustings::internal::slot::{
     Newest, Owner, SLOT_LEN, Slot, SlotError, VERSION, decode, encode, newest,
 };
+use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::StorageError;
 use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
 
 use crate::cursor::Cursor;

@@ -1,7 +1,7 @@
 //! Fuzzes the story parser. An error must point into the text. Stories are not run, since they may
 //! not end.
 
-use hustings::sim::story::Story;
+use hustings::internal::sim::story::Story;
 
 pub(crate) fn check(data: &[u8]) {
     let text = String::from_utf8_lossy(data);

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::{TARGETS, Target, guarded};
+use hustings::internal::sim::story::Story;
 use hustings::observer::journal::read_from;
-use hustings::sim::story::Story;
 use hustings::wire::{decode_reply, decode_request};
 
 /// The limit on the total size of all seeds, in bytes.

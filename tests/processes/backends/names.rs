@@ -1,7 +1,7 @@
 //! Every metric has the same name in Prometheus, pushed or scraped.
 
-use hustings::agent::conventions;
-use hustings::telemetry::registry;
+use hustings::internal::conventions;
+use hustings::internal::registry;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Meter, MeterProvider};
 

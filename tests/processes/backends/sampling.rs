@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hustings::telemetry::{ElectionSampler, registry};
+use hustings::internal::registry;
+use hustings::telemetry::ElectionSampler;
 use opentelemetry::trace::{
     SpanContext, SpanId, SpanKind, TraceContextExt, TraceFlags, TraceId, TraceState,
 };

@@ -6,8 +6,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 
-use hustings::status::Order;
-use hustings::transport::grpc::{Security, status};
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 use hustings::types::NodeId;
 use rustix::fs::OFlags;
 use rustix::process::Signal;

@@ -9,10 +9,11 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hustings::internal::Key;
 use hustings::jobs::{Job, Jobs};
 use hustings::message::{CallError, Reply, Request};
 use hustings::record::HardState;
-use hustings::settings::{Key, Source};
+use hustings::settings::Source;
 use hustings::storage::{Storage, StorageError};
 use hustings::telemetry::{self, Init};
 use hustings::transport::memory::MemoryNetwork;

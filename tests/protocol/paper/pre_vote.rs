@@ -2,6 +2,7 @@
 
 use crate::support::bench::*;
 use hustings::event::{Ballot, EventKind, Role, RoundOutcome};
+use hustings::internal::NodeInternals;
 use hustings::message::{CallError, Reason, RequestKind};
 use hustings::node::Input;
 

@@ -3,6 +3,7 @@
 
 use crate::support::bench::*;
 use hustings::event::{Alarm, EventKind, RecordCause, Role};
+use hustings::internal::NodeInternals;
 use hustings::message::{Reason, ReplyBody, RequestBody, RequestKind, Verdict, Willingness};
 use hustings::node::{Input, Output};
 use hustings::record::Record;

@@ -3,6 +3,7 @@
 
 use crate::support::bench::*;
 use hustings::event::{EventKind, Role};
+use hustings::internal::NodeInternals;
 use hustings::message::{
     CallError, LeaderHint, Reason, ReplyBody, Request, RequestBody, RequestKind,
 };

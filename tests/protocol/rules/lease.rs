@@ -425,7 +425,7 @@ fn a_repeated_heartbeat_counts_as_sent_with_its_round() {
     a.ack(&again[0]);
     assert_eq!(
         a.node.lease().expect("a lease").end,
-        hustings::promise::lease_end(&Timing::default(), sent, PROMISE)
+        hustings::internal::promise::lease_end(&Timing::default(), sent, PROMISE)
     );
 }
 

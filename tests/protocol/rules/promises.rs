@@ -3,6 +3,7 @@
 
 use crate::support::bench::*;
 use hustings::event::{EventKind, Role, Trigger};
+use hustings::internal::NodeInternals;
 use hustings::message::{Reason, RequestBody};
 use hustings::node::Input;
 use hustings::types::{Incarnation, Term};

@@ -3,6 +3,7 @@
 
 use crate::support::bench::*;
 use hustings::event::{Alarm, Event, EventKind, Role};
+use hustings::internal::NodeInternals;
 use hustings::message::{LeaderHint, Reason, ReplyBody, RequestBody, RequestKind, Verdict};
 use hustings::node::{Input, Output};
 use hustings::record::Record;
@@ -10,7 +11,13 @@ use hustings::types::{ClusterHash, ClusterId, GroupId, Incarnation, Term, Time};
 use std::sync::Arc;
 use std::time::Duration;
 
-type State = (hustings::record::HardState, Time, hustings::promise::Promises, Role, Option<String>);
+type State = (
+    hustings::record::HardState,
+    Time,
+    hustings::internal::promise::Promises,
+    Role,
+    Option<String>,
+);
 
 /// Returns the state that a refused message must leave unchanged.
 fn state(a: &Bench) -> State {

@@ -7,6 +7,7 @@
 use crate::support::bench::*;
 use hustings::config::Timing;
 use hustings::event::EventKind;
+use hustings::internal::NodeInternals;
 use hustings::message::{Reason, ReplyBody, Request, RequestBody, Verdict};
 use hustings::node::{Input, Output};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use hustings::elector::ElectorBuilder;
-use hustings::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
+use hustings::internal::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, mpsc};

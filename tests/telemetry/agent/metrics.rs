@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
-use hustings::agent::conventions::{METRICS, Metric};
 use hustings::agent::{Agent, AgentSpan, Backlog, Task};
-use hustings::telemetry::registry::Instrument;
+use hustings::internal::conventions::{METRICS, Metric};
+use hustings::internal::registry::Instrument;
 use opentelemetry::KeyValue;
 use opentelemetry_sdk::metrics::data::{AggregatedMetrics, MetricData};
 use opentelemetry_sdk::metrics::{InMemoryMetricExporter, PeriodicReader, SdkMeterProvider};

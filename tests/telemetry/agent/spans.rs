@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use hustings::agent::conventions::{
-    ANY_SPAN, ATTRIBUTES, EVENTS, Entry, METRICS, RESOURCE, SPANS, page,
-};
 use hustings::agent::{
     Activity, Agent, AgentSpan, AgentState, Content, Happening, Price, Prices, Relation, Sender,
     Task, Usage, inject,
 };
 use hustings::elector::LinkOutcome;
+use hustings::internal::conventions::{
+    ANY_SPAN, ATTRIBUTES, EVENTS, Entry, METRICS, RESOURCE, SPANS, page,
+};
 use hustings::types::TraceContext;
 use opentelemetry::trace::{SpanKind, Status, TracerProvider};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData};

@@ -8,6 +8,7 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{Cause, Elector, ElectorBuilder};
 use hustings::event::{Outcome, Trigger};
+use hustings::internal::BuilderInternals;
 use hustings::telemetry::{Metrics, init};
 use hustings::transport::memory::MemoryNetwork;
 use serde_json::{Value, json};

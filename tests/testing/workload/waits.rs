@@ -3,7 +3,8 @@
 //! `conditions` returns each condition's kind, its severity, whether it blocks a rollout, and its
 //! jobs. The workload and its helpers are in `../workload.rs`.
 
-use hustings::observer::{Notice, Observer, ReportKind};
+use hustings::internal::ReportKind;
+use hustings::observer::{Notice, Observer};
 use hustings::status::JobOrder;
 
 use super::health::conditions;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use hustings::event::Event;
+use hustings::internal::sim::story::Story;
 use hustings::message::RequestId;
 use hustings::observer::journal::Journal;
 use hustings::observer::{Observer, Propagator};
-use hustings::sim::story::Story;
 use hustings::types::{GroupId, NodeId, TraceContext};
 
 use crate::support::log::Buffer;

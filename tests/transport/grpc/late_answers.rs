@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use hustings::elector::Elector;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::telemetry::Spans;
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider};
 
 use super::{BACKOFF_MAX, Speaks, first_to_lead, node, ports, relay, shipped, stop, until};

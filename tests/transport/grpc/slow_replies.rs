@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use hustings::internal::grpc::GrpcTransport;
 use hustings::message::{CallError, Reply, RequestBody};
 use hustings::transport::Transport;
 use hustings::transport::contract::{self, Arrival, PendingRequest, Receiver};
-use hustings::transport::grpc::GrpcTransport;
 use hustings::types::TraceContext;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;

@@ -2,8 +2,8 @@
 
 use std::fs::File;
 
-use hustings::status::Order;
-use hustings::transport::grpc::{Security, status};
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
 use hustings::types::GroupId;
 
 use super::{NAMES, Places, leader};

@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use hustings::internal::grpc::{Security, status};
 use hustings::observer::ConditionKind::CertificateRejected;
-use hustings::transport::grpc::{Security, Tls, status};
+use hustings::transport::grpc::Tls;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, IsCa};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{BoxError, Elector, LeadError, Leadership};
+use hustings::internal::sim::sockets::Machine;
 use hustings::record::HardState;
-use hustings::sim::sockets::Machine;
 use hustings::storage::{Storage, StorageError};
 use hustings::types::GroupId;
 use tokio::sync::Notify;

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use hustings::sim::sockets::{Answer, Connection, Listening, Sockets};
+use hustings::internal::sim::sockets::{Answer, Connection, Listening, Sockets};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::BoxError;
-use hustings::sim::run_parallel;
-use hustings::sim::stack::{Endurance, Surroundings, endure};
+use hustings::internal::sim::run_parallel;
+use hustings::internal::sim::stack::{Endurance, Surroundings, endure};
 
 const HOUR: Duration = Duration::from_secs(3600);
 

@@ -22,7 +22,7 @@ use hustings::config::Timing;
 use hustings::elector::{BoxError, Elector, ElectorBuilder, Leadership, StartWhen};
 use hustings::event::{Event, EventKind, Role};
 use hustings::record::HardState;
-use hustings::storage::file::FileStorage;
+use hustings::storage::FileStorage;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::grpc::Tls;
 use hustings::types::{GroupId, NodeId, Time, nanos};

@@ -14,12 +14,14 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use clap::Args;
-use hustings::logging::without_passwords;
+use hustings::internal::Order;
+use hustings::internal::grpc::Security;
+use hustings::internal::grpc::status;
+use hustings::internal::grpc::status::OrderError;
+use hustings::internal::logging::without_passwords;
 use hustings::message::CallError;
-use hustings::status::{Order, Status};
+use hustings::status::Status;
 use hustings::trace::printable;
-use hustings::transport::grpc::Security;
-use hustings::transport::grpc::status::{self, OrderError};
 use hustings::types::GroupId;
 
 use crate::cluster::survey::{ConnectionArgs, check_identity};

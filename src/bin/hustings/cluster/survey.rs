@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use clap::Args;
 use hustings::NodeId;
+use hustings::internal::grpc::{Security, status};
 use hustings::message::CallError;
 use hustings::status::Status;
 use hustings::transport::grpc::Tls;
-use hustings::transport::grpc::{Security, status};
 use hustings::types::{ClusterId, GroupId};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use hustings::internal::recovery::{Contents, Plan, read};
+use hustings::internal::slot::Slot;
 use hustings::record::{HardState, Member, Record};
 use hustings::storage::StorageError;
-use hustings::storage::file::recovery::{Contents, Plan, read};
-use hustings::storage::file::slot::Slot;
 use hustings::trace::printable;
 use hustings::types::GroupId;
 use serde_json::{Value, json};

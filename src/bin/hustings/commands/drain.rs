@@ -4,10 +4,11 @@ use std::io::{self, Write};
 
 use clap::Args;
 use hustings::NodeId;
-use hustings::status::Order;
+use hustings::internal::Order;
+use hustings::internal::grpc::Security;
+use hustings::internal::grpc::status;
+use hustings::internal::grpc::status::OrderError;
 use hustings::trace::printable;
-use hustings::transport::grpc::Security;
-use hustings::transport::grpc::status::{self, OrderError};
 
 use crate::cluster::admin::{AdminClient, handover, was_not_sent};
 use crate::cluster::survey::ConnectionArgs;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings::status::Order;
+use hustings::internal::Order;
 
 use crate::cluster::admin::{self, Target};
 use crate::verdict::Verdict;

@@ -56,8 +56,9 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use hustings::logging::{self, StderrLine};
-use hustings::settings::Key;
+use hustings::internal::Key;
+use hustings::internal::logging;
+use hustings::internal::logging::StderrLine;
 
 #[cfg(unix)]
 use self::arguments::{Arguments, Restart};

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings::status::Order;
+use hustings::internal::Order;
 
 use super::drain::{Target, carry_out};
 use crate::verdict::Verdict;

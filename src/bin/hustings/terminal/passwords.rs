@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::{Arg, Command};
-use hustings::logging::{address_without_password, without_passwords};
+use hustings::internal::logging::{address_without_password, without_passwords};
 
 /// The forms in which a message may quote an argument with a password, each with its replacement.
 static REPLACEMENTS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
 use crate::member::elector::StartError;
-use crate::observe::observer::explain::Recent;
+use crate::observe::observer::explain::recent::Recent;
 use crate::observe::observer::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{Observer, Propagator};
@@ -96,7 +96,7 @@ impl ElectorBuilder {
     /// after any `without_telemetry`, because the default telemetry otherwise feeds the page.
     #[cfg(feature = "service")]
     #[doc(hidden)]
-    pub fn serve_metrics(mut self) -> Result<Self, String> {
+    pub(crate) fn serve_metrics(mut self) -> Result<Self, String> {
         let page = crate::telemetry::MetricsPage::start()
             .map_err(|error| format!("cannot start the thread for /metrics: {error}"))?;
         if !self.has_default_telemetry || self.propagator.is_some() {

@@ -30,8 +30,7 @@ impl ElectorBuilder {
     }
 
     /// For `hustings run`, and not part of the API: logs the start, and each new leader.
-    #[doc(hidden)]
-    pub fn log_leaders_of_run(self) -> Self {
+    pub(crate) fn log_leaders_of_run(self) -> Self {
         self.log_leaders(EntryPoint::Run)
     }
 

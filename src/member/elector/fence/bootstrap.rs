@@ -8,9 +8,8 @@ const TOKEN_MODULUS: u64 = (1 << 31) - 1;
 
 impl Leadership {
     /// The hash of the cluster's bootstrap, as `hustings run` passes it on. Not part of the API.
-    #[doc(hidden)]
     #[must_use]
-    pub fn bootstrap_hex(&self) -> Option<String> {
+    pub(crate) fn bootstrap_hex(&self) -> Option<String> {
         self.bootstrap().map(|hash| format!("{hash:016x}"))
     }
 

@@ -69,12 +69,11 @@ pub(super) fn proxy(
 }
 
 /// Returns the variable and the URL of the proxy through which Jaeger or Tempo is reached. `variable`
-/// reads the environment. For the CLI, and not part of the API.
+/// reads the environment.
 ///
 /// # Errors
 /// The variable that applies names no HTTP proxy.
 #[cfg(feature = "cli")]
-#[doc(hidden)]
 pub fn backend_proxy(
     backend: &Uri,
     variable: &dyn Fn(&str) -> Option<String>,

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use hustings::elector::BoxError;
+use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
 use hustings::message::{CallError, Reply, Request};
-use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, Tls};
+use hustings::transport::grpc::Tls;
 use hustings::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
 use hustings::types::{NodeId, TraceContext};
 use hustings::wire::encode_request;

@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use hustings::transport::grpc::{Security, Tls};
+use hustings::internal::grpc::Security;
+use hustings::transport::grpc::Tls;
 use rand::RngExt;
 use rand::rngs::StdRng;
 

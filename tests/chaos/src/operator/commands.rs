@@ -3,8 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use hustings::status::{Order, Status};
-use hustings::transport::grpc::{Security, status};
+use hustings::internal::Order;
+use hustings::internal::grpc::{Security, status};
+use hustings::status::Status;
 use hustings::types::{GroupId, NodeId};
 
 use super::{MAIN, Session};

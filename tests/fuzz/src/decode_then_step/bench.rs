@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hustings::config::{Config, Timing};
 use hustings::event::{CallId, Role};
+use hustings::internal::NodeInternals;
 use hustings::message::{CallError, Reply, ReplyBody, Request, RequestBody, RequestKind, Verdict};
 use hustings::node::{Input, Node, Output, Persist};
 use hustings::record::{HardState, RecordId};

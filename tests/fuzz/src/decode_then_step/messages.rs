@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hustings::internal::NodeInternals;
 use hustings::message::{
     Identity, Instance, LeaderHint, NewerStart, PROTOCOL_VERSION, Reason, Reply, ReplyBody,
     Request, RequestBody, RequestId, RequestKind, Verdict,

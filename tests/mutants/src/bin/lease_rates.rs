@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::adversary::{run, run_for_overlaps};
+use hustings::internal::sim::swarm::Report;
 use hustings::mutant::{Mutant, switch};
-use hustings::sim::Detail;
-use hustings::sim::adversary::{run, run_for_overlaps};
-use hustings::sim::swarm::Report;
 
 /// The faults that affect promises and leases.
 const LEASES: [Mutant; 24] = [

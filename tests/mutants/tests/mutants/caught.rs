@@ -8,10 +8,11 @@ use std::ops::Range;
 use std::process::{Command, Stdio};
 
 use hustings::config::Timing;
+use hustings::internal::sim::Detail;
+use hustings::internal::sim::stack;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::Bias;
 use hustings::mutant::{Mutant, switch};
-use hustings::sim::Detail;
-use hustings::sim::stack;
-use hustings::sim::swarm::{self, Bias};
 
 /// A fault, its detector, and the properties that the detector may report as violated.
 struct Notice {

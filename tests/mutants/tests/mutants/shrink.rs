@@ -3,10 +3,11 @@
 //! The script must violate the same property while the injected fault is on, and none once it is
 //! off. That shows that the fault causes the violation, and that shrinking has not introduced it.
 
+use hustings::internal::sim::story::Story;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::Bias;
+use hustings::internal::sim::{Detail, shrink};
 use hustings::mutant::{Mutant, switch};
-use hustings::sim::story::Story;
-use hustings::sim::swarm::{self, Bias};
-use hustings::sim::{Detail, shrink};
 
 /// The number of seeds that are searched for one that exposes the fault.
 const SEEDS_MAX: u64 = 500;

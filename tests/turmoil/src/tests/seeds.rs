@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::play::play;
-use hustings::sim::run_parallel;
+use hustings::internal::sim::run_parallel;
 
 /// The number of seeds, which are split among tests to run in parallel.
 const SEEDS: u64 = 60;

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hustings::sim::run_parallel;
+use hustings::internal::sim::run_parallel;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
+use hustings::internal::Order;
 use hustings::node::MembershipRefused;
-use hustings::status::Order;
 use hustings::trace::printable;
 
 use super::removal::change_group;

@@ -5,10 +5,12 @@
 use std::io::Write;
 use std::time::Duration;
 
+use hustings::internal::Order;
+use hustings::internal::grpc::status;
+use hustings::internal::grpc::status::OrderError;
 use hustings::message::CallError;
-use hustings::status::{Order, Status};
+use hustings::status::Status;
 use hustings::trace::printable;
-use hustings::transport::grpc::status::{self, OrderError};
 use hustings::types::GroupId;
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
+use hustings::internal::Order;
 use hustings::node::MembershipRefused;
-use hustings::status::Order;
 use hustings::trace::printable;
 use hustings::types::GroupId;
 use tokio::time::{Instant, sleep};

@@ -1,6 +1,6 @@
 //! Repeats the arguments that name the evidence, for the commands that a report suggests.
 
-use hustings::logging::address_without_password;
+use hustings::internal::logging::address_without_password;
 
 use crate::terminal::passwords::{split_credentials, unless_file};
 use crate::terminal::text::quoted;

@@ -7,9 +7,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use hustings::status::{JobOrder, JobOrderStatus, Order, Status};
-use hustings::transport::grpc::Security;
-use hustings::transport::grpc::status::{self, OrderError};
+use hustings::internal::Order;
+use hustings::internal::grpc::Security;
+use hustings::internal::grpc::status;
+use hustings::internal::grpc::status::OrderError;
+use hustings::status::{JobOrder, JobOrderStatus, Status};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 

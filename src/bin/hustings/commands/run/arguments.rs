@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::StartWhen;
-use hustings::jobs::internal::Plan;
-use hustings::settings::{RunSettings, Source};
+use hustings::internal::RunSettings;
+use hustings::internal::{Plan, SettingsInternals};
+use hustings::settings::Source;
 use tracing::warn;
 
 use super::attempt::RUN_CLEANUP;

@@ -4,7 +4,8 @@
 use std::io;
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, StopReason, WorkEvent};
+use hustings::elector::{Elector, Leadership};
+use hustings::internal::{ElectorInternals, LeadershipInternals, StopReason, WorkEvent};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::sleep;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use hustings::types::{Time, nanos};
+use hustings::internal::nanos;
+use hustings::types::Time;
 use serde::{Deserialize, Serialize};
 
 /// Timers do not count suspend, so the clock is read at least this often.

@@ -7,10 +7,14 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StopReason};
+use hustings::elector::{Cause, DRAIN_LIMIT, Elector};
 use hustings::event::StopCause;
-use hustings::jobs::internal::Plan;
-use hustings::settings::{RunSettings, SettingsError};
+use hustings::internal::RunSettings;
+use hustings::internal::StopReason;
+use hustings::internal::{
+    BuilderInternals, ElectorInternals, InitInternals, Plan, SettingsInternals,
+};
+use hustings::settings::SettingsError;
 use hustings::telemetry::{self, Exporter, Init};
 use hustings::{BoxError, ElectorBuilder, Settings};
 

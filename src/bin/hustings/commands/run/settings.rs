@@ -7,7 +7,8 @@ use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use hustings::Settings;
-use hustings::settings::{Key, SettingsError, Source};
+use hustings::internal::Key;
+use hustings::settings::{SettingsError, Source};
 
 const DEFAULT_CLUSTER: &str = "demo";
 

@@ -22,8 +22,9 @@ use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{ApplicationEvent, DRAIN_LIMIT, Elector};
-use hustings::jobs::internal::Plan;
+use hustings::elector::{DRAIN_LIMIT, Elector};
+use hustings::internal::Plan;
+use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::settings::TOLERATE_PAUSES;
 use rustix::process::geteuid;
 use tokio::net::UnixStream;

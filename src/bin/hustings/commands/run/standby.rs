@@ -6,8 +6,9 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use hustings::elector::{ApplicationEvent, Elector, WorkFailure, WorkState};
+use hustings::elector::{Elector, WorkFailure, WorkState};
 use hustings::event::Role;
+use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::{Instant, sleep};

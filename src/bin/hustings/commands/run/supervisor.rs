@@ -11,10 +11,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{
-    ApplicationEvent, DRAIN_LIMIT, Elector, Leadership, StopReason, WorkEnd, WorkFailure,
-};
-use hustings::jobs::internal::Plan;
+use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, WorkFailure};
+use hustings::internal::{ApplicationEvent, StopReason, WorkEnd};
+use hustings::internal::{ElectorInternals, LeadershipInternals, Plan};
 use hustings::status::Status;
 use hustings::types::TraceContext;
 use rustix::process::Signal;

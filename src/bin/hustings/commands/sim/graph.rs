@@ -8,7 +8,9 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use clap::Args;
-use hustings::sim::graph::{Case, Graph, HORIZON, Outcome, Rules, Survey, WINDOW, cases, outcomes};
+use hustings::internal::sim::graph::{
+    Case, Graph, HORIZON, Outcome, Rules, Survey, WINDOW, cases, outcomes,
+};
 use serde_json::{Value, json};
 
 use super::progress::{Progress, format_count, rate};

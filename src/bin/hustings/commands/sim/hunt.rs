@@ -10,10 +10,13 @@ use std::io::{self, Write};
 use std::ops::Range;
 
 use clap::{Args, ValueEnum};
-use hustings::sim::adversary::{self, Chains};
-use hustings::sim::stack::{self, Actions};
-use hustings::sim::swarm::{self, Bias, Report};
-use hustings::sim::{Detail, Violation, run_parallel, shrink};
+use hustings::internal::sim::adversary;
+use hustings::internal::sim::adversary::Chains;
+use hustings::internal::sim::stack;
+use hustings::internal::sim::stack::Actions;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::{Bias, Report};
+use hustings::internal::sim::{Detail, Violation, run_parallel, shrink};
 use serde_json::{Value, json};
 
 use super::progress::{Progress, format_count, rate};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use encoding_rs_io::DecodeReaderBytes;
-use hustings::sim::story::{ParseError, Story};
+use hustings::internal::sim::story::{ParseError, Story};
 use serde_json::{Value, json};
 
 use super::Verdict;

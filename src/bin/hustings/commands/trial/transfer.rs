@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hustings::status::{Order, Status};
+use hustings::internal::Order;
+use hustings::status::Status;
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::evidence;

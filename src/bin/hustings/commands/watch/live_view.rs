@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use hustings::NodeId;
 use hustings::event::Role;
-use hustings::status::{ElectionStatus, Order};
+use hustings::internal::Order;
+use hustings::internal::grpc::Security;
+use hustings::status::ElectionStatus;
 use hustings::trace::explain::Status as GroupStatus;
-use hustings::transport::grpc::Security;
 use hustings::types::GroupId;
 use ratatui::crossterm::event::KeyCode;
 use ratatui::text::Line;

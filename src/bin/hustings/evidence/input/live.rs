@@ -8,10 +8,11 @@ use std::fmt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use hustings::internal::grpc::download;
+use hustings::internal::grpc::download::{Download, DownloadError};
 use hustings::message::CallError;
 use hustings::trace::explain::Moment;
 use hustings::trace::{printable, split_founding};
-use hustings::transport::grpc::download::{self, Download, DownloadError};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

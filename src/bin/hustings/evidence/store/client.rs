@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::Read;
 use std::time::Duration;
 
-use hustings::telemetry::backend_proxy;
+use hustings::internal::backend_proxy;
 use hustings::trace::printable;
 use reqwest::blocking::Response;
 use reqwest::{Proxy, StatusCode, Url, redirect};

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use hustings::telemetry::registry::{SPAN_ATTRIBUTES, SPANS};
+use hustings::internal::registry::{SPAN_ATTRIBUTES, SPANS};
 use hustings::trace::explain::Moment;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -362,7 +362,7 @@ fn alive_spans_are_read_from_tempo_search_results() {
 #[cfg(feature = "telemetry")]
 #[test]
 fn the_names_in_queries_are_those_of_the_registry() {
-    use hustings::telemetry::registry::SPANS;
+    use hustings::internal::registry::SPANS;
     let named = |name: &'static str| SPANS.iter().filter(move |span| span.name == name);
     for name in tempo::FREQUENT_REPORTS.into_iter().chain([tempo::JOB_SPAN]) {
         assert_eq!(named(name).count(), 1, "{name}");
@@ -373,7 +373,7 @@ fn the_names_in_queries_are_those_of_the_registry() {
 #[cfg(feature = "telemetry")]
 #[test]
 fn jaeger_is_searched_for_every_span_with_records() {
-    let names = BTreeSet::from_iter(hustings::telemetry::registry::SPANS.iter().map(|it| it.name));
+    let names = BTreeSet::from_iter(hustings::internal::registry::SPANS.iter().map(|it| it.name));
     let operations = json!({ "operations": names });
     let server = serve(move |path| match path.split('?').next() {
         Some("/api/v3/services") => ok(&json!({ "services": ["demo/a"] })),

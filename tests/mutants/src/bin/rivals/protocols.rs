@@ -6,12 +6,12 @@
 //! lack its newest record. A node is *quorum-connected* if it has two-way links to a majority,
 //! itself included.
 
+use hustings::internal::sim::graph::{Case, Graph, Rules, Spread, Wanted, cases, outcomes};
 use hustings::mutant::Mutant::{
     self, LeaderVotes, NoAdoption, NoCheckQuorum, NoPreVote, NoResignation, NoSuccession,
     PromiseIgnored,
 };
 use hustings::mutant::switch;
-use hustings::sim::graph::{Case, Graph, Rules, Spread, Wanted, cases, outcomes};
 
 /// A protocol, emulated by disabling some of this library's rules.
 #[derive(Debug, Clone, Copy)]

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use hustings::internal::sim::swarm::Bias;
 use hustings::mutant::{Mutant, switch};
-use hustings::sim::swarm::Bias;
 
 use super::evidence::{Form, judge, verdicts, violated};
 use super::members::play;

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use checker::trace::{Fact, Record, Report, Verdict};
-use hustings::sim::swarm::Bias;
+use hustings::internal::sim::swarm::Bias;
 
 use super::evidence::{Trace, judge, verdicts};
 use super::members::play;

@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use hustings::clock::Anchor;
 use hustings::event::Event;
+use hustings::internal::sim::swarm;
+use hustings::internal::sim::swarm::Bias;
 use hustings::message::RequestId;
 use hustings::observer::journal::Journal;
 use hustings::observer::{Notice, Observer, Propagator};
-use hustings::sim::swarm::{self, Bias};
 use hustings::telemetry::Spans;
 use hustings::types::{GroupId, Time, TraceContext};
 use opentelemetry_sdk::Resource;

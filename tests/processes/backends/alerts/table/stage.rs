@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{BoxError, Elector, ElectorBuilder, Leadership};
+use hustings::internal::BuilderInternals;
 use hustings::jobs::{Job, Jobs};
 use hustings::message::{CallError, Reply, Request};
 use hustings::record::HardState;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytes;
 use hustings::Settings;
-use hustings::logging::{address_without_password, without_passwords};
+use hustings::internal::logging::{address_without_password, without_passwords};
 use toml::de::{DeTable, DeValue};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;

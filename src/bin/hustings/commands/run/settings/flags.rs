@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, value_parser};
-use hustings::settings::Key;
+use hustings::internal::Key;
 use textwrap::{Options, WordSplitter};
 
 use super::DEFAULT_CLUSTER;

@@ -5,10 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::elector::{
-    ApplicationEvent, Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure,
-};
-use hustings::jobs::internal::Plan;
+use hustings::elector::{Elector, Leadership, LossCause, WorkFailure};
+use hustings::internal::{ApplicationEvent, WorkEnd, WorkEvent};
+use hustings::internal::{ElectorInternals, LeadershipInternals, Plan};
 use hustings::message::Willingness;
 use hustings::types::NodeId;
 use tokio::net::UnixStream;

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use hustings::elector::WorkEnd;
+use hustings::internal::WorkEnd;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

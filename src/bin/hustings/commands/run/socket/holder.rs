@@ -11,8 +11,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
-use hustings::jobs::internal::{defers_stop, record_orphaned_attempts, schedule};
+use hustings::elector::{Elector, Leadership, LossCause, WorkFailure};
+use hustings::internal::{LeadershipInternals, WorkEnd, WorkEvent};
+use hustings::internal::{defers_stop, record_orphaned_attempts, schedule};
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::{AbortHandle, JoinSet};

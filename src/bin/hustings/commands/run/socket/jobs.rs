@@ -9,8 +9,9 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 
-use hustings::elector::{LossCause, WorkEvent, WorkFailure};
-use hustings::jobs::internal::{Attempt, Ending, Plan};
+use hustings::elector::{LossCause, WorkFailure};
+use hustings::internal::{Attempt, Ending, Plan};
+use hustings::internal::{LeadershipInternals, WorkEvent};
 use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;

@@ -7,7 +7,8 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use hustings::elector::{ApplicationEvent, Elector};
+use hustings::elector::Elector;
+use hustings::internal::{ApplicationEvent, ElectorInternals};
 use rustix::process::{Pid, test_kill_process};
 use tokio::io::unix::AsyncFd;
 use tokio::net::UnixStream;

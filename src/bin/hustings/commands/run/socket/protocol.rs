@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use hustings::logging::without_passwords;
+use hustings::internal::logging::without_passwords;
 use serde::{Deserialize, Deserializer, Serialize};
 
 const VERSION: u64 = 1;

@@ -11,10 +11,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hustings::elector::{ApplicationEvent, Elector, Leadership, WorkEvent};
+use hustings::elector::{Elector, Leadership};
 use hustings::event::Event;
+use hustings::internal::{ApplicationEvent, WorkEvent};
+use hustings::internal::{ElectorInternals, LeadershipInternals, ReportKind};
 use hustings::message::{FaultKind, Willingness};
-use hustings::observer::{MemberState, Notice, Observer, ReportKind};
+use hustings::observer::{MemberState, Notice, Observer};
 use hustings::types::{NodeId, Time};
 use tokio::time::{sleep, timeout};
 use tracing::warn;

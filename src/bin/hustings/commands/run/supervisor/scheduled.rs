@@ -11,8 +11,9 @@
 
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, WorkEnd, WorkEvent, WorkFailure};
-use hustings::jobs::internal::{self as jobs, Attempt, Plan};
+use hustings::elector::{Elector, Leadership, WorkFailure};
+use hustings::internal::{self as jobs, Attempt, LeadershipInternals, Plan};
+use hustings::internal::{WorkEnd, WorkEvent};
 use hustings::status::Status;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{sleep, timeout};

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use hustings::event::Event;
-use hustings::observer::journal::{JOURNAL_VERSION, Run};
+use hustings::internal::JOURNAL_VERSION;
+use hustings::observer::journal::Run;
 use hustings::trace::Reader;
 use hustings::trace::render::{Part, Timeline};
 use hustings::types::Time;

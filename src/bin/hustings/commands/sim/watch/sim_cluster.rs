@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use hustings::Timing;
 use hustings::event::{Ballot, Event, Role};
+use hustings::internal::Recent;
+use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::message::{Verdict, Willingness};
 use hustings::node::Input;
 use hustings::observer::Observer;
-use hustings::observer::explain::{Answered, ElectionSummary, Recent, Round};
-use hustings::sim::{Cluster, Death, Detail};
+use hustings::observer::explain::{Answered, ElectionSummary, Round};
 use hustings::types::{GroupId, NameError, Time};
 
 use super::snapshot::{Member, Snapshot};

@@ -5,10 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hustings::event::{Counted, Role, Trigger};
+use hustings::internal::NodeInternals;
+use hustings::internal::sim::Cluster;
 use hustings::message::Verdict;
 use hustings::node::Node;
 use hustings::observer::explain::{Answered, Campaign, ElectionSummary, Round};
-use hustings::sim::Cluster;
 use hustings::trace::explain::spoken;
 use hustings::types::{NodeId, Time};
 

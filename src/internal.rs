@@ -1,0 +1,81 @@
+//! What the CLI, the tests and the benchmarks of this repository need beyond the API. **It is not
+//! part of the API:** any release may change it.
+
+#![allow(missing_docs, reason = "each item is documented where it is defined")]
+
+mod methods;
+
+#[cfg(feature = "jobs")]
+pub use crate::app::jobs::{
+    attempt::{Attempt, Ending},
+    plan::Plan,
+    scheduler::{defers_stop, record_orphaned_attempts, schedule},
+};
+pub use crate::app::settings::{keys::Key, run::RunSettings};
+pub use crate::host::logging;
+pub use crate::host::storage::file::{recovery, slot};
+pub use crate::host::storage::memory::VolatileStorage;
+pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
+pub use crate::observe::observer::explain::recent::Recent;
+pub use crate::observe::observer::gauges::Gauges;
+pub use crate::observe::observer::log::Log;
+pub use crate::observe::observer::progress::Progress;
+pub use crate::observe::observer::report::{JobAttempt, ReportKind, SignOfLife};
+pub use crate::observe::observer::sample::{HeartbeatSample, SampleKind};
+pub use crate::observe::status::order::Order;
+pub use crate::raft::{promise, quorum};
+#[cfg(feature = "telemetry")]
+pub use crate::telemetry::bridge::TRACING_OPENTELEMETRY_VERSION;
+#[cfg(all(feature = "otel-sdk", feature = "trace"))]
+pub use crate::telemetry::json::to_json;
+#[cfg(feature = "cli")]
+pub use crate::telemetry::otlp::backend_proxy;
+#[cfg(feature = "sim")]
+pub use crate::tools::sim;
+#[cfg(feature = "_internals")]
+pub use crate::{
+    member::driver::bench::Watch, net::transport::grpc::address::check_address,
+    telemetry::otlp::check_settings,
+};
+pub use methods::*;
+
+pub const JOURNAL_VERSION: u64 = crate::observe::observer::journal::JOURNAL_VERSION;
+pub const QUEUE_MAX: usize = crate::observe::observer::journal::QUEUE_MAX;
+pub const RECORD_LEN_MAX: usize = crate::net::wire::RECORD_LEN_MAX;
+pub const TARGET: &str = crate::observe::observer::log::TARGET;
+#[cfg(feature = "telemetry")]
+pub const OPENTELEMETRY_VERSION: &str = crate::telemetry::OPENTELEMETRY_VERSION;
+#[cfg(feature = "telemetry")]
+pub const SCOPE: &str = crate::telemetry::SCOPE;
+
+#[must_use]
+pub fn nanos(duration: std::time::Duration) -> u64 {
+    crate::raft::types::nanos(duration)
+}
+
+/// The built-in transport, and the clients of a member's port.
+#[cfg(feature = "grpc")]
+pub mod grpc {
+    pub use crate::net::transport::grpc::security::Security;
+    pub use crate::net::transport::grpc::transport::{GrpcConfig, GrpcTransport};
+
+    pub mod status {
+        pub use crate::net::transport::grpc::status::*;
+    }
+
+    #[cfg(feature = "cli")]
+    pub mod download {
+        pub use crate::net::transport::grpc::download::*;
+    }
+}
+
+#[cfg(feature = "telemetry")]
+pub mod registry {
+    pub use crate::telemetry::registry::*;
+}
+
+#[cfg(feature = "agent")]
+pub mod conventions {
+    pub use crate::app::agent::conventions::*;
+}
