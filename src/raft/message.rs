@@ -7,7 +7,7 @@ mod health;
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -218,21 +218,15 @@ pub struct Request {
 pub struct SentAt(pub u64);
 
 impl SentAt {
-    pub(crate) fn of(wall: SystemTime) -> Option<SentAt> {
-        let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-        u64::try_from(since_epoch.as_micros()).ok().map(SentAt)
-    }
-
     /// Reads the decimal number of a frame, or of gRPC metadata.
     #[cfg(feature = "grpc")]
     pub(crate) fn parse(text: &[u8]) -> Option<SentAt> {
         str::from_utf8(text).ok()?.parse().ok().map(SentAt)
     }
 
-    /// Returns the request's age at `wall`: zero if the sender's clock is that far ahead.
-    pub(crate) fn age_at(self, wall: SystemTime) -> Duration {
-        let now = SentAt::of(wall).map_or(0, |now| now.0);
-        Duration::from_micros(now.saturating_sub(self.0))
+    /// Returns the request's age at `now`: zero if the sender's clock is that far ahead.
+    pub(crate) fn age_at(self, now: SentAt) -> Duration {
+        Duration::from_micros(now.0.saturating_sub(self.0))
     }
 }
 

@@ -48,17 +48,19 @@ async fn a_trace_is_found_by_its_id_and_its_link_has_no_credentials() {
 #[tokio::test]
 async fn a_proxy_is_used_unless_the_backend_is_local() {
     let address = serve(load(SAMPLE), UNLIMITED).await;
-    let terms = async |backend: &str| {
+    let terms = async |backend: &str, proxy: &str| {
         let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
         command.args(["terms", "--jaeger", &format!("http://me:secret@{backend}")]).args(RECORDED);
-        // As a proxy, the stub refuses every request.
-        command.env_clear().env("HTTP_PROXY", format!("me:secret@{address}"));
+        command.env_clear().env("HTTP_PROXY", format!("me:secret@{proxy}"));
         let output = command.output().await.expect("it runs");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
+    let closed = crate::support::ports::free();
 
-    assert_eq!(terms(&address).await, (Some(0), String::new()));
-    let (status, err) = terms("jaeger.invalid").await;
+    // As a proxy, the stub answers for any host.
+    assert_eq!(terms("jaeger.invalid", &address).await, (Some(0), String::new()));
+    assert_eq!(terms(&address, &closed).await, (Some(0), String::new()));
+    let (status, err) = terms("jaeger.invalid", &closed).await;
     assert!(status == Some(2) && err.contains("through the proxy in HTTP_PROXY"), "{err}");
     assert!(!err.contains("secret"), "{err}");
 }

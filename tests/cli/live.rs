@@ -222,11 +222,7 @@ async fn an_answer_that_is_not_the_members_whole_journal_is_named() {
     let longer = (journal.len() + 1).to_string();
 
     for (answer, body, words) in [
-        (
-            text(404),
-            "no such path: a member serves /leader, /ready, /live and /status",
-            "upgrade it",
-        ),
+        (text(404), "not found", "no member answers at its address"),
         (text(503), "too many \x1b[2J", "(too many \\u{1b}[2J)"),
         (text(502), "<html>", "HTTP 502"),
         (journal_answer("n1", now), &journal, "n1 of cluster site answers at that address"),

@@ -6,7 +6,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -25,7 +25,7 @@ use crate::raft::message::{
 };
 use crate::raft::node::Input;
 use crate::raft::types::passwords::without_passwords;
-use crate::raft::types::{NodeId, Time, TraceContext};
+use crate::raft::types::{NodeId, Time, TraceContext, nanos};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
 const OUTSTANDING_MAX: usize = 48;
@@ -157,7 +157,7 @@ impl Calls {
                     *election = contexts.election;
                 }
                 if context.is_valid() && context.is_sampled() {
-                    request.sent_at = SentAt::of(clock.date());
+                    request.sent_at = Some(wall_time(&clock));
                 }
             }
 
@@ -333,6 +333,12 @@ impl Calls {
         }
         peers.get(to).filter(|token| Arc::strong_count(token) <= OUTSTANDING_MAX).cloned()
     }
+}
+
+/// Reads the wall clock, as a traced request carries it.
+pub(super) fn wall_time(clock: &Clock) -> SentAt {
+    let since_epoch = clock.date().duration_since(UNIX_EPOCH).unwrap_or_default();
+    SentAt(nanos(since_epoch) / 1000)
 }
 
 /// Returns how long a reply to this request is useful.

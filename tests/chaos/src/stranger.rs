@@ -11,14 +11,12 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::BoxError;
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security};
-use hustings::message::{CallError, Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
+use hustings::message::{CallError, Identity, Request, RequestBody, RequestId};
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::storage::FileStorage;
 use hustings::storage::Storage;
 use hustings::transport::{Transport, contract};
-use hustings::types::{
-    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
-};
+use hustings::types::{ClusterId, DiskId, GroupId, NodeId, StartId, Term, TraceContext};
 use hustings::wire::decode_request;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::task::JoinSet;

@@ -17,8 +17,8 @@ use hustings::internal::sim::story::Story;
 use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::internal::slot::{Owner, encode};
 use hustings::message::{
-    Identity, Instance, LeaderHint, PROTOCOL_VERSION, Reason, Reply, ReplyBody, Request,
-    RequestBody, RequestId, RequestKind, Verdict,
+    Identity, Instance, LeaderHint, Reason, Reply, ReplyBody, Request, RequestBody, RequestId,
+    RequestKind, Verdict,
 };
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::types::{

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::GroupMut;
+use crate::member::driver::calls::wall_time;
 use crate::member::driver::group::Group;
 use crate::member::driver::monitor::diagnosis::report;
 use crate::member::driver::monitor::heartbeats::{ClockReading, gap_min};
@@ -68,7 +69,7 @@ impl GroupMut<'_> {
         let timing = group.node.timing();
         io.backlog.record_lag(now, now.since(io.deadlines.first()), timing);
 
-        let age = sent_at.age_at(io.clock.date());
+        let age = sent_at.age_at(wall_time(&io.clock));
         if io.backlog.is_late(now, age, timing) {
             let late =
                 LateRequest { group: group.id.clone(), id: request.id, context: *context, age };

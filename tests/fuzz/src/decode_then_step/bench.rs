@@ -502,6 +502,7 @@ impl Bench {
                     request.body
                 );
             }
+            other => panic!("no rule for {other:?}"),
         }
 
         if repeats_kind {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hustings::internal::NodeInternals;
 use hustings::message::{
-    Identity, Instance, LeaderHint, NewerStart, PROTOCOL_VERSION, Reason, Reply, ReplyBody,
-    Request, RequestBody, RequestId, RequestKind, Verdict,
+    Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request, RequestBody,
+    RequestId, RequestKind, Verdict,
 };
 use hustings::node::Node;
 use hustings::record::{MEMBERS_MAX, Member, PROCLAIMED_LEN_MAX, Record, RecordId};
@@ -174,7 +174,7 @@ impl Generator<'_, '_> {
                 status: None,
             },
             RequestBody::TimeoutNow => ReplyBody::TimeoutNow { election: TraceContext::NONE },
-            RequestBody::Resign => ReplyBody::None,
+            _ => ReplyBody::None,
         };
 
         Reply::new(
