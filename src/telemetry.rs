@@ -10,7 +10,7 @@
 //!
 //! Every elector reports to the global OpenTelemetry providers by default: each election that it
 //! campaigns or votes in becomes a trace. [`Spans`] records the traces, and holds the [`Metrics`];
-//! build one yourself for other settings. [`registry`] lists everything that is emitted. Only the
+//! build one yourself for other settings. [The reference](crate::guide::telemetry_reference) lists everything that is emitted. Only the
 //! OpenTelemetry *API* is used, so the application's provider decides where spans go. With the
 //! feature `otlp`, `init` builds a provider. With `otel-sdk`, `tracer_provider` builds one for the
 //! application's exporter.

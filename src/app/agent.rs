@@ -3,7 +3,7 @@
 //!
 //! A thin layer over `tracing` that follows OpenTelemetry's semantic conventions for generative AI.
 //! It needs the `tracing-opentelemetry` layer in the application's subscriber; without it
-//! everything here does nothing. If a log filter hides [`TARGET`] from that layer, a warning says
+//! everything here does nothing. If a log filter hides the target `hustings::agent` from that layer, a warning says
 //! so once.
 //!
 //! ```
@@ -38,10 +38,10 @@
 //! The spans also produce metrics, and so does each [`Task`]: its time in waiting, work and
 //! coordination. Metrics go to the global meter provider. Unless that is the application's own,
 //! each `Service` also serves them on `/metrics`. Span metrics need a subscriber that is built on
-//! the `tracing-subscriber` registry and enables the spans of [`TARGET`]; sampling does not affect
+//! the `tracing-subscriber` registry and enables the spans of the target `hustings::agent`; sampling does not affect
 //! them.
 //!
-//! [`conventions`] lists every span, event, metric and attribute, and where its name comes from.
+//! [The reference](crate::guide::agent_reference) lists every span, event, metric and attribute, and where its name comes from.
 //! In Tempo, `{ name = "task.resume" }` finds the tasks that saw a failover, and
 //! `{ name = "task.award" && span.raft.election.id = "planner/main/7" }` the steps of term 7.
 

@@ -78,7 +78,9 @@ mod statefulset;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-pub(crate) use crate::member::driver::{ApplicationEvent, StopReason};
+#[cfg(feature = "service")]
+pub(crate) use crate::member::driver::ApplicationEvent;
+pub(crate) use crate::member::driver::StopReason;
 #[doc(no_inline)]
 pub use crate::member::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,

@@ -151,7 +151,7 @@ pub struct Metric {
     pub instrument: Instrument,
     /// The unit, in UCUM notation.
     pub unit: &'static str,
-    /// The attributes that identify the source: [`GROUP_ATTRIBUTES`] or [`DRIVER_ATTRIBUTES`].
+    /// The attributes that identify the source: [`GROUP_ATTRIBUTES`] or `DRIVER_ATTRIBUTES`.
     pub owner: &'static [&'static str],
     /// The attributes in addition to `owner`.
     pub attributes: &'static [&'static str],

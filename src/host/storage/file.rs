@@ -91,7 +91,7 @@ mod samples;
 #[cfg(test)]
 mod tests;
 
-/// A [`Storage`] that keeps each group's term, vote and membership in a [directory](self).
+/// A [`Storage`] that keeps each group's term, vote and membership in a [directory](crate::guide::formats).
 ///
 /// With up to eight groups, each has its own file of 256 KiB. More groups share one file, which
 /// takes about 2 KiB per group while their states are small. The files are kept open, and the

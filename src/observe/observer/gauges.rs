@@ -162,6 +162,7 @@ impl Gauges {
 
     /// The number of heartbeats that this node sent to its followers.
     #[must_use]
+    #[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
     pub(crate) fn heartbeats_sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
@@ -183,6 +184,7 @@ impl Gauges {
     /// The time since the last contact with a leader, or since the start if there was none; zero
     /// while this node leads with a quorum. `None` if no driver updates these gauges.
     #[must_use]
+    #[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
     pub(crate) fn leader_contact_age(&self, now: Time) -> Option<Duration> {
         if self.lease_end().is_some_and(|end| end > now) {
             return Some(Duration::ZERO);
@@ -378,6 +380,7 @@ impl DriverGauges {
     }
 
     /// Sets when the transport's certificate chain expires, on the clock of `clock::now`.
+    #[cfg_attr(not(feature = "tls-no-provider"), allow(dead_code))]
     pub(crate) fn set_certificate_end(&self, end: Time) {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
@@ -528,6 +531,7 @@ impl Lag {
 
     /// Returns the longest delay in handling a timer in the one to two minutes before `now`.
     #[must_use]
+    #[cfg_attr(not(feature = "telemetry"), allow(dead_code))]
     pub(crate) fn largest_lately(&self, now: Time) -> Duration {
         let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         let current = if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };

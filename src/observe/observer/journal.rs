@@ -17,7 +17,7 @@
 //!
 //! # Reports
 //!
-//! A [`MemberReport`] is a `run` with further fields. [`Reader`] gives it as [`Line::Run`];
+//! A member's report is a `run` with further fields. [`Reader`] gives it as [`Line::Run`];
 //! `hustings::trace::Reader` reads all of it.
 //!
 //! ```text

@@ -53,7 +53,7 @@ pub enum Order {
     /// Discard the proclaimed value, which holds the state of all jobs, and then resign.
     ClearJobs,
     /// Act on one job: [`Elector::order_job`](crate::Elector::order_job). The reply is JSON: a
-    /// [`JobOrderStatus`], or the code of that method's `error` and its `message`.
+    /// [`JobOrderStatus`](super::JobOrderStatus), or the code of that method's `error` and its `message`.
     Job(JobOrder),
     /// One step of `hustings trial`, which repeats it. The named member suspends failback and
     /// balancing for ten seconds. Any other must lead, and hands over to it at a moment without

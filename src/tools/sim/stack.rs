@@ -65,7 +65,7 @@
 //!   disks lists its disk, a leader has sent it a heartbeat, and a quorum has answered it since its
 //!   start. Without faults every member becomes ready, and its conditions clear.
 //!
-//! The same seed gives the same run ([`Report::fingerprint`]). [`shrink`] minimizes a failing one.
+//! The same seed gives the same run ([`Report::fingerprint`]). [`shrink()`] minimizes a failing one.
 
 mod actions;
 mod checker;
