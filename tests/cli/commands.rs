@@ -111,6 +111,14 @@ fn the_caret_points_at_the_end_of_an_incomplete_line() {
 }
 
 #[test]
+fn a_story_without_commands_does_not_pass() {
+    for text in ["", "# nodes a b\n\n"] {
+        let (status, _, err, _) = run_story(text, &[]);
+        assert!(status == 2 && err.contains("has no commands"), "{err}");
+    }
+}
+
+#[test]
 fn a_missing_story_file_is_named_in_the_error() {
     let (status, _, err) = run(&["sim", "run", "nowhere.txt"]);
     assert_eq!(status, 2);

@@ -148,6 +148,11 @@ fn flags_override_variables_and_variables_override_the_file() {
 }
 
 #[test]
+fn a_valid_heartbeat_in_the_table_timing_is_refused_with_the_right_key() {
+    Run::single().file("[timing]\nheartbeat = '1s'").assert_refused_with("did you mean heartbeat?");
+}
+
+#[test]
 fn another_name_of_a_setting_is_refused_with_the_right_one() {
     for (other, key) in [
         ("data_dir", "data"),

@@ -19,6 +19,8 @@ pub(crate) fn note(member: &MemberStatus, own: Option<&Status>) -> String {
         }
     }
 
+    // A word is not repeated if the text begins with it.
+    parts.retain(|word| !member.says.as_ref().is_some_and(|says| says.starts_with(word)));
     parts.extend(member.says.clone());
     if let Some(fault) = &member.fault {
         parts.extend([bracketed(&fault.kind), fault.detail.clone()]);
@@ -34,4 +36,26 @@ pub(crate) fn note(member: &MemberStatus, own: Option<&Status>) -> String {
 
 fn bracketed(code: &str) -> String {
     format!("[{code}]")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_note_has_each_state_once_around_the_text() {
+        for (says, expected) in [
+            ("warming up", "[drained] warming up [job_undeclared] job a [restart_quarantine]"),
+            ("[drained] up", "[drained] up [job_undeclared] job a [restart_quarantine]"),
+        ] {
+            let member = json!({
+                "node": "e", "voter": true, "disk": "good", "willingness": "drained", "says": says,
+                "undeclared_jobs": "job a", "long_quarantine": true,
+            });
+
+            assert_eq!(note(&serde_json::from_value(member).unwrap(), None), expected);
+        }
+    }
 }

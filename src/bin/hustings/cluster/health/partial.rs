@@ -2,7 +2,8 @@
 //! replied.
 
 use hustings::NodeId;
-use hustings::observer::ConditionKind;
+use hustings::message::Willingness;
+use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{FaultStatus, MemberStatus, Status};
 use hustings::trace::printable;
 
@@ -97,10 +98,39 @@ fn reported_condition(member: &MemberStatus) -> Option<Problem> {
             .find(|kind| kind.code() == code)
     {
         let text = format!("{node} cannot take over the work: [{code}] {}", printable(detail));
-        return Some(inferred(kind, Some(node), text));
+        let mut problem = inferred(kind, Some(node), text);
+
+        // Nothing depends on the application of a drained member, which rates its condition so too.
+        if member.willingness.as_deref() == Some(Willingness::Drained.code()) {
+            (problem.severity, problem.blocks_rollout) = (Some(Severity::Ticket), false);
+        }
+        return Some(problem);
     }
 
     let jobs = printable(member.undeclared_jobs.as_deref()?);
     let text = format!("{node} declares a job that the leader does not run ({jobs})");
     Some(inferred(ConditionKind::JobUndeclared, Some(node), text))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_failing_command_blocks_a_rollout_unless_its_member_is_drained() {
+        for (willingness, rating) in
+            [("idle", (Severity::Page, true)), ("drained", (Severity::Ticket, false))]
+        {
+            let member = json!({
+                "node": "e", "voter": true, "disk": "good", "willingness": willingness,
+                "fault": { "kind": "command_failing", "detail": "exit status 3" },
+            });
+
+            let problem = reported_condition(&serde_json::from_value(member).unwrap()).unwrap();
+
+            assert_eq!((problem.severity.unwrap(), problem.blocks_rollout), rating);
+        }
+    }
 }

@@ -42,8 +42,17 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     let shown = file.display().to_string();
     let text = &match read_text(file) {
         Ok(text) => text,
-        Err(error) => return print_error(&format!("{shown}: {error}")),
+        Err(error) => {
+            return print_error(&format!(
+                "{shown}: {error}. Name a scenario: a text file in UTF-8"
+            ));
+        }
     };
+    if text.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#')) {
+        return print_error(&format!(
+            "{shown} has no commands: begin it with a line such as `nodes a b c`"
+        ));
+    }
     let result = match Story::parse(&shown, text) {
         Ok(story) => story.tell(),
         Err(error) => return print_error(&annotate_error(&error, text)),

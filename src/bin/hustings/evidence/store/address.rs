@@ -37,6 +37,14 @@ impl Address {
         Address { url, authorization, has_scheme: written.is_some() }
     }
 
+    /// Refuses a query or a fragment, after which no path can follow.
+    pub(super) fn check_base(&self) -> Result<(), String> {
+        let Some((base, _)) = self.url.split_once(['?', '#']) else { return Ok(()) };
+        Err(format!(
+            "{base} has a query or a fragment: give the backend's base address, and pass a token with --header"
+        ))
+    }
+
     /// Refuses to send credentials to another host in plaintext, unless the user wrote `http://`.
     pub(super) fn check_scheme(&self, has_headers: bool) -> Result<(), String> {
         let has_credentials = has_headers || self.authorization.is_some();

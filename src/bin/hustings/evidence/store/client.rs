@@ -20,9 +20,13 @@ const ATTEMPTS: u32 = 5;
 const BACKOFF: Duration = Duration::from_millis(250);
 /// The limit on the sum of one request's waits between attempts.
 const WAITS_MAX: Duration = Duration::from_secs(60);
+/// A shorter value, such as the tenant `1`, would be masked within every number of an error.
+const SECRET_LEN_MIN: usize = 4;
 const REDIRECTS_MAX: usize = 10;
 /// Part of the error (status 500) with which Jaeger rejects a page size. A retry cannot help.
 pub(super) const SEARCH_DEPTH_ERROR: &str = "search depth";
+const HTTPS_REMEDY: &str = ". Check that the backend serves https there. If a CA of your own has \
+    signed its certificate, name that CA's file in SSL_CERT_FILE";
 const WEB_PAGE: &str = "the response is a web page, not JSON: give the backend's base address, \
                         without a page such as /search, or pass a login with --header";
 
@@ -82,6 +86,7 @@ impl Client {
 impl Backend<'_> {
     /// Retries transient failures, and returns the last response, whatever its status.
     pub(super) fn fetch(self, path: &str) -> Result<Reply, String> {
+        self.address.check_base()?;
         self.address.check_scheme(!self.client.headers.is_empty())?;
 
         let (mut attempts, mut waited) = (1, Duration::ZERO);
@@ -138,10 +143,23 @@ impl Backend<'_> {
             }
             let (status, retry_after) =
                 (response.status(), header("retry-after").and_then(parse_retry_after));
-            let body = read(response).map_err(|error| failed(&url, &error))?;
+            let mut body = read(response).map_err(|error| failed(&url, &error))?;
+            if !status.is_success() {
+                body = self.without_secrets(&String::from_utf8_lossy(&body)).into_bytes();
+            }
             return Ok(Reply { url, status, body, retry_after, attempts });
         }
         Err(failed(&shown, &format_args!("more than {REDIRECTS_MAX} redirects")))
+    }
+
+    /// Masks the values of `--header` and the credentials, which a backend's error may repeat.
+    fn without_secrets(self, text: &str) -> String {
+        let sent =
+            self.client.headers.iter().map(|(_, value)| value).chain(&self.address.authorization);
+        // The last word, because a scheme such as `Bearer` may come first.
+        let secrets = sent.filter_map(|value| value.split_whitespace().last());
+        let secrets = secrets.filter(|secret| secret.len() >= SECRET_LEN_MIN);
+        secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
     }
 
     /// Sends one request, through a proxy if the environment names one.
@@ -166,7 +184,10 @@ impl Backend<'_> {
         }
 
         // The error's own text would repeat the URL, with its query.
-        request.send().map_err(|error| causes(&error.without_url()))
+        request.send().map_err(|error| {
+            let is_tls = error.is_connect() && url.scheme() == "https";
+            causes(&error.without_url()) + if is_tls { HTTPS_REMEDY } else { "" }
+        })
     }
 }
 

@@ -292,6 +292,30 @@ fn only_the_backends_own_origin_gets_headers_and_credentials() {
     assert!(ask(&format!("{}/loop", server.url)).ends_with("more than 10 redirects"));
 }
 
+#[test]
+fn an_error_does_not_repeat_the_secrets_that_were_sent() {
+    let server =
+        serve(|_| ("401 Unauthorized", "bad: Basic bWU6c2VjcmV0, hunter2, tenant 1".into()));
+    let headers = ["X-Api-Key: hunter2", "X-Scope-OrgID: 1"].map(str::to_owned);
+    let client = Client::new(&headers).expect("headers");
+
+    let error = Store::tempo(&server.url.replace("//", "//me:secret@")).trace(&client, 1);
+
+    assert!(error.expect_err("no trace").ends_with("bad: Basic ***, ***, tenant 1"));
+}
+
+#[test]
+fn an_address_with_a_query_is_refused_without_showing_it() {
+    let server = serve(|_| ("200 OK", "{}".into()));
+    let client = Client::new(&[]).expect("no headers");
+
+    let error = Store::tempo(&format!("{}/?token=hunter2", server.url)).trace(&client, 1);
+
+    let error = error.expect_err("no trace");
+    assert!(error.contains("base address") && !error.contains("hunter2"), "{error}");
+    assert!(server.requests().is_empty());
+}
+
 /// A fake Tempo with one trace per `every` seconds, and limits on the range and size of a search.
 fn tempo(every: u64, seconds_max: u64, limit_max: u64) -> Server {
     serve(move |path| {

@@ -32,7 +32,7 @@ pub(super) fn read(path: &Path) -> Result<Settings, String> {
     let table = DeTable::parse(&text).map_err(|error| {
         let written = quotable_line(&text, line(start(&error)));
         format!(
-            "{}: invalid TOML in {written:?}: {}. Write each key once, with text in straight quotes: heartbeat = \"500ms\"",
+            "{}: invalid TOML in {written:?}: {}. Write each key once, on a line that ends in LF or CRLF, with text in straight quotes: heartbeat = \"500ms\"",
             place(start(&error)),
             error.message()
         )
@@ -97,8 +97,9 @@ fn table_of_settings(text: &str) -> Option<String> {
         |table: toml::Table| !table.is_empty() && table.try_into::<Settings>().is_ok();
     toml::from_str::<toml::Table>(text).ok()?.into_iter().find_map(|(name, value)| {
         let inner = value.as_table()?.clone();
+        // In `timing`, a key of the top level is a misplaced one, and gets its own error.
         let is_known = is_settings(toml::Table::from_iter([(name.clone(), value)]));
-        (!is_known && is_settings(inner)).then_some(name)
+        (!is_known && name != "timing" && is_settings(inner)).then_some(name)
     })
 }
 
