@@ -408,7 +408,13 @@ fn check_unchanged(step: &Step<'_>, property: &'static str) -> CheckResult {
         node.hard_state() == state && node.role() == *role && node.leader() == leader.as_ref();
     // A draining leader stops waiting for its successor when that one's lease grant has expired.
     let has_drained = node.lease().is_some_and(|it| it.revoked) && node.deadline() == step.now;
-    if same && (node.deadline() == *deadline || step.now >= *deadline || has_drained) {
+    // A leader that a member asks for leave sends its next heartbeats at once (`leader/leaving.rs`).
+    let has_sent_early = node.heartbeats_sent_at() == Some(step.now)
+        && matches!(step.input, Input::Request { request, .. }
+            if request.asks_to_leave() && is_known(step, request));
+    if same
+        && (node.deadline() == *deadline || step.now >= *deadline || has_drained || has_sent_early)
+    {
         return Ok(());
     }
     let after = (node.role(), node.leader(), node.deadline(), node.hard_state());
