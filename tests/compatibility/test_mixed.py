@@ -123,5 +123,4 @@ def test_a_cluster_works_at_each_step_of_an_upgrade(tmp_path, transport, order):
     due_times = [due for due, _ in cluster.lines("TICK")]
     assert len(due_times) == len(set(due_times)), "a run began twice as its first attempt"
 
-    check = subprocess.run([CURRENT, "check", *NAMES], cwd=tmp_path, capture_output=True, text=True)
-    assert check.returncode == 0, check.stdout + check.stderr
+    subprocess.run([CURRENT, "check", *NAMES], cwd=tmp_path, check=True)
