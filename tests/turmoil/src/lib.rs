@@ -1,9 +1,9 @@
 //! Electors over the real gRPC transport on virtual sockets, names and time, all on one thread and
 //! from one seed.
 //!
-//! The library's simulator (`hustings::sim::stack`) uses an in-memory network. These tests use the
+//! The library's simulator (`sim::stack`) uses an in-memory network. These tests use the
 //! production path: tonic's codec, HTTP/2, and the library's connector, connection monitoring and
-//! server, plugged in through `hustings::sim::sockets`.
+//! server, plugged in through `sim::sockets`.
 //!
 //! [turmoil](https://docs.rs/turmoil) delivers the segments, and gives each machine a tokio runtime
 //! in virtual time. [`network`] adds DNS faults, one-way links, and stalled, reset and refused
