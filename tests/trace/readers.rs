@@ -104,17 +104,8 @@ fn journal_events_take_their_wall_clock_from_the_run_line() {
     assert!(records[0].wall.is_none() && records[0].local.is_some());
 }
 
-/// The fast parser accepts only the journal's exact format, so an extra space forces use of serde.
 #[test]
-fn the_fast_journal_parser_agrees_with_serde() {
-    for file in JOURNALS {
-        let text = plain(file);
-        let spaced = text.replace("\"event\":{\"at\":", "\"event\": {\"at\":");
-        assert_ne!(text, spaced);
-        let (short, long) = (read_text(text.as_bytes()), read_text(spaced.as_bytes()));
-        assert!(short.0.len() > 50 && short.1.is_empty());
-        assert_eq!(short, long, "{file}");
-    }
+fn a_journal_line_may_have_escapes_and_must_be_valid_json() {
     let line = plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
     let odd = [
         plain("a.journal.gz").lines().next().expect("its run").to_owned(),

@@ -5,7 +5,6 @@
 //! `repeated` or `dropped` events, or a `run`, which names a process and gives its wall-clock time.
 
 mod kind;
-mod scan;
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -71,24 +70,14 @@ impl Journal {
         let mut parser =
             LineParser { offsets: &mut self.offsets, names, processes, place, on_record };
 
-        // The fast path takes an event line in exactly the writer's layout. Any other line is
-        // parsed as general JSON.
-        let read = if let Some((who, event, kind)) =
-            scan::event(text, parser.processes.raw_who.as_deref())
-        {
-            parser.select_raw(who).and_then(|()| parser.event(&event, &kind))
-        } else {
-            let line = scan::fields(text).map_err(|error| place.no_json(&error))?;
-            let version = line.number("v").ok_or_else(|| place.unknown())?;
-            if !VERSIONS.contains(&version) {
-                let reason =
-                    format!("has journal version {version}, but this release reads only 1 and 2");
-                return Err(place.flaw(reason));
-            }
-            parser.line(&line)
-        };
-
-        read.ok_or_else(|| place.flaw(UNKNOWN))
+        let line: Fields<'_> = serde_json::from_str(text).map_err(|error| place.no_json(&error))?;
+        let version = line.number("v").ok_or_else(|| place.unknown())?;
+        if !VERSIONS.contains(&version) {
+            let reason =
+                format!("has journal version {version}, but this release reads only 1 and 2");
+            return Err(place.flaw(reason));
+        }
+        parser.line(&line).ok_or_else(|| place.flaw(UNKNOWN))
     }
 }
 
@@ -298,15 +287,6 @@ impl LineParser<'_> {
 
     fn record(&self, wall: Option<u64>, local: Option<u64>, fact: Fact) -> Record {
         Record { local, ..self.processes.record(wall, fact, self.place.source(None)) }
-    }
-
-    /// Like `select`, for unparsed JSON. Skips the parsing if the previous line had the same text.
-    fn select_raw(&mut self, who: &str) -> Option<()> {
-        if self.processes.raw_who.as_deref() != Some(who) {
-            self.select(&scan::fields(who).ok()?, None)?;
-            self.processes.raw_who = Some(who.into());
-        }
-        Some(())
     }
 
     /// Selects the process named in a `who` or `run` object. A `run` also gives the clock `offset`.

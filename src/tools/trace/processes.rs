@@ -27,8 +27,6 @@ pub(super) struct Processes {
     processes: Vec<Process>,
     /// The selected process, and the index into its `bootstraps`.
     current: (usize, Option<usize>),
-    /// The raw `who` JSON of the selected process. The next line nearly always repeats it.
-    pub(super) raw_who: Option<Box<str>>,
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
     /// The start ids and bootstrap hashes seen, for `canonical_id`.
     ids: BTreeSet<u64>,
@@ -90,7 +88,7 @@ impl Processes {
             bootstrap = Some(self.processes[at].bootstraps.len());
             self.processes[at].bootstraps.push((hash, who, u64::MAX, 0)); // An empty time range.
         }
-        (self.current, self.raw_who) = ((at, bootstrap), None);
+        self.current = (at, bootstrap);
     }
 
     /// Maps ids that differ only by `jq`'s rounding to the first one read.

@@ -26,10 +26,6 @@ pub(super) enum Value<'a> {
     Text(Cow<'a, str>),
     List(Vec<Value<'a>>),
     Object(Fields<'a>),
-    /// `{"secs":0,"nanos":150000000}`, if the journal scanner recognised it.
-    Duration(Duration),
-    /// `{"term":4,"index":3}`, if the journal scanner recognised it.
-    Entry(LogId),
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -110,20 +106,14 @@ impl Fields<'_> {
     }
 
     pub(super) fn duration(&self, name: &str) -> Option<Duration> {
-        let fields = match self.get(name)? {
-            Value::Duration(duration) => return Some(DURATION_MAX.min(*duration)),
-            other => other.fields()?,
-        };
+        let fields = self.get(name)?.fields()?;
         let nanos = u32::try_from(fields.number("nanos")?).ok()?;
         let secs = DURATION_MAX.min(Duration::from_secs(fields.number("secs")?));
         Some(secs + Duration::from_nanos(nanos.into()))
     }
 
     pub(super) fn entry(&self, name: &str) -> Option<LogId> {
-        let fields = match self.get(name)? {
-            Value::Entry(entry) => return Some(*entry),
-            other => other.fields()?,
-        };
+        let fields = self.get(name)?.fields()?;
         Some(LogId { term: fields.number("term")?, index: fields.number("index")? })
     }
 }
