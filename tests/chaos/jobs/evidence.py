@@ -149,15 +149,16 @@ def parse_entry(entry: dict[str, Any], orders: list[dict[str, Any]]) -> Entry:
     if last.get("term") != entry.get("term"):
         last = {}
 
+    starts = entry.get("attempt", 0) + run.get("uncharged", 0)
     return Entry(
         due=entry.get("due", 0) / 1000,
-        attempt=entry.get("attempt", 0) + run.get("uncharged", 0),
+        attempt=starts,
         outcome=entry.get("outcome", ""),
         at=entry.get("at", 0) / 1000,
         next=entry.get("next", 0) // 1000,
         gave_up=entry.get("gave_up", 0) // 1000,
         missed=entry.get("missed", 0),
-        charged=entry.get("attempt", 0),
+        charged=starts - run.get("stops", 0),
         reason=last.get("reason"),
         lost=tuple(
             Loss(it["first"] / 1000, it["due"] / 1000, it["reason"], "uncertain" in it)
