@@ -121,6 +121,7 @@ pub(super) struct Group {
     /// The other members' states, while work is stuck here or the runtime is blocked.
     pub(super) survey: Option<Box<Survey>>,
     /// The reason for each handover, which the core's events do not carry.
+    pub(super) switches: Switches,
     /// The newest change of leader whose reason is known: the term that it ends, and why.
     pub(super) handover: Option<(Term, HandoverNote)>,
     pub(super) pace: Option<Pace>,
@@ -159,6 +160,14 @@ pub(super) struct Group {
     willingness: WillingnessTracker,
 }
 
+/// The values that the core last got for the controls that each heartbeat checks.
+#[derive(Debug, Default)]
+pub(super) struct Switches {
+    pub(super) is_work_idle: bool,
+    pub(super) defers_stall: bool,
+    pub(super) avoids_succession: bool,
+}
+
 impl Group {
     /// `is_new`: the disk holds records of other groups, and none of this one.
     pub(super) fn new(route: ReplyRoute, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
@@ -194,6 +203,7 @@ impl Group {
             runtime_blocked_for: None,
             failed_runtime: None,
             survey: None,
+            switches: Switches::default(),
             handover: None,
             heartbeats,
             peers: Peers::new(setup.addresses.clone()),

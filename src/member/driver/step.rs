@@ -90,7 +90,7 @@ impl GroupMut<'_> {
     fn step_core(&mut self, input: Input) -> Time {
         // Read once, after the input was taken and before any send (rule E9, src/properties.md).
         let now = self.io.clock.now();
-        self.update_work_activity(now);
+        self.update_work_activity(now, &input);
 
         let GroupMut { group, io } = self;
         io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);

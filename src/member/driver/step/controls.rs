@@ -1,16 +1,35 @@
 //! Tells the core what only the driver knows, ahead of the step that may act on it.
 
 use super::GroupMut;
-use crate::member::driver::group::Group;
+use crate::member::driver::group::{Group, Switches};
 use crate::raft::node::{Control, Input};
 use crate::raft::types::Time;
 
+impl Group {
+    /// Gives the core a control that is checked with each heartbeat, if its value has changed.
+    #[inline]
+    fn switch(
+        &mut self,
+        now: Time,
+        sent: impl FnOnce(&mut Switches) -> &mut bool,
+        value: bool,
+        control: impl FnOnce(bool) -> Control,
+    ) {
+        if std::mem::replace(sent(&mut self.switches), value) != value {
+            self.control(now, control(value));
+        }
+    }
+}
+
 impl GroupMut<'_> {
-    /// Any step can end a leadership, and its event says whether the application runs anything.
-    pub(super) fn update_work_activity(&mut self, now: Time) {
-        if self.group.node.working().is_some() {
+    /// Any step can end a leadership, and its event says whether the application runs anything. The
+    /// answer takes a lock, so the granted replies to a round of heartbeats keep that of the round.
+    pub(super) fn update_work_activity(&mut self, now: Time, input: &Input) {
+        let is_routine = self.group.steady.is_some()
+            && matches!(input, Input::Reply(reply) if reply.verdict.is_granted());
+        if !is_routine && self.group.node.working().is_some() {
             let is_idle = !self.group.heartbeats.gauges().running_work().runs_application();
-            self.group.control(now, Control::WorkIsIdle(is_idle));
+            self.group.switch(now, |sent| &mut sent.is_work_idle, is_idle, Control::WorkIsIdle);
         }
     }
 
@@ -22,7 +41,13 @@ impl GroupMut<'_> {
             group.control(now, Control::EarlyElection(group.wants_early_election()));
         }
         if group.node.lease().is_some() {
-            group.control(now, Control::DeferStallResignation(group.defers_stall_handover(now)));
+            let defers = group.defers_stall_handover(now);
+            group.switch(
+                now,
+                |sent| &mut sent.defers_stall,
+                defers,
+                Control::DeferStallResignation,
+            );
         }
 
         // Only these inputs lead to a reply that the leader reads.
@@ -54,7 +79,7 @@ impl GroupMut<'_> {
         let group = &mut *self.group;
         let avoids =
             group.diagnosis.has_slow_disk(&group.node) || group.commits.has_resigned_recently(now);
-        group.control(now, Control::AvoidSuccession(avoids));
+        group.switch(now, |sent| &mut sent.avoids_succession, avoids, Control::AvoidSuccession);
 
         if let Some(status) = group.members.take_new_status() {
             group.control(now, Control::Status(status));
