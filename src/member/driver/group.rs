@@ -120,7 +120,6 @@ pub(super) struct Group {
     pub(super) failed_runtime: Option<FailedRuntime>,
     /// The other members' states, while work is stuck here or the runtime is blocked.
     pub(super) survey: Option<Box<Survey>>,
-    /// The reason for each handover, which the core's events do not carry.
     pub(super) switches: Switches,
     /// The newest change of leader whose reason is known: the term that it ends, and why.
     pub(super) handover: Option<(Term, HandoverNote)>,
