@@ -16,13 +16,13 @@ pub use crate::host::logging;
 pub use crate::host::storage::file::{recovery, slot};
 pub use crate::host::storage::memory::VolatileStorage;
 pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+pub use crate::observe::gauges::Gauges;
 pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
 pub use crate::observe::observer::explain::recent::Recent;
-pub use crate::observe::observer::gauges::Gauges;
 pub use crate::observe::observer::log::Log;
-pub use crate::observe::observer::progress::Progress;
-pub use crate::observe::observer::report::{JobAttempt, ReportKind, SignOfLife};
 pub use crate::observe::observer::sample::{HeartbeatSample, SampleKind};
+pub use crate::observe::reports::member::{JobAttempt, ReportKind, SignOfLife};
+pub use crate::observe::reports::progress::Progress;
 pub use crate::observe::status::order::Order;
 pub use crate::raft::{promise, quorum};
 #[cfg(feature = "telemetry")]
@@ -40,8 +40,8 @@ pub use crate::{
 };
 pub use methods::*;
 
-pub const JOURNAL_VERSION: u64 = crate::observe::observer::journal::JOURNAL_VERSION;
-pub const QUEUE_MAX: usize = crate::observe::observer::journal::QUEUE_MAX;
+pub const JOURNAL_VERSION: u64 = crate::observe::journal::JOURNAL_VERSION;
+pub const QUEUE_MAX: usize = crate::observe::journal::QUEUE_MAX;
 pub const RECORD_LEN_MAX: usize = crate::net::wire::RECORD_LEN_MAX;
 pub const TARGET: &str = crate::observe::observer::log::TARGET;
 #[cfg(feature = "telemetry")]

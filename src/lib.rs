@@ -183,10 +183,22 @@ pub use app::testing;
 pub use host::{clock, storage};
 pub use member::elector;
 pub use net::{transport, wire};
-pub use observe::{observer, status};
+pub use observe::status;
 pub use raft::{config, event, message, node, record, types};
 #[cfg(feature = "trace")]
 pub use tools::trace;
+
+/// Hooks for watching a member: an [`Observer`](observer::Observer) receives its Raft events and its
+/// conditions, and the [journal](observer::journal) records them.
+pub mod observer {
+    #[doc(no_inline)]
+    pub use crate::observe::conditions::{
+        Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
+    };
+    pub use crate::observe::gauges::{Traffic, WorkFailure, WorkState};
+    pub use crate::observe::observer::*;
+    pub use crate::observe::{conditions as condition, journal};
+}
 
 #[doc(hidden)]
 pub mod internal;

@@ -4,10 +4,12 @@
 //!
 //! Read `observer.rs` first.
 
-pub(crate) mod conditions;
+pub mod conditions;
+pub(crate) mod gauges;
 #[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]
 pub(crate) mod job_table;
-pub mod observer;
+pub mod journal;
+pub(crate) mod observer;
 #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "such a build has no spans"))]
 pub(crate) mod reports;
 pub mod status;

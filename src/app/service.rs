@@ -27,7 +27,7 @@ use crate::member::elector::work::{Runner, run_with_retries};
 use crate::member::elector::{
     BoxError, Elector, ElectorBuilder, LeadError, Leadership, StopReason,
 };
-use crate::observe::observer::journal::Milestone;
+use crate::observe::journal::Milestone;
 use crate::telemetry;
 
 /// The longest wait for the journal's line about a start or a stop. The process may exit next, and

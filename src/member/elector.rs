@@ -106,11 +106,10 @@ pub use readiness::Readiness;
 pub use ticker::Ticker;
 
 #[doc(no_inline)]
-pub use crate::observe::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
+pub use crate::observe::conditions::{Condition, ConditionKind, PeerCause, PeerState};
+pub use crate::observe::gauges::{WorkFailure, WorkState};
 #[doc(no_inline)]
-pub use crate::observe::observer::{
-    CollectiveState, DiskState, MemberState, STATUS_LEN_MAX, WorkFailure, WorkState,
-};
+pub use crate::observe::observer::{CollectiveState, DiskState, MemberState, STATUS_LEN_MAX};
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::LinkOutcome;
 
@@ -119,9 +118,9 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
 use crate::member::driver::{Command, Handle};
 use crate::net::transport::HandleError;
-use crate::observe::observer::explain::recent::Recent;
 #[cfg(feature = "service")]
-use crate::observe::observer::journal;
+use crate::observe::journal;
+use crate::observe::observer::explain::recent::Recent;
 use crate::raft::event::Role;
 use crate::raft::message::{Reply, Request};
 use crate::raft::types::{GroupId, NodeId, Term, TraceContext};

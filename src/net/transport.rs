@@ -185,7 +185,7 @@ pub(crate) trait AdminService: Send + Sync + 'static {
     /// The [`Status`](crate::status::Status) as JSON.
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>>;
     /// The journal of all groups, if the member keeps one.
-    fn journal(&self) -> Option<crate::observe::observer::journal::Source>;
+    fn journal(&self) -> Option<crate::observe::journal::Source>;
     /// Asks for the metrics in Prometheus's text format, if the member serves them.
     fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
         None

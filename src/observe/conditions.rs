@@ -1,277 +1,415 @@
-//! The table of conditions: each one's severity, its effect on a rollout, and its remedy.
+//! Conditions: lasting problems, such as a lost quorum. Each is logged at once, again while it
+//! lasts, and when it ends.
 //!
-//! The member applies this table, and every view shows the member's answer. A view reads the table
-//! itself only for a condition that it infers, or whose record has no rating. The remedies are in
-//! `observer/conditions.md`, which is also the table's page in the manual.
+#![doc = include_str!("conditions.md")]
+
+pub(crate) mod table;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Serialize;
+use crate::observe::observer::ClockOffset;
+use crate::raft::config::Timing;
+use crate::raft::message::{CallError, Identity, Reason};
+use crate::raft::types::{ClusterId, Millis, NodeId, Time};
+use table::{
+    CAUSE_FOLLOWER_DISK, FOLLOWER_DISK_ADVICE, FOLLOWER_DISK_WORDS, REQUESTS_ADVICE, REQUESTS_JOB,
+    SECOND_PROCESS_ADVICE, SECOND_PROCESS_WORDS,
+};
+pub use table::{ConditionKind, Severity};
 
-/// From this offset, `clocks_differ` blocks a rollout: a new leader's runs could be overdue.
-pub(crate) const CLOCK_OFFSET_HARMFUL: Duration = Duration::from_secs(10);
-
-/// The cause of a `disk_not_admitted` whose reporter runs on a disk that the record has replaced.
-pub(crate) const CAUSE_REPLACED_DISK: &str = "replaced_disk";
-
-/// The cause of a `disk_not_admitted` that a leader raises for followers on replaced disks.
-pub(crate) const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
-
-/// The words and the advice for that cause. Those of the kind are about the reporter's own disk.
-pub(crate) const FOLLOWER_DISK_WORDS: &str =
-    "a follower cannot vote, because it runs on a disk that the membership record has replaced";
-pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Stop any second process that runs under that follower's name, and restart the follower. \
-     Stop no other member until it is ready.";
-
-/// The words and the advice for that cause if it blocks no rollout. The member then votes, and the
-/// disk without a vote is that of a second process.
-pub(crate) const SECOND_PROCESS_WORDS: &str =
-    "a second process runs under a member's name, on a disk that has no vote";
-pub(crate) const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, which is usually that on the member's former host. \
-     Then check that every member's address for it leads to the other process.";
-
-/// The job that serves requests, and its advice for `job_failing`: a pause would refuse them all.
-pub(crate) const REQUESTS_JOB: &str = "requests";
-pub(crate) const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
-     Requests are admitted again as soon as the leader's health check passes.";
-
-/// How urgently a condition needs an operator. A later variant is more urgent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// An active condition: a lasting problem, such as a lost quorum.
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Severity {
-    /// It can wait for working hours.
-    Ticket,
-    /// Work does not get done, or one more failure would stop it.
-    Page,
+pub struct Condition {
+    /// The kind of problem.
+    pub kind: ConditionKind,
+    /// The time at which it began, on this node's clock.
+    pub since: Time,
+    /// The peers involved, each with its state.
+    pub peers: Vec<PeerState>,
+    /// Further details; may be empty.
+    pub detail: String,
+    /// How urgent it is on this member: at most [`ConditionKind::severity`].
+    pub severity: Severity,
+    /// Whether a rollout must wait for its end: at most [`ConditionKind::blocks_rollout`].
+    pub blocks_rollout: bool,
+    /// The jobs that it concerns.
+    pub jobs: Vec<String>,
+    /// The overdue jobs that wait for their own previous run.
+    pub blocked_jobs: Vec<String>,
+    /// A code for a case that has its own remedy.
+    pub(crate) cause: Option<&'static str>,
+    /// The broken links that it concerns, each from a follower to the one that it cannot reach.
+    pub(crate) links: Vec<(NodeId, NodeId)>,
 }
 
-/// A rollout proceeds under a condition that it causes, or that only a deploy may end.
-#[derive(PartialEq)]
-enum Rollout {
-    Waits,
-    Proceeds,
+/// The state of this node's contact with a peer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerState {
+    /// The other node.
+    pub node: NodeId,
+    /// Its address, where this node has one.
+    pub address: Option<Arc<str>>,
+    /// The outcome of the latest attempt to reach the peer.
+    pub cause: PeerCause,
 }
 
-impl Severity {
-    /// Returns the stable name, `ticket` or `page`, which is also the label of the shipped alerts.
-    #[must_use]
-    pub fn code(self) -> &'static str {
-        match self {
-            Severity::Ticket => "ticket",
-            Severity::Page => "page",
-        }
-    }
-
-    /// An unknown code of a later release counts as urgent.
-    pub(crate) fn from_code(code: &str) -> Severity {
-        if code == Severity::Ticket.code() { Severity::Ticket } else { Severity::Page }
-    }
+/// A diagnosis of one peer: whether it answers and, if something is wrong, what. It comes from this
+/// node's latest attempt to reach the peer, or from a request that the peer sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PeerCause {
+    /// No attempt has completed yet.
+    Untried,
+    /// The peer answers normally.
+    Answers,
+    /// The peer's host name does not resolve.
+    Unresolved,
+    /// The connection was refused.
+    Refused,
+    /// There is no route to the address.
+    NoRoute,
+    /// The request timed out.
+    Silent,
+    /// The peer answers, but the round trip is too long for a leader to renew its lease.
+    Far {
+        /// The measured round trip.
+        round_trip: Duration,
+        /// The longest round trip that this node's timing allows.
+        permitted: Duration,
+    },
+    /// The connection broke.
+    Closed,
+    /// The peer is a member, but this node has no address for it.
+    NoAddress,
+    /// The TLS handshake failed.
+    Tls(String),
+    /// The peer is unreachable for another reason.
+    Unreachable(String),
+    /// The server at the address does not speak this protocol.
+    Malformed(String),
+    /// Another member of the same cluster answers at its address.
+    AnsweredBy(NodeId),
+    /// The peer sends this node requests that are meant for the given member.
+    Means(NodeId),
+    /// A node of another cluster.
+    OtherCluster {
+        /// The name of that cluster.
+        cluster: ClusterId,
+        /// The node's name in it.
+        node: NodeId,
+    },
+    /// A node of a cluster with the same name that was bootstrapped separately.
+    OtherBootstrap,
+    /// The peer is configured with different timing.
+    OtherTiming(TimingSeen),
+    /// Its wall clock differs from this node's.
+    Clock(ClockOffset),
+    /// The peer is not a member.
+    NotListed,
+    /// The peer sent an implausibly high term.
+    AbsurdTerm,
+    /// The peer refuses requests, for this reason.
+    Refuses(Reason),
+    /// The peer does not run this group.
+    NoSuchGroup,
+    /// The peer holds a cluster's membership record, and this node holds none.
+    HoldsRecord,
 }
 
-macro_rules! kinds {
-    ($($(#[$doc:meta])* $name:ident $code:literal $severity:ident $rollout:ident $words:literal,)*) => {
-        /// The kind of a condition: a lasting problem that an operator should know of.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-        #[serde(rename_all = "snake_case")]
-        #[non_exhaustive]
-        pub enum ConditionKind { $($(#[$doc])* $name,)* }
-
-        impl ConditionKind {
-            /// Every kind of condition.
-            pub const ALL: &[ConditionKind] = &[$(ConditionKind::$name,)*];
-
-            /// Returns a stable name for the kind of condition, such as `no_quorum`.
-            #[must_use]
-            pub fn code(self) -> &'static str {
-                match self { $(ConditionKind::$name => $code,)* }
-            }
-
-            /// Returns a short description of the problem, for log lines.
-            #[must_use]
-            pub fn words(self) -> &'static str {
-                match self { $(ConditionKind::$name => $words,)* }
-            }
-
-            /// Returns how urgent the condition is, unless the member that reports it lowers that.
-            #[must_use]
-            pub fn severity(self) -> Severity {
-                match self { $(ConditionKind::$name => Severity::$severity,)* }
-            }
-
-            /// Returns whether a rollout must wait for the end of the condition, unless the member
-            /// that reports it says otherwise. `hustings status` then exits with 1.
-            #[must_use]
-            pub fn blocks_rollout(self) -> bool {
-                Rollout::Waits == match self { $(ConditionKind::$name => Rollout::$rollout,)* }
-            }
-        }
-    };
+/// The timing settings of a member that is configured differently from this node. Members send only
+/// a hash of their timing, from which the heartbeat interval can sometimes be recovered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimingSeen {
+    /// The fingerprint of the other member's timing.
+    pub theirs: u32,
+    /// Its heartbeat interval, if all of its timing is [`Timing::of`] a whole number of
+    /// milliseconds.
+    pub heartbeat: Option<Duration>,
+    /// The heartbeat interval of this node.
+    pub own_heartbeat: Duration,
 }
 
-kinds! {
-    /// Bootstrap is waiting for members.
-    WaitsForMembers "waits_for_members" Page Waits
-        "waiting for all members: bootstrapping a cluster needs every one of them",
-    /// The membership record does not list this node.
-    NotAMember "not_a_member" Ticket Waits
-        "this node is not a member of the cluster: ask the leader to add it",
-    /// The membership record lists another disk for this node, which therefore cannot vote. A
-    /// leader reports it for followers on replaced disks, which are then the condition's peers. It
-    /// blocks no rollout if such a disk is that of a second process, and the member itself votes.
-    DiskNotAdmitted "disk_not_admitted" Ticket Waits
-        "this disk has no vote until a leader has admitted it",
-    /// A write to this node's storage failed, so it does not vote.
-    StorageFailed "storage_failed" Page Waits
-        "a write to storage failed: this node does not vote",
-    /// Too few voters answer.
-    NoQuorum "no_quorum" Page Waits
-        "no quorum is reachable, so no leader can be elected",
-    /// No leader is known, although a quorum answers. It is a ticket if other voters follow a
-    /// leader, so that only the link to it is broken.
-    NoLeader "no_leader" Page Waits
-        "no leader is known",
-    /// Round trips to other members are too long for the timing.
-    TooFar "too_far" Page Waits
-        "round trips between members are too long for the timing, so no leader is elected or keeps its lease",
-    /// The disk of this node is slow.
-    StorageSlow "storage_slow" Ticket Waits
-        "the disk of this node is slow, and elections wait for it",
-    /// Too few members still have their disks to give a member's new disk the right to vote.
-    DiskAdmissionImpossible "disk_admission_impossible" Page Waits
-        "too few members with their disks are left to admit a new disk",
-    /// This node leads, but the application runs no work on it.
-    LeadsWithoutWork "leads_without_work" Page Waits
-        "this node leads, and no work runs or waits here",
-    /// The work of this leader is stalled.
-    WorkStalled "work_stalled" Page Waits
-        "the work of this leader has not reported progress within its timeout",
-    /// Another member answers at a member's address, or this node receives requests for another
-    /// member.
-    WrongAddress "wrong_address" Ticket Waits
-        "member addresses are mixed up, or several replicas have the same id",
-    /// Requests or replies arrive from another cluster.
-    OtherCluster "other_cluster" Ticket Waits
-        "a node of another cluster answers at a member's address, or sends requests to this node",
-    /// Requests or replies arrive from another cluster with the same name.
-    OtherBootstrap "other_bootstrap" Page Waits
-        "another cluster with the same name was bootstrapped separately",
-    /// A member is configured with different timing.
-    OtherTiming "other_timing" Ticket Proceeds
-        "members are configured with different timing, and use the leader's",
-    /// The wall clock of a member is off by more than 50 ms. The protocol does not read it, so that
-    /// elections and leases hold all the same. It blocks a rollout only from 10 s.
-    ClocksDiffer "clocks_differ" Ticket Waits
-        "the wall clocks of members differ, so their logs and traces may appear out of order",
-    /// A node that is not a member sends requests.
-    UnknownNode "unknown_node" Ticket Waits
-        "a node that is not a member sends requests to this node",
-    /// A message has an implausibly high term.
-    AbsurdTerm "absurd_term" Ticket Waits
-        "messages with implausibly high terms are arriving",
-    /// The term numbers are exhausted.
-    TermExhausted "term_exhausted" Page Waits
-        "term numbers are exhausted: bootstrap a new cluster",
-    /// This node has no state, and another node holds the record of a cluster with this name.
-    ClusterExists "cluster_exists" Page Waits
-        "this node has no state and does not bootstrap a cluster, because one exists",
-    /// New certificate files failed validation.
-    CertificateRejected "certificate_rejected" Ticket Waits
-        "the new certificate files were rejected, and the previous ones stay in use",
-    /// A certificate in the chain of this node is near its expiry, or past it.
-    CertificateExpiring "certificate_expiring" Ticket Waits
-        "the certificate chain needs renewal",
-    /// The work of this node failed, and that was not the only recent failure in the group.
-    WorkFailing "work_failing" Page Waits
-        "the work keeps failing",
-    /// A run of a scheduled job has used up its attempts, and no repeat or later run has succeeded.
-    JobGaveUp "job_gave_up" Page Proceeds
-        "a scheduled run gave up",
-    /// A run of a scheduled job, or its retry, has not started in time.
-    JobOverdue "job_overdue" Page Waits
-        "a scheduled run is overdue",
-    /// A continuous job has failed twice, or a scheduled one in two runs, and has not recovered.
-    JobFailing "job_failing" Page Waits
-        "a job keeps failing",
-    /// A job has run for a due time that is far ahead of a later leader's clock.
-    JobClock "job_clock" Page Proceeds
-        "a job ran for a future time, so a leader's clock is or was wrong",
-    /// This leader cannot read or extend the job table.
-    JobTable "job_table" Page Waits
-        "jobs do not run, because the job table is unusable",
-    /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
-    CommandFailing "command_failing" Page Waits
-        "the command keeps exiting",
-    /// This member serves a socket or a `Service`, and no work has asked to lead for a long time.
-    WorkAbsent "work_absent" Page Waits
-        "no work waits here, so this member cannot take over",
-    /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
-    CommitStalled "commit_stalled" Page Waits
-        "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
-    /// A voter answers this leader's heartbeats, but does not receive its records. The others do.
-    ReplicationStalled "replication_stalled" Page Waits
-        "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
-    /// Work runs on although it was cancelled, or the tokio runtime of a `Service` is blocked. So
-    /// its process cannot run the work again. A blocked runtime is a ticket until the work times out.
-    WorkStuck "work_stuck" Page Waits
-        "work is stuck and cannot be stopped: restart its process",
-    /// Three or more attempts of a run have failed, and it has not given up yet.
-    JobRetrying "job_retrying" Ticket Proceeds
-        "a run keeps failing, and is still being retried",
-    /// This member declares a job that the leader does not.
-    JobUndeclared "job_undeclared" Ticket Proceeds
-        "this member declares a job that the leader does not run",
-    /// The job table holds a pause or an ordered run, and the leader does not apply it.
-    JobOrderIgnored "job_order_ignored" Ticket Proceeds
-        "the leader does not apply an operator's order about a job",
-    /// Work or a job that reported progress regularly has stopped reporting it, and still runs.
-    WorkSilent "work_silent" Ticket Proceeds
-        "the work runs, but has stopped reporting progress",
-    /// Due times of a scheduled job have passed without a run.
-    JobMissed "job_missed" Ticket Proceeds
-        "a job has missed due times",
-    /// A job has been paused for an hour or more.
-    JobPaused "job_paused" Ticket Proceeds
-        "a job is still paused",
-    /// A follower of this leader cannot reach another, although both run. It blocks a rollout only
-    /// if no successor would be connected to a majority.
-    FollowersDisconnected "followers_disconnected" Ticket Waits
-        "a link between running followers is broken",
-}
+/// The longest heartbeat interval that is tried when matching a fingerprint.
+const HEARTBEAT_SEARCH_MAX_MS: u64 = 2_000;
 
-impl ConditionKind {
-    /// Returns the kind with that [code](ConditionKind::code), if this release knows it.
-    #[must_use]
-    pub fn from_code(code: &str) -> Option<ConditionKind> {
-        ConditionKind::ALL.iter().copied().find(|kind| kind.code() == code)
-    }
-
-    /// Returns what an operator should do about this condition, as plain text. The step that
-    /// restores the work comes first.
-    #[must_use]
-    pub fn advice(self) -> String {
-        let row = format!("| `{}` |", self.code());
-        let rows = include_str!("observer/conditions.md").lines();
-        let cells = rows.filter_map(|line| line.strip_prefix(&row)).next().unwrap_or_default();
-        let advice = cells.split('|').nth(3).unwrap_or_default().trim();
-        without_links(&advice.replace('`', ""))
+impl TimingSeen {
+    pub(crate) fn of(theirs: u32, own: &Timing) -> TimingSeen {
+        let fits = |heartbeat: &Duration| Timing::of(*heartbeat).fingerprint() == theirs;
+        let heartbeat = (1..=HEARTBEAT_SEARCH_MAX_MS).map(Duration::from_millis).find(fits);
+        TimingSeen { theirs, heartbeat, own_heartbeat: own.heartbeat }
     }
 }
 
-fn without_links(markdown: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = markdown;
-    while let Some((before, link)) = rest.split_once('[') {
-        let Some((text, target)) = link.split_once("](") else { break };
-        let Some((_, after)) = target.split_once(')') else { break };
-        plain.extend([before, text]);
-        rest = after;
-    }
-    plain + rest
-}
-
-impl fmt::Display for ConditionKind {
+impl fmt::Display for TimingSeen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.code())
+        let own = Millis(self.own_heartbeat);
+        match self.heartbeat {
+            Some(heartbeat) if heartbeat != self.own_heartbeat => {
+                write!(f, "has a heartbeat of {}, this node has {own}", Millis(heartbeat))
+            }
+            Some(_) => write!(
+                f,
+                "has the default timeouts for a heartbeat of {own}, this node has different ones"
+            ),
+            None => write!(f, "has different timing from this node, whose heartbeat is {own}"),
+        }
+    }
+}
+
+/// The error of a call to a member that does not run the group.
+pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
+
+impl PeerCause {
+    pub(crate) fn of(error: &CallError) -> PeerCause {
+        let mentions = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
+        match error {
+            CallError::Timeout => PeerCause::Silent,
+            CallError::Refused => PeerCause::Refused,
+            CallError::Closed => PeerCause::Closed,
+            CallError::Tls(text) => PeerCause::Tls(text.clone()),
+            CallError::Malformed(text) => PeerCause::Malformed(text.clone()),
+            CallError::Unreachable(text) if mentions(text, &["no connection yet"]) => {
+                PeerCause::Untried
+            }
+            CallError::Unreachable(text)
+                if mentions(text, &["does not resolve", "lookup address"]) =>
+            {
+                PeerCause::Unresolved
+            }
+            CallError::Unreachable(text) if text == NO_SUCH_GROUP => PeerCause::NoSuchGroup,
+            CallError::Unreachable(text) if mentions(text, &["no address of"]) => {
+                PeerCause::NoAddress
+            }
+            CallError::Unreachable(text)
+                if mentions(text, &["no route", "No route", "etwork is unreachable"]) =>
+            {
+                PeerCause::NoRoute
+            }
+            CallError::Unreachable(text) if mentions(text, &["no answer"]) => PeerCause::Silent,
+            CallError::Unreachable(text) => PeerCause::Unreachable(text.clone()),
+        }
+    }
+
+    /// Checks the identity `who` that replied to a call for `asked`; `None` if it is that node.
+    pub(crate) fn of_wrong_identity(
+        me: &Identity,
+        asked: &NodeId,
+        who: &Identity,
+    ) -> Option<PeerCause> {
+        if who.cluster != me.cluster {
+            return Some(PeerCause::OtherCluster {
+                cluster: who.cluster.clone(),
+                node: who.node.clone(),
+            });
+        }
+        if who.node != *asked {
+            return Some(PeerCause::AnsweredBy(who.node.clone()));
+        }
+        // Each group has a hash of its own.
+        (who.group == me.group && !same_bootstrap(me, who)).then_some(PeerCause::OtherBootstrap)
+    }
+
+    /// Whether its text says more than its [code](PeerCause::code).
+    pub(crate) fn has_details(&self) -> bool {
+        use PeerCause::{AnsweredBy, Far, Malformed, OtherCluster, Tls, Unreachable};
+        matches!(
+            self,
+            Far { .. }
+                | Tls(_)
+                | Unreachable(_)
+                | Malformed(_)
+                | AnsweredBy(_)
+                | OtherCluster { .. }
+        )
+    }
+
+    /// Returns a stable name for this outcome of contacting a peer, such as `untried`.
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        match self {
+            PeerCause::Untried => "untried",
+            PeerCause::Answers => "answers",
+            PeerCause::Unresolved => "unresolved",
+            PeerCause::Refused => "connection_refused",
+            PeerCause::NoRoute => "no_route",
+            PeerCause::Silent => "silent",
+            PeerCause::Far { .. } => "too_far",
+            PeerCause::Closed => "connection_closed",
+            PeerCause::NoAddress => "no_address",
+            PeerCause::Tls(_) => "tls",
+            PeerCause::Unreachable(_) => "unreachable",
+            PeerCause::Malformed(_) => "malformed_reply",
+            PeerCause::AnsweredBy(_) => "answered_by_another",
+            PeerCause::Means(_) => "means_another",
+            PeerCause::OtherCluster { .. } => "other_cluster",
+            PeerCause::OtherBootstrap => "other_bootstrap",
+            PeerCause::OtherTiming(_) => "other_timing",
+            PeerCause::Clock(_) => "clock_offset",
+            PeerCause::NotListed => "not_listed",
+            PeerCause::AbsurdTerm => "absurd_term",
+            PeerCause::Refuses(reason) => reason.code(),
+            PeerCause::NoSuchGroup => "no_such_group",
+            PeerCause::HoldsRecord => "holds_record",
+        }
+    }
+}
+
+/// Whether two nodes may stem from the same bootstrap. A node without a record matches any.
+pub(crate) fn same_bootstrap(a: &Identity, b: &Identity) -> bool {
+    a.cluster_hash == b.cluster_hash || a.cluster_hash.0 == 0 || b.cluster_hash.0 == 0
+}
+
+impl fmt::Display for PeerCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PeerCause::Untried => f.write_str("not reached yet"),
+            PeerCause::Answers => f.write_str("answers"),
+            PeerCause::Unresolved => f.write_str("the name does not resolve"),
+            PeerCause::Refused => f.write_str("connection refused"),
+            PeerCause::NoRoute => f.write_str("there is no route to it"),
+            PeerCause::Silent => f.write_str("no answer in time"),
+            PeerCause::Far { round_trip, permitted } => {
+                let [round_trip, permitted] = [round_trip, permitted].map(|time| time.as_millis());
+                write!(f, "answers in {round_trip}ms, the timing permits {permitted}ms")
+            }
+            PeerCause::Closed => f.write_str("the connection was closed"),
+            PeerCause::NoAddress => {
+                f.write_str("is a member, but is missing from this node's peer list")
+            }
+            PeerCause::Tls(text) => write!(f, "TLS: {text}"),
+            PeerCause::Unreachable(text) => write!(f, "cannot be reached: {text}"),
+            PeerCause::Malformed(text) => {
+                write!(f, "the server at that address uses another protocol: {text}")
+            }
+            PeerCause::AnsweredBy(other) => {
+                write!(f, "that address is answered by {other} of this cluster")
+            }
+            PeerCause::Means(other) => {
+                write!(
+                    f,
+                    "sends requests for {other} to this node: correct the address of {other} in its peer list"
+                )
+            }
+            PeerCause::OtherCluster { cluster, node } => {
+                write!(f, "is {node} of the cluster {cluster:?}")
+            }
+            PeerCause::OtherBootstrap => {
+                f.write_str("belongs to another cluster with the same name")
+            }
+            PeerCause::OtherTiming(seen) => write!(f, "{seen}"),
+            PeerCause::Clock(offset) => write!(f, "its clock is {offset}"),
+            PeerCause::NotListed => f.write_str("sends requests but is not a member"),
+            PeerCause::AbsurdTerm => f.write_str("sent an implausibly high term"),
+            PeerCause::Refuses(reason) => write!(f, "answers: {}", reason.words()),
+            PeerCause::NoSuchGroup => f.write_str(NO_SUCH_GROUP),
+            PeerCause::HoldsRecord => f.write_str("belongs to the existing cluster"),
+        }
+    }
+}
+
+/// `b (127.0.0.1:7301): connection refused`
+impl fmt::Display for PeerState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.address {
+            Some(address) => write!(f, "{} ({address}): {}", self.node, self.cause),
+            None => write!(f, "{}: {}", self.node, self.cause),
+        }
+    }
+}
+
+impl Condition {
+    /// The words of its kind, unless its cause or a lower severity stands for another case.
+    pub(crate) fn words(&self) -> &'static str {
+        match (self.kind, self.severity) {
+            (ConditionKind::NoLeader, Severity::Ticket) => {
+                "the group has a leader, but the link between it and this node is broken"
+            }
+            (ConditionKind::WorkStuck, Severity::Ticket) => "the tokio runtime is blocked",
+            _ if self.is_of_second_process() => SECOND_PROCESS_WORDS,
+            _ if self.is_of_follower_disks() => FOLLOWER_DISK_WORDS,
+            _ => self.kind.words(),
+        }
+    }
+
+    /// The advice of its kind, unless its cause has another.
+    pub(crate) fn advice(&self) -> String {
+        if self.is_of_second_process() {
+            SECOND_PROCESS_ADVICE.to_owned()
+        } else if self.is_of_follower_disks() {
+            FOLLOWER_DISK_ADVICE.to_owned()
+        } else if self.kind == ConditionKind::JobFailing && self.jobs == [REQUESTS_JOB] {
+            REQUESTS_ADVICE.to_owned()
+        } else {
+            self.kind.advice()
+        }
+    }
+
+    fn is_of_second_process(&self) -> bool {
+        self.is_of_follower_disks() && !self.blocks_rollout
+    }
+
+    fn is_of_follower_disks(&self) -> bool {
+        self.cause == Some(CAUSE_FOLLOWER_DISK)
+    }
+}
+
+/// `no quorum is reachable, so no leader can be elected: b: no answer in time; c: ... (12 campaigns)`
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.words())?;
+        for (at, peer) in self.peers.iter().enumerate() {
+            f.write_str(if at == 0 { ": " } else { "; " })?;
+            if self.is_of_follower_disks() {
+                write!(f, "{}", peer.node)?;
+            } else {
+                write!(f, "{peer}")?;
+            }
+        }
+        if self.detail.is_empty() { Ok(()) } else { write!(f, " ({})", self.detail) }
+    }
+}
+
+/// The details of this node's certificate conditions; `None` where a condition does not hold.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct CertificateReport {
+    pub(crate) rejected: Option<String>,
+    pub(crate) expiring: Option<String>,
+    pub(crate) has_expired: bool,
+}
+
+/// A notification that a lasting problem, such as a lost quorum, began, still lasts, or ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConditionNews {
+    /// The reporting node.
+    pub who: Arc<Identity>,
+    /// The time of the notification, on this node's clock.
+    pub at: Time,
+    /// The condition.
+    pub condition: Condition,
+    /// Whether it began, lasts, or has ended.
+    pub stage: ConditionStage,
+}
+
+/// Whether a notification reports the beginning, continuation or end of a lasting problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ConditionStage {
+    /// The condition is reported for the first time.
+    Began,
+    /// The condition was reported before, and still holds.
+    Lasts,
+    /// The condition has ended.
+    Ended,
+}
+
+impl ConditionNews {
+    /// Returns how long the condition has lasted.
+    #[must_use]
+    pub fn lasted(&self) -> Duration {
+        self.at.since(self.condition.since)
     }
 }

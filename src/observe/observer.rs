@@ -3,6 +3,9 @@
 
 use std::sync::Arc;
 
+use crate::observe::conditions::ConditionNews;
+use crate::observe::gauges::Gauges;
+use crate::observe::reports::MemberReport;
 use crate::raft::event::Event;
 use crate::raft::message::RequestId;
 use crate::raft::types::{GroupId, Time, TraceContext};
@@ -10,25 +13,13 @@ use crate::raft::types::{GroupId, Time, TraceContext};
 mod announcements;
 mod collective;
 pub(crate) mod command;
-pub mod condition;
 pub mod explain;
-pub(crate) mod gauges;
-pub(crate) mod job_wait;
-mod jobs;
-pub mod journal;
 #[cfg(feature = "service")]
 pub(crate) mod leader_log;
-mod lifecycle;
 pub(crate) mod log;
-mod pace;
-pub(crate) mod peers;
-pub(crate) mod progress;
-mod repeats;
-pub(crate) mod report;
-pub(crate) mod requests;
+pub(crate) mod repeats;
 pub(crate) mod reservation;
 pub(crate) mod sample;
-pub(crate) mod work;
 
 #[doc(no_inline)]
 pub use crate::raft::message::{HandoverReason, STATUS_LEN_MAX};
@@ -36,26 +27,9 @@ pub(crate) use announcements::{ElectionTrace, LateRequest, RoutineEvents, Unlist
 pub(crate) use collective::Connection;
 pub use collective::{CollectiveState, DiskState, MemberState};
 pub(crate) use command::{UserCommand, UserCommandKind};
-#[doc(no_inline)]
-pub use condition::{
-    Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
-};
-#[cfg(feature = "telemetry")]
-pub(crate) use gauges::TelemetryProbe;
-pub use gauges::Traffic;
-pub(crate) use gauges::{DriverGauges, Gauges};
-pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
-pub use lifecycle::{WorkFailure, WorkState};
-pub(crate) use peers::PeerGauges;
-pub(crate) use progress::Progress;
-pub(crate) use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
 pub(crate) use reservation::{Reservation, Reserver};
 pub use sample::ClockOffset;
 pub(crate) use sample::{HeartbeatSample, SampleKind};
-pub(crate) use work::RunningWork;
-pub(crate) use work::{
-    ApplicationFault, CommandSummary, FailedRun, Liveness, SilentWork, WorkSummary,
-};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.
 ///
@@ -73,7 +47,7 @@ pub trait Observer: Send + 'static {
     fn observe(&mut self, event: &Event);
 
     /// Receives a notice, which is anything other than a Raft event, such as the group's state or a
-    /// condition. An observer that wraps a [`Journal`](journal::Journal) or `Spans` must pass on every
+    /// condition. An observer that wraps a [`Journal`](crate::observe::journal::Journal) or `Spans` must pass on every
     /// notice, because those also record the ones that are hidden here.
     fn notice(&mut self, _notice: &Notice) {}
 

@@ -17,6 +17,10 @@
 //! Older records lack a new field, so it must be an `Option`, a list, or a `Sparse` flag.
 
 mod declaration;
+pub(crate) mod member;
+pub(crate) mod progress;
+
+pub(crate) use member::{MemberReport, PeerContact, ReportKind};
 
 use std::time::Duration;
 

@@ -7,7 +7,8 @@
 use super::spans::{Reservations, Spans, SpansBuilder};
 use super::{Metrics, last_event};
 use crate::host::sync::{Arc, Mutex, MutexGuard};
-use crate::observe::observer::{Notice, Observer, Propagator, ReportKind, Reservation, Reserver};
+use crate::observe::observer::{Notice, Observer, Propagator, Reservation, Reserver};
+use crate::observe::reports::ReportKind;
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
 use crate::raft::types::{GroupId, Time, TraceContext};

@@ -14,8 +14,8 @@ use super::context::{span_context, trace_context};
 use super::keys::{self, link};
 use super::last_event::WeakSpans;
 use super::setup_check::{HAS_BUILT_IN_SUBSCRIBER, SDK_THREAD, has_thread};
+use crate::observe::gauges::DriverGauges;
 use crate::observe::job_table::{Outcome, Reason, WallTime};
-use crate::observe::observer::DriverGauges;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Term, TraceContext, whole_millis};
 

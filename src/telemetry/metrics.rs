@@ -7,7 +7,9 @@ use opentelemetry::global;
 use opentelemetry::metrics::MeterProvider;
 
 use crate::host::sync::{Arc, Mutex, OnceLock};
-use crate::observe::observer::{DriverGauges, Gauges, Notice, Observer, ReportKind};
+use crate::observe::gauges::{DriverGauges, Gauges};
+use crate::observe::observer::{Notice, Observer};
+use crate::observe::reports::ReportKind;
 use crate::raft::event::Event;
 use crate::raft::types::GroupId;
 

@@ -13,7 +13,7 @@ use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 use super::context::{span_context, trace_context};
 use super::{OPENTELEMETRY_VERSION, TARGET, ids, scope};
 use crate::host::sync::{LazyLock, Mutex, OnceLock};
-use crate::observe::observer::TelemetryProbe;
+use crate::observe::gauges::TelemetryProbe;
 use crate::observe::status::TelemetryStatus;
 use crate::raft::types::TraceContext;
 

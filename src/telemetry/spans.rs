@@ -14,8 +14,9 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{
-    Notice, Observer, Propagator, ReportKind, Reservation, Reserver, UnlistedAddresses,
+    Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
 };
+use crate::observe::reports::ReportKind;
 use crate::raft::event::{Event, EventKind};
 use crate::raft::message::RequestId;
 use crate::raft::types::{GroupId, NodeId, Time, TraceContext};

@@ -198,7 +198,7 @@ async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
 /// The page has a row for every condition and for every alarm, and for nothing else.
 #[test]
 fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
-    let page = include_str!("../../src/observe/observer/conditions.md");
+    let page = include_str!("../../src/observe/conditions.md");
     let mut tables: Vec<Vec<&str>> = Vec::new();
     for line in page.lines() {
         if line.starts_with("| condition") || line.starts_with("| alarm") {

@@ -20,7 +20,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
 use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
-use crate::observe::observer::WorkFailure;
+use crate::observe::gauges::WorkFailure;
 use crate::raft::types::error_marker::{Marked, Marker};
 
 /// A step that runs this long is logged.

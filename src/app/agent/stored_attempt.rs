@@ -11,7 +11,7 @@ use super::{Attempt, Retry, Step, StepError, TARGET, Task};
 use crate::host::heap::boxed;
 use crate::member::driver::takeover::Predecessor;
 use crate::member::elector::{BoxError, Leadership};
-use crate::observe::observer::WorkFailure;
+use crate::observe::gauges::WorkFailure;
 use crate::raft::event::LossOfLeader;
 
 /// The longest wait for other steps. Without it, steps that await each other would deadlock.

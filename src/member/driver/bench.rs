@@ -7,7 +7,8 @@ use super::monitor::heartbeats::{HeartbeatSampler, gap_min};
 use super::monitor::members::MemberMonitor;
 use super::peers::Peers;
 use crate::host::clock::Clock;
-use crate::observe::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
+use crate::observe::gauges::{DriverGauges, Gauges};
+use crate::observe::observer::{Notice, Observer, Propagator};
 use crate::raft::node::{Input, Node, Output};
 use crate::raft::types::{GroupId, Time, TraceContext};
 

@@ -16,8 +16,9 @@ use super::monitor::observers::{PendingContexts, context_max};
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex, MutexGuard, Weak};
 use crate::net::transport::{AnyTransport, HeartbeatSender, LOOKUP_TIME_MAX, PendingHeartbeat};
-use crate::observe::observer::condition::NO_SUCH_GROUP;
-use crate::observe::observer::{Gauges, PeerCause};
+use crate::observe::conditions::NO_SUCH_GROUP;
+use crate::observe::conditions::PeerCause;
+use crate::observe::gauges::Gauges;
 use crate::raft::config::Timing;
 use crate::raft::event::Ballot;
 use crate::raft::message::{

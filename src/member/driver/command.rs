@@ -16,9 +16,9 @@ use super::lease::guard::{Delivery, Guard};
 use super::lease::lease_cell::OnHandover;
 use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
-use crate::observe::observer::{
-    CollectiveState, HandoverReason, Progress, STATUS_LEN_MAX, WorkFailure,
-};
+use crate::observe::gauges::WorkFailure;
+use crate::observe::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX};
+use crate::observe::reports::progress::Progress;
 use crate::raft::event::Change;
 use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
@@ -184,7 +184,7 @@ pub(crate) enum Command {
         term: Term,
     },
     /// Report stalled or dropped work to the observers.
-    Report(crate::observe::observer::ReportKind),
+    Report(crate::observe::reports::ReportKind),
     WorkPanicked,
     /// The work of a `Service` never starts again in this process.
     ServiceGaveUp,

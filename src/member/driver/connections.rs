@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::observe::observer::{Connection, PeerCause};
+use crate::observe::conditions::PeerCause;
+use crate::observe::observer::Connection;
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, Time};
 

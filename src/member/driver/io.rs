@@ -17,7 +17,7 @@ use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
 use crate::host::clock::Clock;
 use crate::net::transport::{Health, Inbox, Responder};
-use crate::observe::observer::DriverGauges;
+use crate::observe::gauges::DriverGauges;
 use crate::raft::event::CallId;
 use crate::raft::node::Output;
 use crate::raft::types::{NodeId, Time};

@@ -21,7 +21,7 @@ use super::disk_check::DiskCheck;
 use super::lease::guard::{Guard, Issuer};
 use crate::host::clock::Timer;
 use crate::net::transport::{Arrivals, InboundRequest};
-use crate::observe::observer::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, Term, Time};

@@ -33,7 +33,7 @@ pub(super) use admission::Admission;
 pub(super) use reach::ROUND_TRIPS_MAX;
 pub(crate) use state::PeerHistory;
 
-use crate::observe::observer::PeerGauges;
+use crate::observe::gauges::PeerGauges;
 use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 use crate::raft::message::RequestId;
 use crate::raft::node::Node;

@@ -14,7 +14,7 @@ use super::writer::{Job, Writer};
 use crate::host::clock::Clock;
 use crate::host::storage::{Storage, StorageError};
 use crate::net::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
-use crate::observe::observer::Gauges;
+use crate::observe::gauges::Gauges;
 use crate::raft::config::{Config, Timing};
 use crate::raft::event::WriteId;
 use crate::raft::message::{CallError, Identity, Reply, Request, RequestBody, RequestId};

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use super::panicked::Panicked;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::net::transport::{AdminService, Boxed};
-use crate::observe::observer::journal;
+use crate::observe::journal;
 use crate::observe::status::Order;
 use crate::raft::types::{GroupId, NodeId, Term, Time, millis};
 #[cfg(feature = "service")]

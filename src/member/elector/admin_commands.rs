@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
 use crate::member::driver::{Obstacle, Standby, target};
-use crate::observe::observer::{HandoverReason, WorkState};
+use crate::observe::gauges::WorkState;
+use crate::observe::observer::HandoverReason;
 use crate::observe::status::Order;
 use crate::raft::event::Role;
 use crate::raft::node::MembershipRefused;

@@ -35,7 +35,8 @@ use crate::net::transport::grpc::Tls;
 #[cfg(feature = "grpc")]
 use crate::net::transport::grpc::net::Net;
 use crate::net::transport::{AddressRule, AnyTransport};
-use crate::observe::observer::{Observer, Propagator, explain, journal};
+use crate::observe::journal::{self};
+use crate::observe::observer::{Observer, Propagator, explain};
 use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 pub use storage::FORMER_LIFE_MAX;
 

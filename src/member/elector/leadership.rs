@@ -10,7 +10,9 @@ use crate::member::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
     WorkEvent,
 };
-use crate::observe::observer::{HandoverReason, ReportKind, WorkFailure};
+use crate::observe::gauges::WorkFailure;
+use crate::observe::observer::HandoverReason;
+use crate::observe::reports::ReportKind;
 use crate::raft::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks the application's work to end. Clones share it.

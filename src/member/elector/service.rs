@@ -2,7 +2,8 @@
 
 use super::{ApplicationEvent, Elector, WorkFailure};
 use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState};
-use crate::observe::observer::{RunningWork, journal};
+use crate::observe::gauges::RunningWork;
+use crate::observe::journal::{self};
 use crate::raft::types::Time;
 
 impl Elector {

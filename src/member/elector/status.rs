@@ -6,11 +6,11 @@ use super::{
     CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
 };
 use crate::member::driver::Command;
+use crate::observe::conditions::Condition;
+use crate::observe::gauges::{FailedRun, JobSummary, RunningWork};
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::explain::ElectionSummary;
-use crate::observe::observer::{
-    Condition, Connection, DiskState, FailedRun, JobSummary, RunningWork,
-};
+use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
     JobStatus, MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,

@@ -15,7 +15,7 @@ use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWa
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
-use crate::observe::observer::{DriverGauges, Traffic};
+use crate::observe::gauges::{DriverGauges, Traffic};
 use crate::raft::message::{Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, TraceContext};

@@ -16,7 +16,7 @@ use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::wire::{self, WireError};
-use crate::observe::observer::Traffic;
+use crate::observe::gauges::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::node::Input;
 use crate::raft::types::{NodeId, TraceContext};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::event::Role;
 use crate::raft::message::{Identity, MemberHealth, Willingness};
 use crate::raft::record::RecordId;

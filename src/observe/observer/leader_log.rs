@@ -1,6 +1,7 @@
 //! The lines that `Service` and `hustings run` log by default: the start, and each new leader.
 
-use super::{ElectionTrace, HandoverReason, Notice, Observer, ReportKind};
+use super::{ElectionTrace, HandoverReason, Notice, Observer};
+use crate::observe::reports::ReportKind;
 use crate::raft::event::{Event, EventKind, LostLeader};
 use crate::raft::types::Term;
 

@@ -2,7 +2,8 @@
 
 use super::repeats::{Output, RepeatFilter, Repeated, peer};
 use crate::host::debug::debug_in_one_line;
-use crate::observe::observer::{ConditionNews, ConditionStage, Notice, Observer};
+use crate::observe::conditions::{ConditionNews, ConditionStage};
+use crate::observe::observer::{Notice, Observer};
 use crate::raft::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::raft::message::{Reason, RequestKind, Verdict};
 use crate::raft::types::error_text::one_line;

@@ -71,7 +71,7 @@ impl fmt::Display for Repeated {
 
 /// An item that the filter emits.
 #[derive(Debug)]
-pub(super) enum Output<'a, C> {
+pub(crate) enum Output<'a, C> {
     /// A new event, or an earlier event of the same election.
     Event(&'a Event, C),
     /// A repeated event, which the next `Count` includes.
@@ -81,7 +81,7 @@ pub(super) enum Output<'a, C> {
 
 /// Separates new events from repeats, per node. `C` is a tag that accompanies each event.
 #[derive(Debug, Default)]
-pub(super) struct RepeatFilter<C> {
+pub(crate) struct RepeatFilter<C> {
     nodes: BTreeMap<(GroupId, NodeId, ClusterId), History<C>>,
 }
 
@@ -109,7 +109,7 @@ struct EventKey {
 
 impl<C: Copy + Default> RepeatFilter<C> {
     /// Takes an event, and emits all items that are ready. A possible repeat is held back.
-    pub(super) fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
+    pub(crate) fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
         let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
         let key = (group, node, cluster);
         if event.leader.is_none() {
@@ -123,7 +123,7 @@ impl<C: Copy + Default> RepeatFilter<C> {
     }
 
     /// Emits all counts and held-back events.
-    pub(super) fn flush(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
+    pub(crate) fn flush(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
         self.nodes.values_mut().for_each(|node| node.flush(emit));
     }
 }
@@ -218,7 +218,7 @@ impl EventKey {
 }
 
 /// Returns the other node of a request, reply or transfer.
-pub(super) fn peer(kind: &EventKind) -> Option<&NodeId> {
+pub(crate) fn peer(kind: &EventKind) -> Option<&NodeId> {
     match kind {
         EventKind::RequestSent { to, .. }
         | EventKind::CallFailed { to, .. }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::observe::observer::requests::RequestsLog;
+use crate::observe::gauges::requests::RequestsLog;
 use crate::raft::types::{Time, millis};
 
 /// Whether a leader with a [`Requests`](crate::guide::service#answer-requests-on-the-leader) admits

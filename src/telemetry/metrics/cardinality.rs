@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 #[cfg(feature = "otlp")]
 use opentelemetry_sdk::metrics::{Instrument, Stream};
 
-use crate::observe::observer::Gauges;
+use crate::observe::gauges::Gauges;
 use crate::raft::event::{Outcome, Trigger};
 use crate::telemetry::TARGET;
 

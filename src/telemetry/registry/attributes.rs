@@ -1,7 +1,8 @@
 //! The table of attributes.
 
 use super::{Attribute, Type, reports};
-use crate::observe::observer::{HandoverReason, WorkState};
+use crate::observe::gauges::WorkState;
+use crate::observe::observer::HandoverReason;
 
 const fn text(name: &'static str, meaning: &'static str) -> Attribute {
     Attribute { name, kind: Type::Text, unit: "", values: &[], meaning }

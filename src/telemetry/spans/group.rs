@@ -25,9 +25,9 @@ use super::tree::{Key, Tree};
 use super::waits::Waits;
 use super::writes::Writes;
 use crate::observe::observer::{
-    CollectiveState, HeartbeatSample, LateRequest, MemberReport, ReportKind, UserCommand,
-    UserCommandKind,
+    CollectiveState, HeartbeatSample, LateRequest, UserCommand, UserCommandKind,
 };
+use crate::observe::reports::{MemberReport, ReportKind};
 use crate::raft::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::raft::message::{RequestId, RequestKind};
 use crate::raft::types::{Time, TraceContext};

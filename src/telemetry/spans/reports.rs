@@ -4,9 +4,9 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::trace::Trace;
-use crate::observe::observer::report::Target;
-use crate::observe::observer::{MemberReport, ReportKind};
+use crate::observe::reports::member::Target;
 use crate::observe::reports::{Field, Report, Value};
+use crate::observe::reports::{MemberReport, ReportKind};
 use crate::telemetry::keys::{self, link};
 
 /// Exports `report` as the only span of a new trace.

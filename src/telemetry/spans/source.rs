@@ -72,7 +72,7 @@ impl super::Spans {
 impl super::Spans {
     /// Returns the support for the spans of `who`'s work, by its own provider or the global one.
     pub(in crate::telemetry) fn support(
-        gauges: &crate::observe::observer::DriverGauges,
+        gauges: &crate::observe::gauges::DriverGauges,
         who: &Identity,
     ) -> Support {
         if setup_check::HAS_UNSTAMPED_LAYER.load(std::sync::atomic::Ordering::Relaxed) {

@@ -12,7 +12,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::Stamp;
 use super::polls::Polling;
-use crate::observe::observer::DriverGauges;
+use crate::observe::gauges::DriverGauges;
 use crate::raft::message::Identity;
 use crate::raft::types::{Term, TraceContext};
 use crate::telemetry::context::span_context;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::{Fact, Record, time};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::observe::reports::{Condition, Report};
 
 /// The time that a scheduler waited for an attempt that it had cancelled.

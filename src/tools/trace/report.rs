@@ -9,7 +9,7 @@ use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
 use super::{State, legacy};
-use crate::observe::conditions::Severity;
+use crate::observe::conditions::table::Severity;
 use crate::observe::reports::{
     self, ALIVE_INTERVAL, Declaration, Field, Form, Kind, Report, Source, Value,
 };

@@ -3,9 +3,9 @@
 use super::{CLOCK_CHECK_INTERVAL, Scheduler};
 use crate::app::jobs::machine::Now;
 use crate::member::driver::Command;
+use crate::observe::gauges::job_wait::{JobWait, WaitCode};
 use crate::observe::job_table::WallTime;
-use crate::observe::observer::ReportKind;
-use crate::observe::observer::job_wait::{JobWait, WaitCode};
+use crate::observe::reports::ReportKind;
 use crate::raft::types::Time;
 
 #[derive(Debug, Clone, Default)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::lease_cell::LeaseCell;
-use crate::observe::observer::RunningWork;
+use crate::observe::gauges::RunningWork;
 use crate::raft::message::Identity;
 use crate::raft::types::Term;
 

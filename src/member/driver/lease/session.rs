@@ -35,7 +35,8 @@ use crate::host::sync::{Arc, Mutex, OnceLock, Weak};
 use crate::member::driver::Handle;
 use crate::member::driver::command::{Command, EndedRun, OnStall, WorkEnd};
 use crate::member::driver::error::LossCause;
-use crate::observe::observer::{HandoverReason, Liveness, RunningWork, WorkFailure};
+use crate::observe::gauges::{Liveness, RunningWork, WorkFailure};
+use crate::observe::observer::HandoverReason;
 use crate::raft::message::Identity;
 use crate::raft::types::{Millis, Time, whole_millis};
 

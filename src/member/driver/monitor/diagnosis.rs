@@ -27,13 +27,13 @@ use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::policy::standby::NoWork;
 use crate::net::transport::Unready;
-use crate::observe::conditions::CLOCK_OFFSET_HARMFUL;
-use crate::observe::observer::condition::{
+use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;
+use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, PeerCause, Severity, same_bootstrap,
 };
-use crate::observe::observer::{
-    ApplicationFault, ClockOffset, DriverGauges, ReportKind, RunningWork, WorkFailure,
-};
+use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork, WorkFailure};
+use crate::observe::observer::ClockOffset;
+use crate::observe::reports::ReportKind;
 use crate::raft::event::EventKind;
 use crate::raft::message::{Reason, Reply, Verdict, Willingness};
 use crate::raft::node::{Input, Node, Output};

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::host::clock::Clock;
-use crate::observe::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
+use crate::observe::gauges::{Gauges, PeerGauges};
+use crate::observe::observer::{ClockOffset, HeartbeatSample, SampleKind};
 use crate::raft::event::{CallId, Role};
 use crate::raft::message::{Identity, Reply, ReplyBody, Request, RequestId};
 use crate::raft::node::{Input, Node, Output};

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::member::driver::peers::is_member;
-use crate::observe::observer::{PeerCause, ReportKind};
+use crate::observe::conditions::PeerCause;
+use crate::observe::reports::ReportKind;
 use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::types::NodeId;

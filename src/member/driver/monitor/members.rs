@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::peers::{Admission, Peers, members};
-use crate::observe::observer::{CollectiveState, DiskState, MemberState, RunningWork};
+use crate::observe::gauges::RunningWork;
+use crate::observe::observer::{CollectiveState, DiskState, MemberState};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Fault, MemberHealth, STATUS_LEN_MAX, Unreached};
 use crate::raft::node::Node;

@@ -26,10 +26,13 @@ use super::routine::RoutineSteps;
 use crate::host::clock::Clock;
 use crate::member::driver::lease::lease_cell::LeaseCell;
 use crate::member::driver::peers::Peers;
+use crate::observe::conditions::ConditionNews;
+use crate::observe::gauges::{DriverGauges, Gauges};
 use crate::observe::observer::{
-    CollectiveState, ConditionNews, DriverGauges, Gauges, LateRequest, MemberReport, Notice,
-    Observer, Propagator, Reservation, Reserver, UnlistedAddresses, UserCommand,
+    CollectiveState, LateRequest, Notice, Observer, Propagator, Reservation, Reserver,
+    UnlistedAddresses, UserCommand,
 };
+use crate::observe::reports::MemberReport;
 use crate::raft::config::Timing;
 use crate::raft::event::{Ballot, Event, EventKind};
 use crate::raft::message::{Request, RequestId, RequestKind};

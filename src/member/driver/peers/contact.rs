@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Peer, Peers, other_members};
-use crate::observe::observer::condition::{PeerCause, PeerState};
+use crate::observe::conditions::{PeerCause, PeerState};
 use crate::raft::config::Timing;
 use crate::raft::node::Node;
 use crate::raft::quorum::quorum;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::{Admission, Peer, Peers, is_member, members};
 use crate::member::driver::policy::target::Obstacle;
-use crate::observe::observer::{ClockOffset, Gauges};
+use crate::observe::gauges::Gauges;
+use crate::observe::observer::ClockOffset;
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Reply, ReplyBody, Request, Willingness};
 use crate::raft::node::{Node, Output};

@@ -7,8 +7,9 @@
 use std::time::Duration;
 
 use super::{Peer, Peers, is_member, members};
-use crate::observe::observer::{PeerCause, PeerContact, ReportKind};
+use crate::observe::conditions::PeerCause;
 use crate::observe::reports::ALIVE_INTERVAL;
+use crate::observe::reports::{PeerContact, ReportKind};
 use crate::raft::event::Role;
 use crate::raft::message::{Reply, Request, RequestId};
 use crate::raft::node::Node;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::member::driver::peers::is_member;
-use crate::observe::observer::condition::same_bootstrap;
+use crate::observe::conditions::same_bootstrap;
 use crate::raft::message::{Request, RequestBody};
 use crate::raft::node::{Input, Node};
 use crate::raft::types::{NodeId, Time};

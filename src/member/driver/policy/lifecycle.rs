@@ -15,10 +15,11 @@ use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
 use super::short_terms::ShortTerms;
 use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::net::transport::Unready;
-use crate::observe::observer::{
-    ApplicationFault, FailedRun, Progress, ReportKind, RunningWork, WorkFailure, WorkState,
-    WorkSummary,
+use crate::observe::gauges::{
+    ApplicationFault, FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary,
 };
+use crate::observe::reports::ReportKind;
+use crate::observe::reports::progress::Progress;
 use crate::raft::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.

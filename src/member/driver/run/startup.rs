@@ -19,7 +19,7 @@ use crate::member::driver::policy::spread;
 use crate::member::driver::writer::Writer;
 use crate::member::driver::{Handle, Setup};
 use crate::net::transport::{Arrivals, Inbox};
-use crate::observe::observer::Gauges;
+use crate::observe::gauges::Gauges;
 use crate::raft::config::Config;
 use crate::raft::node::{Control, Input, Node};
 use crate::raft::record::HardState;

@@ -15,7 +15,7 @@ use crate::member::driver::error::MembershipError;
 use crate::member::driver::lease::lease_cell::LeaseCell;
 use crate::member::driver::lease::waiter::Waiter;
 use crate::member::driver::mailbox::Mail;
-use crate::observe::observer::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::event::Change;
 use crate::raft::message::{CallError, Identity, Instance, Reply, Request};
 use crate::raft::node::{Input, MembershipRefused};

@@ -9,7 +9,7 @@ use crate::member::driver::lease::lease_cell::CUT_OFF_LIMIT;
 use crate::member::driver::peers::{is_member, members};
 use crate::member::driver::policy::restart::{FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait};
 use crate::net::transport::StuckProbes;
-use crate::observe::observer::Severity;
+use crate::observe::conditions::Severity;
 use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing, Willingness};
 use crate::raft::node::{Control, Input};
 use crate::raft::types::{NodeId, Term, Time};

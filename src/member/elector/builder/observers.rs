@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
 use crate::member::elector::StartError;
+use crate::observe::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
 use crate::observe::observer::explain::recent::Recent;
-use crate::observe::observer::journal::{BYTES_MAX, IN_DATA_DIR_BYTES_MAX, Journal, Space};
 use crate::observe::observer::log::Log;
 use crate::observe::observer::{Observer, Propagator};
 use crate::observe::status::TelemetryStatus;

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::time::Instant;
 
-use crate::observe::observer::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reason, Reply, Verdict};
 use crate::raft::types::{ClusterHash, NodeId, nanos};
 

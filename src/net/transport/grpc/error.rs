@@ -133,7 +133,7 @@ pub(super) fn connect_error(error: &io::Error) -> CallError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::observer::PeerCause;
+    use crate::observe::conditions::PeerCause;
 
     fn cause_of(error: io::Error) -> PeerCause {
         PeerCause::of(&lookup_error(&error.into()))

@@ -21,7 +21,7 @@ use tonic::codegen::http::{HeaderValue, Response, StatusCode};
 use super::response::{NO_GROUP, respond, text_response};
 use super::security::Rights;
 use crate::net::transport::Inbox;
-use crate::observe::observer::journal::{Snapshot, Source};
+use crate::observe::journal::{Snapshot, Source};
 
 pub(super) const JOURNAL: &str = "/journal";
 pub(super) const JSON_LINES: &str = "application/x-ndjson";

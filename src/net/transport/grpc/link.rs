@@ -35,7 +35,7 @@ use super::{ADDED_PEERS, HANDOVER, SENT_AT, TRACEPARENT};
 use crate::host::sync::{Arc, Mutex};
 use crate::net::grpc_details::{CleanBody, without_malformed_details};
 use crate::net::wire::FRAME_LEN_MAX;
-use crate::observe::observer::Traffic;
+use crate::observe::gauges::Traffic;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::NodeId;
 use crate::raft::types::TraceContext;

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::activity::Activity;
 use super::net::Stream;
-use crate::observe::observer::Traffic;
+use crate::observe::gauges::Traffic;
 
 /// The maximum bytes read before yielding to other tasks: handling the frames in them may cost far
 /// more than the copy.

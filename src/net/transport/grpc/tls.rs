@@ -42,7 +42,7 @@ use self::names::Member;
 use self::reload::Store;
 use super::net::Stream;
 use crate::net::transport::crypto;
-use crate::observe::observer::DriverGauges;
+use crate::observe::gauges::DriverGauges;
 use crate::raft::types::{ClusterId, NodeId};
 
 const AUTHORITIES: &str = "the CA certificates";

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex};
-use crate::observe::observer::{DriverGauges, Traffic};
+use crate::observe::gauges::{DriverGauges, Traffic};
 use crate::raft::message::{Identity, Reason, Reply, ReplyBody, Request, Verdict};
 use crate::raft::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time};
 

@@ -9,7 +9,7 @@ use opentelemetry::KeyValue;
 
 use super::Registrar;
 use crate::host::sync::Mutex;
-use crate::observe::observer::{Condition, ConditionKind, Severity};
+use crate::observe::conditions::{Condition, ConditionKind, Severity};
 use crate::telemetry::keys;
 
 /// The series that a node has exported so far.

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use super::Registrar;
 use crate::host::clock;
+use crate::observe::conditions::ConditionKind;
+use crate::observe::gauges::JobSummary;
 use crate::observe::job_table::{Entry, Reason};
-use crate::observe::observer::{ConditionKind, JobSummary};
 use crate::telemetry::keys;
 
 pub(super) fn observe(register: &Registrar<'_>) {

@@ -8,8 +8,13 @@ use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::observe::observer::journal::Journal;
+use crate::observe::conditions::*;
+use crate::observe::gauges::WorkFailure;
+use crate::observe::journal::Journal;
 use crate::observe::observer::*;
+use crate::observe::reports::PeerContact;
+use crate::observe::reports::member::{JobAttempt, SignOfLife};
+use crate::observe::reports::progress::Progress;
 use crate::raft::config::Config;
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::Identity;

@@ -12,7 +12,7 @@ use super::process::Processes;
 use super::steps::{STEP_MIN, Segment, Stamp};
 use super::track::Track;
 use super::{AGREEMENT, MILLISECOND, Nanos, SECOND};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::time::nanos;
 use crate::tools::trace::{Fact, Name, Record, Role, SignOfLife};
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::observe::conditions::Severity;
+use crate::observe::conditions::table::Severity;
 use crate::tools::trace::Name;
 
 /// The term and index of a log entry. A greater value means a more up-to-date log (Raft §5.4.1).

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::JobHistory;
-use crate::observe::conditions::ConditionKind::{self, WorkSilent, WorkStalled, WorkStuck};
+use crate::observe::conditions::table::ConditionKind::{self, WorkSilent, WorkStalled, WorkStuck};
 use crate::tools::trace::explain::{Event, History, Moment};
 use crate::tools::trace::fact::ConditionDetails;
 use crate::tools::trace::time::Band;

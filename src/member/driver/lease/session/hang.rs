@@ -6,7 +6,7 @@
 use std::sync::MutexGuard;
 
 use super::Session;
-use crate::observe::observer::WorkFailure;
+use crate::observe::gauges::WorkFailure;
 use crate::raft::types::Time;
 
 /// The current hangs of a session's work, each with its start.

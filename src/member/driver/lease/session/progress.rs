@@ -1,6 +1,6 @@
 //! Records the progress of work, so that a stall is noticed.
 //!
-//! A session's `Liveness` (`observe/observer/work.rs`) keeps two things apart: `renew` restarts its stall
+//! A session's `Liveness` (`observe/gauges/work.rs`) keeps two things apart: `renew` restarts its stall
 //! timeout, and `reported` has the times of real progress, for reports.
 
 use std::time::Duration;
@@ -9,7 +9,10 @@ use super::Session;
 use crate::member::driver::command::{Command, WorkEvent};
 use crate::member::driver::error::LossCause;
 use crate::member::driver::lease::lease_cell::OnHandover;
-use crate::observe::observer::{HandoverReason, Progress, ReportKind, WorkFailure};
+use crate::observe::gauges::WorkFailure;
+use crate::observe::observer::HandoverReason;
+use crate::observe::reports::ReportKind;
+use crate::observe::reports::progress::Progress;
 use crate::raft::types::Time;
 
 impl Session {

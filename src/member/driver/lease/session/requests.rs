@@ -2,8 +2,8 @@
 
 use super::Session;
 use crate::member::driver::command::Command;
-use crate::observe::observer::ReportKind;
-use crate::observe::observer::requests::{RequestsCode, RequestsLog};
+use crate::observe::gauges::requests::{RequestsCode, RequestsLog};
+use crate::observe::reports::ReportKind;
 
 /// Whether a leader with a [`Requests`](crate::jobs::Requests) admits requests, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]

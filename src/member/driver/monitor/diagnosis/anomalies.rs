@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::observe::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
+use crate::observe::conditions::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
 use crate::raft::config::Timing;
 use crate::raft::message::{Identity, Request};
 use crate::raft::node::Node;

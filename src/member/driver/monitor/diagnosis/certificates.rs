@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::conditions::{Finding, REPORT_EVERY};
-use crate::observe::observer::DriverGauges;
-use crate::observe::observer::condition::{CertificateReport, ConditionKind};
+use crate::observe::conditions::{CertificateReport, ConditionKind};
+use crate::observe::gauges::DriverGauges;
 
 /// The log interval for a near expiry. That may last two weeks: too long to log every few seconds.
 const EXPIRY_REPORT_EVERY: Duration = Duration::from_secs(3600);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::observe::observer::condition::{
+use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerState,
 };
 use crate::raft::message::Identity;

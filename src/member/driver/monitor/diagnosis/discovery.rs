@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::readiness::is_listed;
 use crate::member::driver::peers::{Peers, other_members};
-use crate::observe::observer::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reason, Verdict};
 use crate::raft::node::{Input, Node};
 use crate::raft::record::MEMBERS_MAX;

@@ -4,8 +4,8 @@
 
 use super::conditions::Finding;
 use crate::member::driver::peers::{Admission, Peers, other_members};
-use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, CAUSE_REPLACED_DISK};
-use crate::observe::observer::{ConditionKind, PeerCause};
+use crate::observe::conditions::table::{CAUSE_FOLLOWER_DISK, CAUSE_REPLACED_DISK};
+use crate::observe::conditions::{ConditionKind, PeerCause};
 use crate::raft::node::Node;
 use crate::raft::types::{NodeId, Time};
 

@@ -11,10 +11,11 @@ use std::time::Duration;
 use self::overdue::Overdue;
 use super::conditions::Finding;
 use crate::host::clock::Clock;
+use crate::observe::conditions::ConditionKind;
+use crate::observe::gauges::{JobProblem, JobSummary, RunningWork, StoredTable};
 use crate::observe::job_table::{
     BACKOFF_MAX, ClockFault, Entry, Loss, Outcome, Reason, WallTime, is_table,
 };
-use crate::observe::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
 use crate::raft::node::Node;
 use crate::raft::record::RecordId;
 use crate::raft::types::{Term, Time};

@@ -3,7 +3,7 @@
 use super::conditions::Finding;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::peers::links::BrokenLink;
-use crate::observe::observer::ConditionKind;
+use crate::observe::conditions::ConditionKind;
 use crate::raft::node::Node;
 use crate::raft::types::Time;
 

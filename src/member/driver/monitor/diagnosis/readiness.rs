@@ -7,7 +7,7 @@
 
 use crate::member::driver::peers::{Admission, Peers};
 use crate::net::transport::Unready;
-use crate::observe::observer::PeerCause;
+use crate::observe::conditions::PeerCause;
 use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::quorum::quorum;

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::member::driver::peers::ROUND_TRIPS_MAX;
-use crate::observe::observer::{
-    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, Progress,
-    ReportKind, RunningWork, SignOfLife, journal,
-};
+use crate::observe::conditions::{Condition, ConditionKind, ConditionNews, ConditionStage};
+use crate::observe::gauges::RunningWork;
+use crate::observe::journal::{self};
 use crate::observe::reports::ALIVE_INTERVAL;
+use crate::observe::reports::member::SignOfLife;
+use crate::observe::reports::progress::Progress;
+use crate::observe::reports::{MemberReport, PeerContact, ReportKind};
 use crate::raft::config::Config;
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Request, Willingness};

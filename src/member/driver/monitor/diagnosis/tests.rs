@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::anomalies::{ANOMALY_TTL, SENDERS_MAX, TIMINGS_MAX};
 use super::conditions::REPORT_EVERY;
 use super::*;
-use crate::observe::observer::condition::ConditionStage;
+use crate::observe::conditions::ConditionStage;
 use crate::raft::config::{Config, Timing};
 use crate::raft::message::{CallError, Identity, Request, RequestBody, RequestId};
 use crate::raft::record::HardState;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc::WeakUnboundedSender;
 
 use super::{Item, Observers, SAMPLES_WAITING_MAX};
-use crate::observe::observer::DriverGauges;
+use crate::observe::gauges::DriverGauges;
 
 /// A handle that does not keep the observers' thread alive.
 #[derive(Debug, Clone)]

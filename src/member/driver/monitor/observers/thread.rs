@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use super::{ContextQuery, Contexts, Item};
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex};
-use crate::observe::observer::{DriverGauges, ElectionTrace, Notice, Observer, Propagator};
+use crate::observe::gauges::DriverGauges;
+use crate::observe::observer::{ElectionTrace, Notice, Observer, Propagator};
 use crate::raft::event::{Event, EventKind};
 use crate::raft::types::{GroupId, Time, TraceContext};
 

@@ -15,10 +15,9 @@ use std::time::Duration;
 
 use crate::member::driver::command::ApplicationEvent;
 use crate::net::transport::Unready;
-use crate::observe::observer::ConditionKind;
-use crate::observe::observer::{
-    ApplicationFault, CommandSummary, FailedRun, ReportKind, WorkFailure,
-};
+use crate::observe::conditions::ConditionKind;
+use crate::observe::gauges::{ApplicationFault, CommandSummary, FailedRun, WorkFailure};
+use crate::observe::reports::ReportKind;
 use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};
 use crate::raft::types::{Term, Time, truncated, whole_millis};
 

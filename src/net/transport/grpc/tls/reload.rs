@@ -14,8 +14,8 @@ use super::files::Pem;
 use super::names::Member;
 use crate::host::clock;
 use crate::host::sync::{Arc, Mutex};
-use crate::observe::observer::DriverGauges;
-use crate::observe::observer::condition::CertificateReport;
+use crate::observe::conditions::CertificateReport;
+use crate::observe::gauges::DriverGauges;
 use crate::raft::types::NodeId;
 
 const RELOAD_EVERY: Duration = Duration::from_millis(500);

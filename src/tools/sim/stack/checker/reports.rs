@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Process, Snapshot, Status};
 use crate::net::transport::{Health, Unready};
-use crate::observe::observer::ConditionKind;
+use crate::observe::conditions::ConditionKind;
 use crate::raft::event::Role;
 use crate::raft::quorum::quorum;
 use crate::raft::record::{Record, RecordId};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::observe::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
+use crate::observe::conditions::table::ConditionKind::{self, CommandFailing, WorkAbsent};
 use crate::tools::trace::explain::timeline::{History, Moment};
 use crate::tools::trace::legacy::CommandStatus;
 use crate::tools::trace::{Fact, Name};

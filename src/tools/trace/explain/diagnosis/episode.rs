@@ -8,7 +8,7 @@ use super::fault::Fault;
 use super::ranking::Severity;
 use super::sign::Sign;
 use super::work_causes::PASSING;
-use crate::observe::conditions::ConditionKind::{CommandFailing, WorkAbsent};
+use crate::observe::conditions::table::ConditionKind::{CommandFailing, WorkAbsent};
 use crate::tools::trace::explain::timeline::{
     Gap, History, Incident, JobOutcome, LostRuns, Moment, STREAK_WITHIN,
 };

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::lost_steps::LostStep;
 use super::sign::Sign;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::Name;
 use crate::tools::trace::explain::timeline::Moment;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::applications::DownApplications;
 use super::jobs::JobProblems;
 use super::work_status::WorkStatus;
-use crate::observe::conditions::ConditionKind::{NoLeader, StorageSlow};
-use crate::observe::conditions::Severity;
+use crate::observe::conditions::table::ConditionKind::{NoLeader, StorageSlow};
+use crate::observe::conditions::table::Severity;
 use crate::tools::trace::explain::timeline::{
     Era, Event, History, IntervalKind, Moment, Reported, SILENCE_MAX,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::timeline::{
     Event, History, JobOutcome, LostRuns, Moment, OrderAction, Work,
 };

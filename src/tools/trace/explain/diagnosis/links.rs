@@ -8,7 +8,7 @@ use super::cause::Cause;
 use super::context::{ContactFailure, IncidentContext};
 use super::fault::{Check, Fault, Remedy, owned};
 use super::sign::Sign;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::timeline::{CLOCK_ERROR, Moment, Problem};
 use crate::tools::trace::{Fact, Name};
 

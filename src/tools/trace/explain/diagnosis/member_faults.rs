@@ -10,7 +10,7 @@ use super::context::IncidentContext;
 use super::fault::{Check, Fault, Remedy};
 use super::sign::{Disk, OwnRecords, Sign, Silence};
 use super::work_causes::fault_of_runs;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::timeline::{
     CLOCK_ERROR, Era, Moment, Problem, Process, Reason, Standby, Trigger,
 };

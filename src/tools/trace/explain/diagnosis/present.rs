@@ -6,7 +6,7 @@ use super::cause::Cause;
 use super::episode::Episode;
 use super::health::Health;
 use super::verdict::Verdict;
-use crate::observe::conditions::ConditionKind::{
+use crate::observe::conditions::table::ConditionKind::{
     self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobOverdue, LeadsWithoutWork,
     NoLeader, NoQuorum, NotAMember, UnknownNode, WorkFailing,
 };

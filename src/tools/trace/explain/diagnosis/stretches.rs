@@ -17,7 +17,7 @@ use super::quorum::shortages;
 use super::refusals::{check_fault, pause_fault, wait_fault};
 use super::sign::Sign;
 use super::work_causes::{PASSING, failures_of, idleness, last_run, reported_fault};
-use crate::observe::conditions::ConditionKind::WorkStalled;
+use crate::observe::conditions::table::ConditionKind::WorkStalled;
 use crate::tools::trace::explain::timeline::{
     BACKOFF_MAX, End, Gap, History, Incident, Interval, IntervalKind, Moment, Reason,
     RequestsState, Run, SILENCE_MAX, Work,

@@ -15,7 +15,7 @@ use super::ranking::NEAR;
 use super::selection::nearest;
 use super::sign::Sign;
 use super::verdict::Verdict;
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::timeline::{History, JobOutcome, Maintenance, Members, Moment};
 use crate::tools::trace::{Fact, Name, OrderBy};
 

@@ -7,7 +7,7 @@ use super::applications::DownApplications;
 use super::cause::Cause;
 use super::fault::{Check, Fault, Remedy, owned};
 use super::sign::{Failures, Sign};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::Name;
 use crate::tools::trace::explain::timeline::{
     BACKOFF_MAX, End, Era, Gap, History, Moment, Run, Work,

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::remedies::{as_step, check_advice, table_advice};
 use super::words::{grouped, list, short_list};
-use crate::observe::conditions::{
+use crate::observe::conditions::table::{
     ConditionKind, FOLLOWER_DISK_ADVICE, REQUESTS_JOB, SECOND_PROCESS_ADVICE, Severity,
 };
 use crate::tools::trace::explain::diagnosis::{DownApplications, Health, Status};

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::lines::Line;
 use super::remedies::table_advice;
 use super::words::{grouped, short_list};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::diagnosis::{Failure, JobProblems, NEAR};
 use crate::tools::trace::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
 use crate::tools::trace::{JobAttempt, Name, OrderBy, plain, printable};

@@ -7,7 +7,7 @@ use super::lines::{Form, Line, remove_repeated_remedies};
 use super::review::Review;
 use super::signs::describe_condition;
 use super::words::grouped;
-use crate::observe::conditions::ConditionKind::{
+use crate::observe::conditions::table::ConditionKind::{
     self, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused,
     LeadsWithoutWork, NoLeader, NoQuorum, WaitsForMembers, WorkFailing,
 };

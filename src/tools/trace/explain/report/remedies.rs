@@ -7,7 +7,7 @@ use super::jobs::LET_RUNS_FINISH;
 use std::time::Duration;
 
 use super::words::list;
-use crate::observe::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
+use crate::observe::conditions::table::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
 use crate::tools::trace::Name;
 use crate::tools::trace::explain::diagnosis::cause::Cause;
 use crate::tools::trace::explain::diagnosis::fault::{Doubt, Fault, Remedy};

@@ -2,7 +2,7 @@
 
 use super::jobs::describe_losses;
 use super::words::{list, short_list};
-use crate::observe::conditions::{ConditionKind, FOLLOWER_DISK_WORDS, SECOND_PROCESS_WORDS};
+use crate::observe::conditions::table::{ConditionKind, FOLLOWER_DISK_WORDS, SECOND_PROCESS_WORDS};
 use crate::tools::trace::explain::diagnosis::{
     Check, Disk, Doubt, Failures, LostStep, OwnRecords, Sign, Silence,
 };

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::remedies::{FINISH_REQUESTS_SOONER, check_advice, resume_advice};
 use super::words::{grouped, short_list};
-use crate::observe::conditions::REQUESTS_JOB;
+use crate::observe::conditions::table::REQUESTS_JOB;
 use crate::tools::trace::explain::diagnosis::{
     DroppedWork, IdleJob, IdleReason, Refusal, WorkState, WorkStatus,
 };

@@ -1,6 +1,6 @@
 //! Parses the codes in journals and spans that the diagnosis uses. The member's enums define them.
 
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::{Name, SignOfLife};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.

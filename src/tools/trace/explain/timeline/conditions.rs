@@ -6,7 +6,7 @@ use super::event::Event;
 use super::members::Members;
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
-use crate::observe::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
+use crate::observe::conditions::table::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
 use crate::tools::trace::fact::ConditionDetails;
 use crate::tools::trace::{Fact, Name, Role};
 

@@ -15,7 +15,7 @@ use super::requests::{self, Serving};
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
-use crate::observe::conditions::ConditionKind::{JobUndeclared, WorkSilent};
+use crate::observe::conditions::table::ConditionKind::{JobUndeclared, WorkSilent};
 use crate::tools::trace::{Name, OrderBy};
 
 /// A leader that refuses requests for this long has a fault. One failed check costs less.

@@ -21,7 +21,7 @@ use super::process::Process;
 use super::requests::{self, Serving};
 use super::series::PAIR_WITHIN;
 use super::work::{self, Stretch};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::clocks::Stamp;
 use crate::tools::trace::folding::Samples;
 use crate::tools::trace::{Clocks, Fact, Name, Offsets, Who};

@@ -6,7 +6,7 @@ use super::codes::{Reason, Trigger};
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
-use crate::observe::conditions::ConditionKind::StorageFailed;
+use crate::observe::conditions::table::ConditionKind::StorageFailed;
 use crate::tools::trace::{Fact, Name, OrderBy, Role};
 
 /// A leader change or a member fault in a group.

@@ -15,7 +15,7 @@ use super::members::CLOCK_ERROR;
 use super::moment::Moment;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
-use crate::observe::conditions::ConditionKind::{
+use crate::observe::conditions::table::ConditionKind::{
     self, JobFailing, JobGaveUp, JobOverdue, WorkStuck,
 };
 use crate::tools::trace::{Fact, JobAttempt, Name, OrderBy, Role, SignOfLife};

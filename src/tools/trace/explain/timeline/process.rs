@@ -7,7 +7,7 @@ use super::codes::{Problem, Reason};
 use super::event::Event;
 use super::moment::Moment;
 use super::thinned::ThinnedLoop;
-use crate::observe::conditions::CAUSE_REPLACED_DISK;
+use crate::observe::conditions::table::CAUSE_REPLACED_DISK;
 use crate::tools::trace::{Fact, Name, Role};
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It

@@ -11,7 +11,7 @@ use super::leaderships::Leaderships;
 use super::moment::Moment;
 use super::runs::LOOP_PERIOD_MAX;
 use super::thinned::ThinnedLoop;
-use crate::observe::conditions::REQUESTS_JOB;
+use crate::observe::conditions::table::REQUESTS_JOB;
 use crate::tools::trace::{Fact, Name};
 
 /// A time in which one leader admitted requests, or had one reason to admit none.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::codes::{JobOutcome, Reason};
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use crate::observe::conditions::ConditionKind::{LeadsWithoutWork, WorkStalled};
+use crate::observe::conditions::table::ConditionKind::{LeadsWithoutWork, WorkStalled};
 use crate::tools::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
-use crate::observe::conditions::ConditionKind::FollowersDisconnected;
+use crate::observe::conditions::table::ConditionKind::FollowersDisconnected;
 use crate::tools::trace::explain::diagnosis::ranking::NEAR;
 use crate::tools::trace::explain::diagnosis::selection::JUST_NOW;
 use crate::tools::trace::explain::report::signs::describe_handover;

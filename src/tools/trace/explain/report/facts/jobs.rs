@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
-use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::ConditionKind;
 use crate::tools::trace::explain::diagnosis::health::{Health, Status};
 use crate::tools::trace::explain::report::remedies::resume_advice;
 use crate::tools::trace::explain::report::words::{grouped, short_list};

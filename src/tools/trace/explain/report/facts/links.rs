@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
-use crate::observe::conditions::ConditionKind::{StorageFailed, StorageSlow};
+use crate::observe::conditions::table::ConditionKind::{StorageFailed, StorageSlow};
 use crate::tools::trace::explain::report::words::{grouped, short_list};
 use crate::tools::trace::explain::timeline::codes::Problem;
 use crate::tools::trace::explain::timeline::event::Event;

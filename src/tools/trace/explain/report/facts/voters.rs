@@ -7,7 +7,7 @@ use serde_json::json;
 use super::changes::without_range;
 use super::links::Break;
 use super::{Line, Row, Table, when};
-use crate::observe::conditions::ConditionKind::{
+use crate::observe::conditions::table::ConditionKind::{
     DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
 };
 use crate::tools::trace::explain::diagnosis::health::Health;

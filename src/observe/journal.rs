@@ -84,7 +84,8 @@ use std::time::Duration;
 use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
-use crate::observe::observer::{MemberReport, Notice, Observer, ReportKind, RoutineEvents};
+use crate::observe::observer::{Notice, Observer, RoutineEvents};
+use crate::observe::reports::{MemberReport, ReportKind};
 use crate::raft::event::Event;
 
 pub use crate::observe::observer::repeats::Repeated;

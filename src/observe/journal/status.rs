@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::observe::observer::{Notice, ReportKind};
+use crate::observe::observer::Notice;
+use crate::observe::reports::ReportKind;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Time};
 

@@ -8,12 +8,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use super::job_wait::JobWait;
 use super::pace::Pace;
-use super::progress::{Progress, ProgressTimes};
 use super::requests::{RequestsCode, RequestsLog};
-use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
+use super::{JobSummary, WorkFailure, WorkState};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
-use crate::observe::conditions::REQUESTS_JOB;
+use crate::observe::conditions::ConditionKind;
+use crate::observe::conditions::table::REQUESTS_JOB;
+use crate::observe::observer::STATUS_LEN_MAX;
+use crate::observe::reports::progress::{Progress, ProgressTimes};
 use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Each call of `while_leader`

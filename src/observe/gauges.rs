@@ -1,16 +1,30 @@
 //! Gauges and counters that metrics read on demand. The driver updates them with atomics on the
 //! heartbeat path.
 
+pub(crate) mod job_wait;
+mod jobs;
+mod lifecycle;
+mod pace;
+pub(crate) mod peers;
+pub(crate) mod requests;
+pub(crate) mod work;
+
+pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
+pub use lifecycle::{WorkFailure, WorkState};
+pub(crate) use peers::PeerGauges;
+use peers::Peers;
+pub(crate) use work::{
+    ApplicationFault, CommandSummary, FailedRun, Liveness, RunningWork, SilentWork, WorkSummary,
+};
+
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::condition::{CertificateReport, Condition};
-use super::peers::{PeerGauges, Peers};
-use super::work::RunningWork;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
+use crate::observe::conditions::{CertificateReport, Condition};
 use crate::observe::status::TelemetryStatus;
 use crate::raft::event::Role;
 use crate::raft::message::{CallError, Identity};
@@ -238,7 +252,9 @@ impl Gauges {
 
         let (_, followers) = self.peers.count(now, PeerGauges::can_vote);
         let conditions = self.conditions();
-        let has_failed = conditions.iter().any(|it| it.kind == super::ConditionKind::StorageFailed);
+        let has_failed = conditions
+            .iter()
+            .any(|it| it.kind == crate::observe::conditions::ConditionKind::StorageFailed);
         followers + u32::from(!has_failed)
     }
 

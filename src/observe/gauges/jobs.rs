@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::ConditionKind;
+use crate::observe::conditions::ConditionKind;
 use crate::observe::job_table::{Entry, Outcome, Table, WallTime};
 use crate::raft::types::{ClusterHash, Term, Time};
 

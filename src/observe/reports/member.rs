@@ -5,9 +5,11 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::condition::{Condition, ConditionKind, PeerCause, PeerState};
-use super::{HandoverReason, Progress, WorkFailure};
+use crate::observe::conditions::{Condition, ConditionKind, PeerCause, PeerState};
+use crate::observe::gauges::WorkFailure;
 use crate::observe::job_table::WallTime;
+use crate::observe::observer::HandoverReason;
+use crate::observe::reports::progress::Progress;
 use crate::observe::reports::{self, ALIVE_INTERVAL, Report};
 use crate::observe::status::{JobLossStatus, JobOrderStatus};
 use crate::raft::event::Role;

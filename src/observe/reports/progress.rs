@@ -27,7 +27,7 @@ const UNSET: u64 = Time::NEVER.0;
 
 impl Progress {
     /// Combines the progress of runs that overlap.
-    pub(super) fn merge(self, other: Progress) -> Progress {
+    pub(crate) fn merge(self, other: Progress) -> Progress {
         Progress {
             first_ago: self.first_ago.max(other.first_ago),
             last_ago: self.last_ago.into_iter().chain(other.last_ago).min(),
@@ -35,14 +35,14 @@ impl Progress {
         }
     }
 
-    pub(super) fn recorded(self) -> reports::Progress {
+    pub(crate) fn recorded(self) -> reports::Progress {
         let Progress { first_ago, last_ago, renewed_ago } = self;
         reports::Progress { first_ago, last_ago, renewed_ago }
     }
 }
 
 impl ProgressTimes {
-    pub(super) fn new() -> ProgressTimes {
+    pub(crate) fn new() -> ProgressTimes {
         ProgressTimes { first: UNSET.into(), last: 0.into(), renewed: UNSET.into() }
     }
 

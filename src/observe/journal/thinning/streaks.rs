@@ -21,7 +21,7 @@ const FIRST_KEPT: u64 = 10;
 const TEXTS_KEPT: usize = 8;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(in crate::observe::observer::journal) struct Streaks {
+pub(in crate::observe::journal) struct Streaks {
     kinds: BTreeMap<u32, Streak>,
     /// The term of each job's last attempt, if that succeeded.
     successes: BTreeMap<u32, u64>,
@@ -83,7 +83,7 @@ impl Streaks {
     }
 
     /// Forgets at least a quarter of the entries. More lines are then kept than necessary.
-    pub(in crate::observe::observer::journal) fn shrink(&mut self) {
+    pub(in crate::observe::journal) fn shrink(&mut self) {
         for _ in 0..(self.kinds.len() + self.successes.len()).div_ceil(4) {
             if self.successes.pop_last().is_none() {
                 self.kinds.pop_last();
