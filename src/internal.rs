@@ -27,12 +27,8 @@ pub use crate::observe::status::order::Order;
 pub use crate::raft::{promise, quorum};
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::bridge::TRACING_OPENTELEMETRY_VERSION;
-#[cfg(all(feature = "otel-sdk", feature = "trace"))]
-pub use crate::telemetry::json::to_json;
-#[cfg(feature = "cli")]
+#[cfg(feature = "otlp")]
 pub use crate::telemetry::otlp::backend_proxy;
-#[cfg(feature = "sim")]
-pub use crate::tools::sim;
 #[cfg(feature = "_internals")]
 pub use crate::{
     member::driver::bench::Watch, net::transport::grpc::address::check_address,
@@ -54,6 +50,16 @@ pub fn nanos(duration: std::time::Duration) -> u64 {
     crate::raft::types::nanos(duration)
 }
 
+/// The table of conditions, for `hustings-trace`.
+pub mod conditions {
+    pub use crate::observe::conditions::table::*;
+}
+
+/// The reports as journals and spans record them, for `hustings-trace`.
+pub mod reports {
+    pub use crate::observe::reports::*;
+}
+
 /// The built-in transport, and the clients of a member's port.
 #[cfg(feature = "grpc")]
 pub mod grpc {
@@ -64,10 +70,14 @@ pub mod grpc {
         pub use crate::net::transport::grpc::status::*;
     }
 
-    #[cfg(feature = "cli")]
     pub mod download {
         pub use crate::net::transport::grpc::download::*;
     }
+}
+
+#[cfg(feature = "sim")]
+pub mod sim {
+    pub use crate::sim::*;
 }
 
 #[cfg(feature = "telemetry")]

@@ -170,7 +170,8 @@ mod member;
 
 mod app;
 
-mod tools;
+#[cfg(feature = "sim")]
+mod sim;
 
 // The public modules. Their paths do not name the folder.
 #[cfg(feature = "agent")]
@@ -185,8 +186,6 @@ pub use member::elector;
 pub use net::{transport, wire};
 pub use observe::status;
 pub use raft::{config, event, message, node, record, types};
-#[cfg(feature = "trace")]
-pub use tools::trace;
 
 /// Hooks for watching a member: an [`Observer`](observer::Observer) receives its Raft events and its
 /// conditions, and the [journal](observer::journal) records them.

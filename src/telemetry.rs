@@ -69,8 +69,6 @@ mod downtime;
 mod ids;
 #[cfg(feature = "jobs")]
 mod job_span;
-#[cfg(all(feature = "otel-sdk", feature = "trace"))]
-pub(crate) mod json;
 mod keys;
 mod last_event;
 mod metrics;

@@ -6,7 +6,7 @@ use crate::member::elector::{Elector, ElectorBuilder, Leadership, WorkFailure};
 use crate::raft::node::Node;
 use crate::raft::promise::Promises;
 use crate::raft::types::Time;
-#[cfg(feature = "cli")]
+#[cfg(feature = "otlp")]
 use crate::telemetry::Init;
 
 pub trait ElectorInternals: Sized {
@@ -122,14 +122,14 @@ impl SettingsInternals for Settings {
     }
 }
 
-#[cfg(feature = "cli")]
+#[cfg(feature = "otlp")]
 pub trait InitInternals: Sized {
     #[must_use]
     fn without_default_endpoint(self) -> Self;
     fn check_for_endpoint() -> bool;
 }
 
-#[cfg(feature = "cli")]
+#[cfg(feature = "otlp")]
 impl InitInternals for Init {
     fn without_default_endpoint(self) -> Self {
         Init::without_default_endpoint(self)

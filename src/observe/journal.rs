@@ -18,7 +18,7 @@
 //! # Reports
 //!
 //! A member's report is a `run` with further fields. [`Reader`] gives it as [`Line::Run`];
-//! `hustings::trace::Reader` reads all of it.
+//! `hustings_trace::Reader` reads all of it.
 //!
 //! ```text
 //! {"v":2,"run":{...,"start":"fa245a6eba009d64"},"alive":"leader","timeout_ms":150,"stall_ms":1,"peers":"n1=140 n2=silent","term":4}

@@ -16,6 +16,8 @@
 //!
 //! Older records lack a new field, so it must be an `Option`, a list, or a `Sparse` flag.
 
+#![allow(missing_docs, reason = "public only for `hustings-trace`, through `internal`")]
+
 mod declaration;
 pub(crate) mod member;
 pub(crate) mod progress;
@@ -25,19 +27,19 @@ pub(crate) use member::{MemberReport, PeerContact, ReportKind};
 use std::time::Duration;
 
 use self::declaration::Form::{Item, Nested, OrNull, Plain, Seconds, Sparse};
-pub(crate) use self::declaration::{Declaration, Field, Form, Kind, Source, Value, Values};
+pub use self::declaration::{Declaration, Field, Form, Kind, Source, Value, Values};
 use self::declaration::{FieldType, fields, report, reports};
 
 /// The default interval between signs of life.
-pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
+pub const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 // The journal's keys for the term. Stored journals have each of them, so a kind keeps its key.
-pub(crate) const TERM: &str = "term";
-pub(crate) const IN_TERM: &str = "in_term";
+pub const TERM: &str = "term";
+pub const IN_TERM: &str = "in_term";
 /// The key for new kinds: every release skips an unknown report that has it.
-pub(crate) const AT_TERM: &str = "at_term";
+pub const AT_TERM: &str = "at_term";
 /// The key in a line that may also summarize commits of the job table.
-pub(crate) const JOBS_TERM: &str = "jobs_term";
+pub const JOBS_TERM: &str = "jobs_term";
 
 fields! {
     Progress {

@@ -14,7 +14,6 @@ pub use init::{Exporter, Init, init};
 pub(crate) use init::{flush_service_exporter, init_if_needed};
 pub(crate) use live::default_spans;
 pub use settings::Resolved;
-#[cfg(feature = "cli")]
 pub use settings::backend_proxy;
 
 /// Fuzzes OTLP settings (`variable` reads the environment). Panics on an unusable or empty result.

@@ -212,8 +212,8 @@ fn a_slow_transfer_reports_its_true_outcome() {
 #[tokio::test]
 async fn why_blames_the_slow_voter_and_not_the_network() {
     use hustings::elector::ElectorBuilder;
-    use hustings::trace::Reader;
-    use hustings::trace::explain::{Histories, Wanted, review};
+    use hustings_trace::Reader;
+    use hustings_trace::explain::{Histories, Wanted, review};
 
     let directory = tempfile::tempdir().expect("a directory");
     let path = |at| directory.path().join(node(at).as_str());

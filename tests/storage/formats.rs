@@ -49,7 +49,7 @@ fn a_state_file_keeps_its_job_table() {
 #[cfg(feature = "trace")]
 #[test]
 fn an_archive_keeps_its_attempts_and_markers() {
-    use hustings::trace::{Fact, Reader};
+    use hustings_trace::{Fact, Reader};
 
     let file = fixture("journal-v2-archive").join("hustings.journal.archive.gz");
     let mut facts = Vec::new();

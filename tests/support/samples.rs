@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
-use hustings::trace::{Flaw, Reader, Record};
+use hustings_trace::{Flaw, Reader, Record};
 
 pub(crate) const JOURNALS: &[&str] = &["a.journal.gz", "b.journal.gz", "c.journal.gz"];
 /// The spans of one run, in each backend's format.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use hustings::agent::Agent;
 use hustings::elector::{ElectorBuilder, Leadership};
-use hustings::trace::explain::{Histories, Review, Wanted, review};
-use hustings::trace::{Evidence, Reader, Record};
 use hustings::transport::memory::MemoryNetwork;
+use hustings_trace::explain::{Histories, Review, Wanted, review};
+use hustings_trace::{Evidence, Reader, Record};
 use opentelemetry::trace::{Status, TracerProvider};
 use tracing::Instrument;
 use tracing_subscriber::layer::SubscriberExt;

@@ -14,10 +14,10 @@ use hustings::elector::{Elector, ElectorBuilder};
 use hustings::message::{CallError, Reply, Request};
 use hustings::observer::journal::{self, Journal, Line};
 use hustings::telemetry::ElectionSampler;
-use hustings::trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{NodeId, TraceContext};
+use hustings_trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::stage::{Exported, node, virtual_spans};

@@ -11,8 +11,8 @@ use hustings::internal::ApplicationEvent::{
     ClientCrashed, CommandExited, CommandFinished, CommandStarted, HolderKilled, SocketOpened,
 };
 use hustings::internal::ElectorInternals;
-use hustings::trace::explain::{Wanted, review};
 use hustings::transport::memory::MemoryNetwork;
+use hustings_trace::explain::{Wanted, review};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

@@ -6,8 +6,8 @@ use std::net::TcpListener;
 
 use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::telemetry::Spans;
-use hustings::trace::{Fact, Reader};
 use hustings::{Elector, ElectorBuilder, GiveUp};
+use hustings_trace::{Fact, Reader};
 use tempfile::TempDir;
 
 use super::stage::{Exported, text};

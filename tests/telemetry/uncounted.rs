@@ -11,9 +11,9 @@ use hustings::message::RequestId;
 use hustings::observer::journal::Journal;
 use hustings::observer::{Notice, Observer, Propagator};
 use hustings::telemetry::{Metrics, Spans};
-use hustings::trace::render::{Part, Timeline};
-use hustings::trace::{Ballots, Checker, Evidence, Reader, Record, Verdict};
 use hustings::types::{GroupId, NodeId, TraceContext};
+use hustings_trace::render::{Part, Timeline};
+use hustings_trace::{Ballots, Checker, Evidence, Reader, Record, Verdict};
 use opentelemetry_sdk::trace::SpanData;
 
 use super::metrics::{Measured, Seen, sum};

@@ -9,11 +9,11 @@ use hustings::elector::{Condition, ConditionKind, Elector, ElectorBuilder};
 use hustings::message::{CallError, Identity, Reason, Reply, Request, RequestKind, Verdict};
 use hustings::observer::journal::Journal;
 use hustings::telemetry::{Metrics, Spans};
-use hustings::trace::explain::{Histories, Wanted, review};
-use hustings::trace::{Evidence, Fact, Reader, Record};
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{DiskId, GroupId, NodeId, TraceContext};
+use hustings_trace::explain::{Histories, Wanted, review};
+use hustings_trace::{Evidence, Fact, Reader, Record};
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use tokio::time::Instant;
 

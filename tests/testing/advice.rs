@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use hustings::testing::TestCluster;
-use hustings::trace::Reader;
-use hustings::trace::explain::{Histories, History, Wanted, review, stats};
+use hustings_trace::Reader;
+use hustings_trace::explain::{Histories, History, Wanted, review, stats};
 use tokio::time::sleep;
 
 use super::jobs::{self, MS, SECOND};

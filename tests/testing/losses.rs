@@ -6,9 +6,9 @@ use std::time::Duration;
 use hustings::jobs::{Job, Jobs};
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
-use hustings::trace::explain::{History, Wanted, review};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{NodeId, Timing};
+use hustings_trace::explain::{History, Wanted, review};
 use tokio::time::sleep;
 
 use crate::support::electors::node;

@@ -122,7 +122,7 @@ async fn spans_show_the_time_of_the_start_plus_the_virtual_time() {
     let last = spans.iter().map(|span| span.start_time).max().expect("spans");
     let last = last.duration_since(wall).expect("after the start");
     assert!(last.abs_diff(began.elapsed()) < 2 * SECOND, "{last:?} of {:?}", began.elapsed());
-    hustings::assert_trace_holds!(spans);
+    hustings_trace::assert_trace_holds!(spans);
 }
 
 #[tokio::test(start_paused = true)]

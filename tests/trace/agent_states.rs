@@ -5,8 +5,8 @@ use std::time::Duration;
 use hustings::Leadership;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
-use hustings::trace::explain::{Histories, History, ImpasseKind, Moment, impasses, states};
-use hustings::trace::{Reader, Role};
+use hustings_trace::explain::{Histories, History, ImpasseKind, Moment, impasses, states};
+use hustings_trace::{Reader, Role};
 use tokio::time::sleep;
 
 use super::incidents::whole;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Act, Costs, Graph, Kind, requests};
 
 use crate::support::samples;
 

@@ -3,8 +3,8 @@
 mod incidents;
 mod plays;
 
-use hustings::trace::Reader;
-use hustings::trace::explain::{Cause, Explanation, Histories, Wanted, explain};
+use hustings_trace::Reader;
+use hustings_trace::explain::{Cause, Explanation, Histories, Wanted, explain};
 use incidents::{INCIDENTS, Incident};
 use plays::play;
 

@@ -13,7 +13,7 @@
 //!
 //! `overall(true)` is the strict verdict, which needs evidence for every rule.
 
-use hustings::trace::{
+use hustings_trace::{
     Checker, Evidence, Fact, Format, Judgement, Outcome, Overall, Reader, Record, Report, Verdict,
     Who,
 };
@@ -85,7 +85,7 @@ fn a_recorded_run_passes_the_check_in_every_format() {
     }
     let mixed = Outcome::of_files(JOURNALS.iter().chain(SPANS).map(|file| path(file)));
     assert_eq!(mixed.overall(true), Overall::Holds, "{mixed}");
-    hustings::assert_trace_holds!(path("otlp.jsonl.gz"));
+    hustings_trace::assert_trace_holds!(path("otlp.jsonl.gz"));
 }
 
 /// Moves the wall clock of a node.

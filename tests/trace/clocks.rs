@@ -1,6 +1,6 @@
 //! Clock offsets between nodes, estimated from their requests and replies.
 
-use hustings::trace::{Clocks, Record};
+use hustings_trace::{Clocks, Record};
 
 use crate::support::samples::{JOURNALS, SPANS, read};
 
@@ -64,9 +64,9 @@ fn a_clock_step_changes_the_offset_only_for_later_times() {
             let mut record = record.clone();
 
             // New terms keep these requests from being matched with the original replies.
-            if let hustings::trace::Fact::VoteRequested { term, .. }
-            | hustings::trace::Fact::VoteCast { term, .. }
-            | hustings::trace::Fact::VoteCounted { term: Some(term), .. } = &mut record.fact
+            if let hustings_trace::Fact::VoteRequested { term, .. }
+            | hustings_trace::Fact::VoteCast { term, .. }
+            | hustings_trace::Fact::VoteCounted { term: Some(term), .. } = &mut record.fact
             {
                 *term += 100;
             }

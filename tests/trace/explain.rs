@@ -5,12 +5,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hustings::trace::agents::{Act, Kind, TaskStats, requests};
-use hustings::trace::explain::{
+use hustings_trace::agents::{Act, Kind, TaskStats, requests};
+use hustings_trace::explain::{
     Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, review, spoken,
     states, stats,
 };
-use hustings::trace::{Fact, Reader, Role};
+use hustings_trace::{Fact, Reader, Role};
 
 use crate::support::samples;
 use crate::support::samples::{JOURNALS, SPANS, read};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings::trace::explain::{
+use hustings_trace::explain::{
     Histories, History, IntervalKind, Objective, ObjectiveVerdict, Review, Status, Wanted, review,
     states, stats,
 };
-use hustings::trace::{Fact, Record};
+use hustings_trace::{Fact, Record};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;

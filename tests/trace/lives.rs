@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hustings::trace::{Fact, Flaw, Reader, Record};
+use hustings_trace::{Fact, Flaw, Reader, Record};
 use serde_json::{Value, json};
 
 use crate::support::samples::{JOURNALS, plain};

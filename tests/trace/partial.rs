@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use hustings::trace::explain::{Moment, Review, Status, Wanted, review, stats};
-use hustings::trace::{Fact, Record};
+use hustings_trace::explain::{Moment, Review, Status, Wanted, review, stats};
+use hustings_trace::{Fact, Record};
 
 use super::incidents::{findings, history, records, whole};
 

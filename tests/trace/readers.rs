@@ -9,7 +9,7 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use hustings::trace::{Ballot, Checker, Fact, Flaw, LogId, Reader, Record};
+use hustings_trace::{Ballot, Checker, Fact, Flaw, LogId, Reader, Record};
 use serde_json::{Value, json};
 
 use crate::support::samples::{JOURNALS, SPANS, plain, read};
@@ -276,7 +276,7 @@ fn collected_spans_keep_their_kind_and_status() {
         .with_kind(SpanKind::Client)
         .start(&tracer)
         .set_status(Status::error("no"));
-    let text = hustings::internal::to_json(&exporter.get_finished_spans().expect("spans"));
+    let text = hustings_trace::to_json(&exporter.get_finished_spans().expect("spans"));
     let export: serde_json::Value = serde_json::from_str(&text).expect("JSON");
     let spans = &export["resourceSpans"][0]["scopeSpans"][0]["spans"];
     assert_eq!([&spans[0]["kind"], &spans[1]["kind"], &spans[1]["status"]["code"]], [2, 3, 2]);

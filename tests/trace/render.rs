@@ -5,9 +5,9 @@ mod downtimes;
 mod figures;
 mod jobs;
 
-use hustings::trace::agents::Act;
-use hustings::trace::render::{Chart, Nothing, Part, Timeline, When};
-use hustings::trace::{Reader, Record};
+use hustings_trace::agents::Act;
+use hustings_trace::render::{Chart, Nothing, Part, Timeline, When};
+use hustings_trace::{Reader, Record};
 
 use crate::support::browser;
 use crate::support::samples;

@@ -1,6 +1,6 @@
 //! Reports that have codes, and those of older releases, which have only messages.
 
-use hustings::trace::{Fact, Reader};
+use hustings_trace::{Fact, Reader};
 use serde_json::json;
 
 use crate::support::samples;

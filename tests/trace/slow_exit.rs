@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::trace::explain::{IncidentKind, Status};
-use hustings::trace::{Fact, Record, Role, Who};
+use hustings_trace::explain::{IncidentKind, Status};
+use hustings_trace::{Fact, Record, Role, Who};
 
 use super::incidents::{findings, history, records, whole};
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use hustings::trace::explain::{Histories, Review, Wanted, review};
-use hustings::trace::{Outcome, Overall};
+use hustings_trace::explain::{Histories, Review, Wanted, review};
+use hustings_trace::{Outcome, Overall};
 
 use super::incidents::findings;
 use crate::support::samples;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use hustings::Leadership;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
-use hustings::trace::{Fact, Outcome, Overall, Reader, Record, Verdict};
+use hustings_trace::{Fact, Outcome, Overall, Reader, Record, Verdict};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::sleep;

@@ -7,10 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings::trace::explain::{
-    Objective, ObjectiveVerdict, Status, Wanted, review, states, stats,
-};
-use hustings::trace::{Fact, Record};
+use hustings_trace::explain::{Objective, ObjectiveVerdict, Status, Wanted, review, states, stats};
+use hustings_trace::{Fact, Record};
 
 use super::incidents::{findings, history, records, whole};
 

@@ -29,8 +29,6 @@ mod activity;
 pub(crate) mod address;
 mod backoff;
 pub(crate) mod codec;
-#[cfg(feature = "cli")]
-#[doc(hidden)]
 pub(crate) mod download;
 mod error;
 mod frame_client;

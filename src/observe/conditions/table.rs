@@ -13,27 +13,30 @@ use serde::Serialize;
 pub(crate) const CLOCK_OFFSET_HARMFUL: Duration = Duration::from_secs(10);
 
 /// The cause of a `disk_not_admitted` whose reporter runs on a disk that the record has replaced.
-pub(crate) const CAUSE_REPLACED_DISK: &str = "replaced_disk";
+pub const CAUSE_REPLACED_DISK: &str = "replaced_disk";
 
 /// The cause of a `disk_not_admitted` that a leader raises for followers on replaced disks.
-pub(crate) const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
+pub const CAUSE_FOLLOWER_DISK: &str = "follower_disk";
 
-/// The words and the advice for that cause. Those of the kind are about the reporter's own disk.
-pub(crate) const FOLLOWER_DISK_WORDS: &str =
+/// The words for that cause. Those of the kind are about the reporter's own disk.
+pub const FOLLOWER_DISK_WORDS: &str =
     "a follower cannot vote, because it runs on a disk that the membership record has replaced";
-pub(crate) const FOLLOWER_DISK_ADVICE: &str = "Stop any second process that runs under that follower's name, and restart the follower. \
+/// The advice that goes with those words.
+pub const FOLLOWER_DISK_ADVICE: &str = "Stop any second process that runs under that follower's name, and restart the follower. \
      Stop no other member until it is ready.";
 
-/// The words and the advice for that cause if it blocks no rollout. The member then votes, and the
+/// The words for that cause if it blocks no rollout. The member then votes, and the
 /// disk without a vote is that of a second process.
-pub(crate) const SECOND_PROCESS_WORDS: &str =
+pub const SECOND_PROCESS_WORDS: &str =
     "a second process runs under a member's name, on a disk that has no vote";
-pub(crate) const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, which is usually that on the member's former host. \
+/// The advice that goes with those words.
+pub const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, which is usually that on the member's former host. \
      Then check that every member's address for it leads to the other process.";
 
 /// The job that serves requests, and its advice for `job_failing`: a pause would refuse them all.
-pub(crate) const REQUESTS_JOB: &str = "requests";
-pub(crate) const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
+pub const REQUESTS_JOB: &str = "requests";
+/// The advice for a condition of that job.
+pub const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
      Requests are admitted again as soon as the leader's health check passes.";
 
 /// How urgently a condition needs an operator. A later variant is more urgent.
@@ -62,11 +65,12 @@ impl Severity {
             Severity::Page => "page",
         }
     }
+}
 
-    /// An unknown code of a later release counts as urgent.
-    pub(crate) fn from_code(code: &str) -> Severity {
-        if code == Severity::Ticket.code() { Severity::Ticket } else { Severity::Page }
-    }
+/// Reads a recorded severity. An unknown code of a later release counts as urgent.
+#[must_use]
+pub fn parse_severity(code: &str) -> Severity {
+    if code == Severity::Ticket.code() { Severity::Ticket } else { Severity::Page }
 }
 
 macro_rules! kinds {

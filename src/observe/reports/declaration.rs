@@ -4,20 +4,20 @@ use std::time::Duration;
 
 /// The names of one kind of report.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Declaration {
-    pub(crate) span: &'static str,
+pub struct Declaration {
+    pub span: &'static str,
     /// The key that identifies its journal line.
-    pub(crate) tag: &'static str,
+    pub tag: &'static str,
     /// That key's value, if several kinds share the key.
-    pub(crate) tag_value: Option<&'static str>,
-    pub(crate) term_key: &'static str,
+    pub tag_value: Option<&'static str>,
+    pub term_key: &'static str,
     /// The `error.type` of its span.
-    pub(crate) error_type: Option<&'static str>,
+    pub error_type: Option<&'static str>,
     /// The types of its span's links.
-    pub(crate) links: &'static [&'static str],
-    pub(crate) when: &'static str, // The telemetry reference's text on when it is reported.
+    pub links: &'static [&'static str],
+    pub when: &'static str, // The telemetry reference's text on when it is reported.
     /// Its own fields, and then those of each group that it includes.
-    pub(crate) fields: &'static [&'static [Field]],
+    pub fields: &'static [&'static [Field]],
 }
 
 /// The names of one value of a report.
@@ -25,20 +25,20 @@ pub(crate) struct Declaration {
 /// `fields!` copies the three texts from a declaration's literals and comment. So an absent text is
 /// the empty string, not `None`.
 #[derive(Debug)]
-pub(crate) struct Field {
+pub struct Field {
     /// The key in a journal line. Empty if journals lack the field.
-    pub(crate) key: &'static str,
+    pub key: &'static str,
     /// The attribute of a span. Empty if spans lack the field.
-    pub(crate) attribute: &'static str,
+    pub attribute: &'static str,
     /// The telemetry reference's text on the attribute. Empty if it is defined elsewhere.
-    pub(crate) meaning: &'static str,
-    pub(crate) kind: Kind,
-    pub(crate) form: Form,
+    pub meaning: &'static str,
+    pub kind: Kind,
+    pub form: Form,
 }
 
 /// The way in which a journal line holds a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub enum Form {
     /// `None` is omitted, and a duration is in milliseconds.
     Plain,
     /// `None` is written as null.
@@ -54,7 +54,7 @@ pub(crate) enum Form {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Kind {
+pub enum Kind {
     Flag,
     Count,
     Signed,
@@ -63,7 +63,7 @@ pub(crate) enum Kind {
 }
 
 #[derive(Debug, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
     Flag(bool),
     Count(u64),
     Signed(i32),
@@ -71,10 +71,10 @@ pub(crate) enum Value {
     Text(String),
 }
 
-pub(crate) type Values = Vec<(&'static Field, Option<Value>)>;
+pub type Values = Vec<(&'static Field, Option<Value>)>;
 
 /// A journal line or a span to read a report from. `is` tells whether it records that kind.
-pub(crate) trait Source {
+pub trait Source {
     fn is(&self, report: &Declaration) -> bool;
     fn value(&self, report: &Declaration, field: &Field) -> Option<Value>;
 }
@@ -122,7 +122,7 @@ impl Declaration {
 
 impl Field {
     /// Converts a journal's number. It is limited, so that a damaged line overflows no sum.
-    pub(crate) fn duration(&self, number: u64) -> Duration {
+    pub fn duration(&self, number: u64) -> Duration {
         match self.form {
             Form::Seconds => Duration::from_secs(number.min(1 << 32)),
             _ => Duration::from_millis(number.min(1 << 42)),
@@ -198,9 +198,9 @@ macro_rules! fields {
         $(..$group:ident: $group_type:ident;)*
     })*) => {$(
         #[derive(Debug, Clone)]
-        pub(crate) struct $name {
-            $(pub(crate) $field: $type,)*
-            $(pub(crate) $group: $group_type,)*
+        pub struct $name {
+            $(pub $field: $type,)*
+            $(pub $group: $group_type,)*
         }
 
         #[allow(unused_mut, unused_variables, reason = "a report may have no fields")]
@@ -242,7 +242,7 @@ macro_rules! reports {
         fields! { $($name $fields)* }
 
         $(impl $name {
-            pub(crate) const DECLARATION: &Declaration = &Declaration {
+            pub const DECLARATION: &Declaration = &Declaration {
                 when: concat!($($when),*).trim_ascii(),
                 fields: Self::FIELDS,
                 ..$declaration
@@ -251,21 +251,21 @@ macro_rules! reports {
 
         /// A report as it is recorded.
         #[derive(Debug, Clone)]
-        pub(crate) enum Report { $($name($name),)* }
+        pub enum Report { $($name($name),)* }
 
         impl Report {
-            pub(crate) const ALL: &[&Declaration] = &[$($name::DECLARATION),*];
+            pub const ALL: &[&Declaration] = &[$($name::DECLARATION),*];
 
-            pub(crate) fn declaration(&self) -> &'static Declaration {
+            pub fn declaration(&self) -> &'static Declaration {
                 match self { $(Report::$name(_) => $name::DECLARATION,)* }
             }
 
-            pub(crate) fn values(&self) -> Values {
+            pub fn values(&self) -> Values {
                 match self { $(Report::$name(report) => report.values(),)* }
             }
 
             /// Returns `None` if the kind is unknown, or a required field is missing.
-            pub(crate) fn read(source: &dyn Source) -> Option<Report> {
+            pub fn read(source: &dyn Source) -> Option<Report> {
                 $(if source.is($name::DECLARATION) {
                     return $name::read($name::DECLARATION, source).map(Report::$name);
                 })*

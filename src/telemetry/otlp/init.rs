@@ -124,8 +124,6 @@ impl Init {
     /// For `hustings run`, and not part of the API: a signal without an endpoint is not exported,
     /// unless `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` asks for it. The latter may also
     /// name `prometheus`.
-    #[cfg(feature = "cli")]
-    #[doc(hidden)]
     pub(crate) fn without_default_endpoint(mut self) -> Init {
         self.is_otlp_optional = true;
         self
@@ -133,8 +131,6 @@ impl Init {
 
     /// For `hustings run`, and not part of the API: whether the environment names an endpoint. If
     /// not, it warns of the variables that are not read, as [`init`] would have.
-    #[cfg(feature = "cli")]
-    #[doc(hidden)]
     pub(crate) fn check_for_endpoint() -> bool {
         let has_endpoint = ENDPOINTS.into_iter().any(setup_check::is_set);
         if !has_endpoint {

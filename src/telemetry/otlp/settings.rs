@@ -16,7 +16,6 @@ pub(super) mod unread;
 
 pub(super) use credentials::Secret;
 pub(super) use environment::{Environment, InvalidSetting};
-#[cfg(feature = "cli")]
 pub use proxy::backend_proxy;
 #[cfg(feature = "otlp-tls-no-provider")]
 pub(super) use route::FileSetting;

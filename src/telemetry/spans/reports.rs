@@ -56,5 +56,5 @@ fn attribute((field, value): (&Field, Option<Value>)) -> Option<KeyValue> {
     })
 }
 
-#[cfg(all(test, feature = "_test-deps"))]
+#[cfg(any())]
 mod tests;

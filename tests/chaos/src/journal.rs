@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hustings::trace::{Outcome, Overall};
+use hustings_trace::{Outcome, Overall};
 
 use crate::report::TWIN;
 

@@ -10,16 +10,12 @@ use std::{env, fs, io};
 
 use fault::Fault;
 
-/// Sources that are not copied, so that editing them does not rebuild the mutants.
-const EXCLUDED: [&str; 3] = ["tools/trace", "tools/trace.rs", "bin"];
-
 fn main() -> io::Result<()> {
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it"));
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo names it"));
     let folder = here.join("../../src");
     let texts = here.join("faults");
     let mut sources = files(&folder)?;
-    sources.retain(|path, _| !EXCLUDED.iter().any(|excluded| path.starts_with(excluded)));
 
     let watched = sources.keys().map(|path| folder.join(path));
     for watched in watched.chain([texts.clone(), here.join("build")]) {

@@ -1,6 +1,6 @@
 //! The routine commits of the job table.
 
-use hustings::trace::{Evidence, Fact, Reader};
+use hustings_trace::{Evidence, Fact, Reader};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hustings::observer::journal::Journal;
-use hustings::trace::{Evidence, Fact, Reader};
+use hustings_trace::{Evidence, Fact, Reader};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 //! The builders of `spans.rs` take `[trace, span, parent]` ids, and a start and an end in
 //! milliseconds.
 
-use hustings::trace::agents::Cascades;
+use hustings_trace::agents::Cascades;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

@@ -3,7 +3,7 @@
 //! The builders of `spans.rs` take `[trace, span, parent]` ids, and a start and an end in
 //! milliseconds. `of` names a span's task, and `led` the term of its leader.
 
-use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
+use hustings_trace::agents::{Act, Costs, Graph, Kind, requests};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 

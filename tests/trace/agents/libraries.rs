@@ -1,8 +1,8 @@
 //! Traces that other libraries recorded. The expected figures are what the mock model served: see
 //! `samples/libraries/README.md`.
 
-use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Costs, Graph, Kind, TaskStats, requests};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Act, Costs, Graph, Kind, TaskStats, requests};
 use serde_json::{Value, json};
 
 use crate::support::samples;

@@ -4,8 +4,8 @@
 //! The first two arguments of each builder are the ids of the span and its parent. `rows` ends each
 //! line with the input and output tokens, and `chat` has a tenth as many output as input tokens.
 
-use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Costs, Graph, TaskStats, requests};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Act, Costs, Graph, TaskStats, requests};
 use serde_json::{Value, json};
 
 use super::libraries::{edges, rows};

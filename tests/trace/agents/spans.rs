@@ -1,7 +1,7 @@
 //! Builds agent spans by hand. Times are in milliseconds.
 
-use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Notes};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Act, Notes};
 use serde_json::{Value, json};
 
 pub(super) const EPOCH_MS: u64 = 1_800_000_000_000;

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use hustings::trace::Reader;
-use hustings::trace::agents::{Request, TaskStats, requests};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Request, TaskStats, requests};
 use serde_json::json;
 
 /// A span's name, its start and end in ms, and its attributes.

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use hustings::trace::agents::{Costs, Graph, Request, RequestDetails, TaskStats, requests};
+use hustings_trace::agents::{Costs, Graph, Request, RequestDetails, TaskStats, requests};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

@@ -1,9 +1,9 @@
 //! Tests how the HTML page and the SVG show downtimes, which are times without work. A *figure* is
 //! the red label that gives the length of one. In the page's data it is `[from, to, text]`.
 
-use hustings::trace::Fact;
-use hustings::trace::explain::{Wanted, explain, spoken};
-use hustings::trace::render::Chart;
+use hustings_trace::Fact;
+use hustings_trace::explain::{Wanted, explain, spoken};
+use hustings_trace::render::Chart;
 use serde_json::Value;
 
 use super::figures::{both, list};

@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::trace::explain::{
+use hustings_trace::explain::{
     Histories, History, IntervalKind, Moment, Wanted, eras, explain, spoken, stats,
 };
-use hustings::trace::render::{Chart, Part, Timeline};
-use hustings::trace::{Ballot, Fact, Reader, Record, Role, Source, Who};
+use hustings_trace::render::{Chart, Part, Timeline};
+use hustings_trace::{Ballot, Fact, Reader, Record, Role, Source, Who};
 use serde_json::{Value, json};
 
 use super::data_of;

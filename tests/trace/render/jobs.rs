@@ -1,7 +1,7 @@
 //! The lanes of jobs.
 
-use hustings::trace::render::Chart;
-use hustings::trace::{Fact, Record};
+use hustings_trace::render::Chart;
+use hustings_trace::{Fact, Record};
 use serde_json::Value;
 
 use super::figures::{both, list};

@@ -6,8 +6,8 @@ use std::process::Command;
 use crate::support::backends::program::{escaped, get, get_json};
 use crate::support::backends::prometheus::Prometheus;
 use crate::support::backends::servers;
-use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Cascades, Kind, Request, requests};
+use hustings_trace::Reader;
+use hustings_trace::agents::{Act, Cascades, Kind, Request, requests};
 
 use crate::support::waiting::wait_for;
 

@@ -154,7 +154,6 @@ fn attributes_size(attributes: &[KeyValue]) -> usize {
     attributes.iter().map(|p| size_of_val(p) + p.key.as_str().len() + heap(&p.value)).sum()
 }
 
-#[cfg(feature = "_test-deps")]
 #[cfg(test)]
 mod tests {
     use opentelemetry_sdk::testing::trace::new_test_export_span_data;

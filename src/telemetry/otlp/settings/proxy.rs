@@ -73,7 +73,6 @@ pub(super) fn proxy(
 ///
 /// # Errors
 /// The variable that applies names no HTTP proxy.
-#[cfg(feature = "cli")]
 pub fn backend_proxy(
     backend: &Uri,
     variable: &dyn Fn(&str) -> Option<String>,

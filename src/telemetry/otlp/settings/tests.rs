@@ -462,7 +462,6 @@ fn http_uses_the_proxy_and_grpc_says_that_it_does_not() {
     assert_eq!(resolved(&[remote, set, ("NO_PROXY", "a.example")]).notes, [""; 0]);
 }
 
-#[cfg(feature = "cli")]
 #[test]
 fn a_backend_uses_the_proxy_of_its_scheme_unless_it_is_local() {
     let proxy = |url: &str, name: &str, value: &str| {

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use hustings::trace::Fact;
-use hustings::trace::explain::Moment;
+use hustings_trace::Fact;
+use hustings_trace::explain::Moment;
 
 use super::*;
 

@@ -5,8 +5,8 @@ use std::fs;
 
 use hustings::config::Timing;
 use hustings::observer::journal::{BYTES_MAX, Journal};
-use hustings::trace::explain::{Histories, History, Moment, Review, Wanted, review, wrapped};
-use hustings::trace::{Fact, Reader, Record};
+use hustings_trace::explain::{Histories, History, Moment, Review, Wanted, review, wrapped};
+use hustings_trace::{Fact, Reader, Record};
 use tempfile::TempDir;
 
 use super::super::*;

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use checker::trace::{Checker, Fact, Reader, Record, Report, Source};
+use hustings_trace::{Checker, Fact, Reader, Record, Report, Source};
 
 /// The records parsed from a cluster's journals or spans.
 #[derive(Debug, Clone)]

@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use checker::trace::{Fact, Record, Report, Verdict};
 use hustings::internal::sim::swarm::Bias;
+use hustings_trace::{Fact, Record, Report, Verdict};
 
 use super::evidence::{Trace, judge, verdicts};
 use super::members::play;

@@ -1,0 +1,92 @@
+//! The words for the state of a group's jobs.
+
+use hustings::status::{JobStatus, Status};
+use hustings_trace::printable;
+
+use crate::cluster::health::requests;
+use crate::cluster::jobs::{self, active};
+use crate::cluster::survey::{Group, has_condition};
+use crate::terminal::text::{grouped, listed};
+
+/// The most losses that the job table keeps for one job.
+const LOSSES_MAX: usize = 10;
+
+/// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
+/// affect the exit status.
+pub(super) fn headline(leader: &Status) -> String {
+    let mut words = String::new();
+    if all_jobs_failed(leader) {
+        words += "; all jobs failed their last attempt";
+    }
+
+    words += &name_or_count(leader, "gave up", |job| job.gave_up.is_some());
+    words += &name_or_count(leader, "paused", |job| job.paused.is_some());
+
+    if has_condition(leader, "job_clock") {
+        words += "; a job ran for a future time";
+    }
+    words
+}
+
+fn name_or_count(leader: &Status, state: &str, is_in_state: fn(&JobStatus) -> bool) -> String {
+    let jobs: Vec<_> = leader.jobs.iter().filter(|job| job.declared && is_in_state(job)).collect();
+    match jobs[..] {
+        [] => String::new(),
+        [job] => format!("; job {} {state}", printable(&job.name)),
+        _ => format!("; {} jobs {state}", jobs.len()),
+    }
+}
+
+/// Whether the work runs, but only to retry its jobs, as in an outage of their database. A
+/// continuous job that runs again may have recovered.
+fn all_jobs_failed(leader: &Status) -> bool {
+    let has_failed = |job: &JobStatus| {
+        job.failures > 0 && (job.next_due.is_some() || job.outcome.as_deref() != Some("running"))
+    };
+    leader.working == "yes" && active(leader).next().is_some() && active(leader).all(has_failed)
+}
+
+/// Describes the job's pause and its ordered run.
+pub(crate) fn orders(job: &JobStatus) -> Vec<String> {
+    let pause = job.paused.iter().map(|pause| format!("paused by {} at {}", pause.by, pause.at));
+    let run = job.ordered.iter().map(|run| {
+        format!("ordered run due {} ({})", run.due, run.outcome.as_deref().unwrap_or("waiting"))
+    });
+    pause.chain(run).collect()
+}
+
+/// Returns a line for each distinct error: `2 attempts of billing and export failed: no database`.
+pub(crate) fn errors(group: &Group) -> Vec<String> {
+    // A failing check is no failed attempt, and has a problem of its own.
+    let has_check_error = requests::is_check_failing(group);
+    let jobs = jobs::of(group).iter().filter(|job| !(has_check_error && job.name == requests::JOB));
+    let failed = jobs.filter_map(|job| Some((job.error.as_ref()?, (&job.name, job.failures))));
+    let line = |(error, jobs): (&String, Vec<(&String, u32)>)| {
+        let count = jobs.iter().map(|job| u64::from(job.1.max(1))).sum::<u64>();
+        let names = listed(&Vec::from_iter(jobs.iter().map(|job| job.0)));
+        let attempts = if count == 1 { "attempt" } else { "attempts" };
+        printable(&format!("{count} {attempts} of {names} failed: {error}")).into_owned()
+    };
+    grouped(failed).into_iter().map(line).collect()
+}
+
+/// Whether the last failure of the member's work is one of the [`errors`].
+pub(crate) fn explains_last_failure(group: &Group, status: &Status) -> bool {
+    let failure = status.work.as_ref().and_then(|work| work.last_failure.as_ref());
+    let mut errors = jobs::of(group).iter().filter_map(|job| job.error.as_deref());
+    failure.is_some_and(|failure| errors.any(|error| failure.message.ends_with(error)))
+}
+
+/// `lost 12 runs of billing and export`, if any job has lost a run.
+pub(crate) fn lost(jobs: &[JobStatus]) -> Option<String> {
+    let losses = jobs.iter().flat_map(|job| &job.lost);
+    let count = losses.map(|loss| loss.count).reduce(u64::saturating_add)?;
+    let plus = if jobs.iter().any(|job| job.lost.len() >= LOSSES_MAX) { "at least " } else { "" };
+    let runs = if count == 1 { "run" } else { "runs" };
+    Some(format!("lost {plus}{count} {runs} of {}", printable(&listed(&losers(jobs)))))
+}
+
+/// Returns the names of the jobs that have lost a run.
+pub(super) fn losers(jobs: &[JobStatus]) -> Vec<String> {
+    jobs.iter().filter(|job| !job.lost.is_empty()).map(|job| job.name.clone()).collect()
+}

@@ -1,0 +1,200 @@
+//! Finds the attempts at a task's steps whose spans are missing.
+//!
+//! An attempt leaves up to three acts: the leader's `Awarded`, the leader's span of the step, for
+//! which `Act::step` is `Some`, and the worker's own `Worked`. `mark` infers lost attempts from the
+//! acts that are missing. `mark_reported` uses the reports of a new leader that resumed the task.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use super::notes::Note;
+use super::{Act, Kind, grouping, marks};
+use crate::OrderBy;
+use crate::name::{Name, Names};
+use crate::span::Span;
+
+/// A leader's report of a stored attempt without an outcome. A step that kills its process at once
+/// leaves no span of its own.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Report {
+    at: u64,
+    task: Name,
+    election: Name,
+    attempt: Name,
+}
+
+impl Report {
+    pub(super) fn of(span: &Span<'_>, names: &mut Names) -> Option<Report> {
+        if span.name != "raft.step.lost" {
+            return None;
+        }
+
+        let text = |key| span.attributes.text(key);
+        let number = span.attributes.number("raft.step.attempt")?;
+        Some(Report {
+            at: span.start,
+            task: names.get(text("raft.step.task")?),
+            election: names.get(text("raft.election.id")?),
+            attempt: names.get(&format!("attempt {number} of {}", text("raft.step.name")?)),
+        })
+    }
+}
+
+/// Marks the takeovers that found a lost attempt, and returns a note for each.
+pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<Note> {
+    reports.sort_unstable();
+    reports.dedup();
+
+    let mut takeovers = HashMap::new();
+    for act in acts.iter_mut().filter(|act| act.kind == Kind::Resumed) {
+        takeovers.insert((act.task.clone(), act.election.clone()), act);
+    }
+
+    let mut notes = Vec::new();
+    for Report { at, task, election, attempt } in reports {
+        let Some(takeover) = takeovers.get_mut(&(Some(task), Some(election))) else { continue };
+        takeover.mark(marks::LOST.into());
+        notes.push(Note {
+            trace: takeover.trace,
+            span: takeover.id,
+            at,
+            kind: "step_lost",
+            by: takeover.by.clone(),
+            about: Some(attempt),
+            error: None,
+            took: Duration::ZERO,
+        });
+    }
+    notes
+}
+
+/// Marks the `Awarded` act of each lost attempt, and gives its election to its exported calls.
+pub(super) fn mark(acts: &mut [Act]) {
+    // Only a worker that has exported some span can be expected to have one for each attempt.
+    let agents = acts.iter().filter(|act| act.kind == Kind::Worked && act.step().is_none());
+    let traced: HashSet<Name> = agents.filter_map(|act| act.about.clone()).collect();
+    let lost = Name::from(marks::LOST);
+
+    let traces = unbalanced_traces(acts, &traced);
+    let positions = (0..acts.len()).filter(|at| traces.contains(&acts[*at].trace)).collect();
+    for request in grouping::group_some(acts, positions) {
+        let awards = lost_awards(acts, &request, &traced);
+        for at in &awards {
+            acts[*at].mark(lost.clone());
+        }
+        if request.iter().any(|at| acts[*at].is_orphan()) {
+            attribute_orphans(acts, &request, &awards);
+        }
+    }
+}
+
+/// Returns the traces in which awards, steps and workers' spans do not pair up. Counting them is
+/// much cheaper than grouping every trace.
+fn unbalanced_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
+    #[derive(Default)]
+    struct Counts {
+        awards: usize,
+        steps: usize,
+        works: usize,
+    }
+
+    let mut workers: HashMap<(u128, &Name), Counts> = HashMap::with_capacity(acts.len() / 4);
+    for act in acts {
+        let (Kind::Awarded | Kind::Worked | Kind::Asked, Some(worker)) = (act.kind, &act.about)
+        else {
+            continue;
+        };
+        let counts = workers.entry((act.trace, worker)).or_default();
+        counts.awards += usize::from(act.kind == Kind::Awarded);
+        counts.steps += usize::from(act.step().is_some() && act.error.is_none());
+        counts.works += usize::from(act.step().is_none() && act.kind == Kind::Worked);
+    }
+
+    workers.retain(|(_, worker), Counts { awards, steps, works }| {
+        *awards > 0 && (awards != steps || awards != works && traced.contains(*worker))
+    });
+    let with_orphans = acts.iter().filter(|act| act.is_orphan()).map(|act| act.trace);
+    workers.into_keys().map(|(trace, _)| trace).chain(with_orphans).collect()
+}
+
+/// Returns the positions of the awards of lost attempts. `task` has the positions of one task's
+/// acts, and `traced` the workers that export spans.
+pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) -> Vec<usize> {
+    let mut awards = Vec::new();
+    let mut steps: HashMap<_, Vec<&Act>> = HashMap::new();
+    let mut works: HashMap<_, Vec<&Act>> = HashMap::new();
+    let mut order = task.to_vec();
+    order.order_by_key(|at| acts[*at].start);
+    for at in order {
+        let act = &acts[at];
+        match act.kind {
+            Kind::Awarded => awards.push(at),
+            _ if act.step().is_some() => steps.entry(&act.detail).or_default().push(act),
+            Kind::Worked => works.entry(&act.about).or_default().push(act),
+            _ => {}
+        }
+    }
+
+    // Newest first, so that the spans of a retry are not taken for those of the lost attempt.
+    // `next` is the leader's action after an award: the next award, or the report of the outcome.
+    let mut next = task.iter().map(|at| &acts[*at]).find(|act| act.kind == Kind::Reported);
+    awards.reverse();
+    awards.retain(|at| {
+        let award = &acts[*at];
+        let step = steps.get_mut(&award.detail).and_then(|spans| take_last(spans, award));
+        let work = works.get_mut(&award.about).map(|spans| take_last(spans, award));
+
+        // An application may run its steps without spans. Its next action then shows their end.
+        let moved_on = next
+            .replace(award)
+            .is_some_and(|next| next.election == award.election && next.detail != award.detail);
+        let is_answered = step.map_or(moved_on, |step| step.error.is_none());
+
+        // A step that the leader runs itself has no worker's span.
+        if award.by == award.about {
+            return step.is_none() && !moved_on;
+        }
+        match work {
+            // The worker has spans in this task, and `span` is the one left for this award.
+            Some(span) => span.is_none() && !is_answered,
+            // It has none in this task. If it exports spans elsewhere, even an answered attempt is
+            // lost: a worker can die between its answer and its export.
+            None => !is_answered || award.about.as_ref().is_some_and(|it| traced.contains(it)),
+        }
+    });
+    awards
+}
+
+/// Removes and returns the newest span that may be of the same leadership as `award`.
+fn take_last<'a>(spans: &mut Vec<&'a Act>, award: &Act) -> Option<&'a Act> {
+    let fits = |span: &&Act| span.election.is_none() || span.election == award.election;
+    spans.iter().rposition(fits).map(|at| spans.remove(at))
+}
+
+/// Gives each orphan, and the acts below it, the election of the attempt that it began in.
+fn attribute_orphans(acts: &mut [Act], task: &[usize], lost: &[usize]) {
+    let mut children: HashMap<(u128, u64), Vec<usize>> = HashMap::new();
+    for at in task {
+        children.entry((acts[*at].trace, acts[*at].parent)).or_default().push(*at);
+    }
+
+    // Orphans with one parent all go by the start of the earliest, because a worker may go on after
+    // its leader is replaced. The last lost award before that start is preferred to other awards.
+    let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
+    orphans.order_by_key(|at| acts[*at].start);
+    for at in orphans {
+        let orphan = &acts[at];
+        let Some(mut pending) = children.remove(&(orphan.trace, orphan.parent)) else { continue };
+        let awards = task.iter().filter(|at| acts[**at].kind == Kind::Awarded);
+        let earlier = awards.filter(|at| acts[**at].start <= orphan.start);
+        let award = earlier.max_by_key(|at| (lost.contains(at), acts[**at].start));
+        let election = award.and_then(|at| acts[*at].election.clone());
+
+        while let Some(at) = pending.pop() {
+            if acts[at].election.is_none() {
+                acts[at].election.clone_from(&election);
+            }
+            pending.extend(children.remove(&acts[at].key()).unwrap_or_default());
+        }
+    }
+}

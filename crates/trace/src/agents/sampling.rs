@@ -1,0 +1,99 @@
+//! Finds evidence that a sampler has dropped spans, so that totals are lower bounds.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+use super::{Act, Loss};
+use crate::explain::Moment;
+use crate::name::{Name, Names};
+use crate::span::Span;
+use crate::value::Fields;
+
+/// hustings sets this attribute if the application's sampler may drop spans.
+const PARTIAL: &str = "raft.sampling.partial";
+/// A single gap between liveness reports is more likely an outage of the collector.
+const GAPS_MIN: usize = 2;
+
+/// The evidence in spans of members and their work. It remains if every call was dropped.
+#[derive(Debug, Default)]
+pub(super) struct Sampling {
+    /// The end of one marked span for each election and second.
+    marked: BTreeMap<(Name, u64), Moment>,
+    /// The liveness reports, by the process's start id and group.
+    reports: BTreeMap<(Name, Name), Vec<Liveness>>,
+}
+
+#[derive(Debug)]
+struct Liveness {
+    /// The time of the report, less any stall of the member that delayed it.
+    due: Moment,
+    /// If the next report is later than this, one is missing.
+    next_by: Moment,
+    election: Name,
+}
+
+impl Sampling {
+    pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
+        if span.attributes.flag(PARTIAL) == Some(true)
+            && let Some(election) = span.attributes.text("raft.election.id")
+        {
+            let second = Duration::from_nanos(span.end).as_secs();
+            self.marked.insert((names.get(election), second), Moment(span.end));
+        }
+        if span.name == "raft.alive" {
+            self.add_report(span, names);
+        }
+    }
+
+    fn add_report(&mut self, span: &Span<'_>, names: &mut Names) -> Option<()> {
+        let attributes = &span.attributes;
+        let at = Moment(span.start);
+        let mut name = |key| Some(names.get(attributes.text(key)?));
+
+        let report = Liveness {
+            due: at.before(attributes.seconds("raft.driver.lag")?),
+            next_by: at.after(attributes.seconds("raft.alive.interval")? * 3 / 2),
+            election: name("raft.election.id")?,
+        };
+        let process = (name("raft.node.start")?, name("raft.group.id")?);
+        self.reports.entry(process).or_default().push(report);
+        Some(())
+    }
+
+    /// Returns the times at which spans were sampled in the groups that have `acts`.
+    pub(super) fn finish(self, acts: &[Act]) -> Vec<Loss> {
+        let marked = self.marked.into_iter().map(|((election, _), at)| (election, at));
+        let mut found: Vec<(Name, Moment)> = marked.collect();
+
+        // A sampler that hustings does not wrap marks nothing, but drops the members' spans too.
+        for mut reports in self.reports.into_values() {
+            reports.sort_by_key(|report| report.due);
+            let gaps = reports.windows(2).filter(|pair| pair[1].due > pair[0].next_by);
+            if gaps.clone().count() >= GAPS_MIN {
+                found.extend(gaps.map(|pair| (pair[0].election.clone(), pair[0].next_by)));
+            }
+        }
+
+        // If no span is linked, any group may have made the calls.
+        let groups: HashSet<&str> = acts.iter().filter_map(Act::group).collect();
+        found.retain(|(election, _)| {
+            groups.is_empty() || election.rsplit_once('/').is_some_and(|id| groups.contains(id.0))
+        });
+        let loss = |(election, at)| Loss { at, election: Some(election), job: None };
+        found.into_iter().map(loss).collect()
+    }
+}
+
+/// Whether the span says that its sampler keeps only some spans.
+pub(super) fn is_sampled(span: &Span<'_>, fields: &Fields<'_>) -> bool {
+    // Jaeger's older API has the trace state as a tag.
+    let state = fields.text("traceState").or_else(|| span.attributes.text("w3c.tracestate"));
+    span.attributes.flag(PARTIAL) == Some(true) || state.is_some_and(has_threshold)
+}
+
+/// Whether a trace state has OpenTelemetry's rejection threshold, `ot=th:c`. Zero rejects nothing.
+fn has_threshold(state: &str) -> bool {
+    let entry = state.split(',').find_map(|entry| entry.trim().strip_prefix("ot="));
+    let threshold = entry.and_then(|entry| entry.split(';').find_map(|it| it.strip_prefix("th:")));
+    threshold.is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok_and(|value| value > 0))
+}

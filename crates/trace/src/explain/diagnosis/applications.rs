@@ -1,0 +1,70 @@
+//! Finds the members that vote but cannot run the work, because their application is down.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::explain::timeline::{History, Moment};
+use crate::legacy::CommandStatus;
+use crate::{Fact, Name};
+use hustings::internal::conditions::ConditionKind::{self, CommandFailing, WorkAbsent};
+
+/// Longer than the time between two exits of a crash loop.
+const LOOKBACK: Duration = Duration::from_secs(600);
+/// An application that has not come back within this time is more than restarting.
+const ABSENT_AFTER: Duration = Duration::from_secs(15);
+
+/// The members whose application is down at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct DownApplications(pub(crate) BTreeMap<Name, Application>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Application {
+    pub(crate) fault: ConditionKind,
+    /// The last exit status or signal of its standby command.
+    pub(crate) last_exit: Option<Box<str>>,
+}
+
+impl DownApplications {
+    pub(crate) fn at(history: &History, at: Moment) -> DownApplications {
+        let down = |node: &Name| Some((node.clone(), Application::if_down(history, node, at)?));
+        DownApplications(history.members.nodes().filter_map(down).collect())
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<Name> {
+        self.0.keys().cloned().collect()
+    }
+}
+
+impl Application {
+    fn if_down(history: &History, node: &Name, at: Moment) -> Option<Application> {
+        let members = &history.members;
+        let process = members.process(node, at)?;
+        if process.is_overdue(at) || (process.is_stopped && process.last <= at) {
+            return None;
+        }
+
+        let recent = history.during(at.before(LOOKBACK).max(process.first), at).iter().rev();
+        let exit = recent.filter(|event| event.node() == node).find_map(|event| {
+            match (&event.record.fact, CommandStatus::of(&event.record)) {
+                (Fact::CommandExited { exit }, _) => Some((0, exit.clone())),
+                (_, Some(CommandStatus::Restarted { count, exit })) => Some((count, exit)),
+                _ => None,
+            }
+        });
+        let (restarts, last_exit) = exit.unzip(); // `restarts` is 0 if the record has no count.
+
+        for fault in [CommandFailing, WorkAbsent] {
+            if history.reports(fault, at, at).any(|it| it.node == *node) {
+                return Some(Application { fault, last_exit });
+            }
+        }
+
+        // Release 0.1.1 has no conditions for this, but records that nothing asks for leadership.
+        // A drained member or a witness is idle on purpose.
+        let since = members.idle_since(node, at).filter(|_| members.standby(node, at).is_none())?;
+        let is_absent = at.since(since) >= ABSENT_AFTER && members.had_application(node, since);
+        let fault =
+            if restarts > Some(1) { CommandFailing } else { is_absent.then_some(WorkAbsent)? };
+        Some(Application { fault, last_exit })
+    }
+}

@@ -1,0 +1,166 @@
+//! Selects the episode (an outage or a fault) that a report explains, and the others that it lists.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::episode::{Episode, OUTAGE_MIN};
+use super::ranking::{NEAR, Severity};
+use super::verdict::Verdict;
+use super::work_causes::PASSING;
+use crate::Name;
+use crate::explain::timeline::{History, Moment, STREAK_WITHIN};
+
+/// Whoever asks this soon after a fault was probably alerted to it.
+pub(crate) const JUST_NOW: Duration = Duration::from_secs(15 * 60);
+/// A job may find its database gone this long before a health check that hangs has failed.
+const CHECK_DELAY: Duration = Duration::from_secs(5);
+
+/// Returns what the operator has just met: an ongoing outage, or else the loss of a voter that went
+/// missing just now, or else the newest fault. Without any, it is the newest planned change.
+pub(crate) fn just_met<'e, 'h>(
+    history: &History,
+    episodes: &'e [Episode<'h>],
+) -> Option<&'e Episode<'h>> {
+    let ongoing = episodes.iter().rfind(|it| it.severity == Severity::Ongoing);
+    let met = ongoing
+        .or_else(|| loss_of_missing_voter(history, episodes))
+        .or_else(|| newest_fault(episodes, history.span().1))
+        .or_else(|| newest_change(history, episodes))?;
+    Some(failed_check_beside(met, episodes).unwrap_or(met))
+}
+
+/// Returns the outage of requests in which one job began to fail, unless the job's failure has
+/// outlasted it by much. A job fails with the health check, and takes longer to prove its recovery.
+fn failed_check_beside<'e, 'h>(
+    met: &Episode<'_>,
+    episodes: &'e [Episode<'h>],
+) -> Option<&'e Episode<'h>> {
+    met.gap.filter(|gap| gap.job.is_some())?;
+    episodes.iter().rfind(|outage| {
+        let has_failed_check = outage
+            .gap
+            .is_some_and(|gap| gap.has_fault() && gap.refusals.iter().any(|it| it.is_of_check()));
+        has_failed_check
+            && outage.distance(met.from, met.from) <= CHECK_DELAY
+            && met.until <= outage.until.after(NEAR)
+    })
+}
+
+/// Returns the episode in which the voter went missing, or the outage that its loss has caused.
+fn loss_of_missing_voter<'e, 'h>(
+    history: &History,
+    episodes: &'e [Episode<'h>],
+) -> Option<&'e Episode<'h>> {
+    let (node, since) = history.absent.iter().max_by_key(|(_, since)| *since)?;
+    if history.is_stopped() || history.span().1.since(*since) > JUST_NOW {
+        return None;
+    }
+
+    let outages = episodes.iter().filter(|it| it.stops_group() && it.severity > Severity::Start);
+    let mut later = outages.clone().filter(|it| since.since(it.until) <= PASSING);
+    let caused = later.rfind(|it| {
+        it.severity >= Severity::Fault && Verdict::of(history, it).causes[0].members.contains(node)
+    });
+    // The newest of its own may be a failed start, which says more than the stop before it.
+    let own = episodes.iter().rfind(|it| {
+        let is_named = it.recorded.as_ref().is_some_and(|fault| fault.members.contains(node));
+        !it.is_over && (is_named || it.incidents.iter().any(|it| it.member() == Some(node)))
+    });
+
+    // A loss that began with a leader change has no episode of its own.
+    let distance = |it: &Episode<'_>| it.distance(*since, *since);
+    let change = outages.filter(|it| distance(it) <= NEAR).min_by_key(|it| distance(it));
+    caused.or(own).or(change)
+}
+
+/// Returns the newest fault, or the outage from which that fault follows.
+fn newest_fault<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<&'e Episode<'h>> {
+    let faults = || episodes.iter().filter(|it| it.severity >= Severity::MemberFault);
+
+    // A fault that never ends would hide all later ones, so after a while its beginning counts.
+    let is_old = |it: &Episode<'_>| !it.is_over && now.since(it.from) > JUST_NOW;
+    let mut fault = faults().max_by_key(|it| if is_old(it) { it.from } else { it.until })?;
+    while let Some(outage) = faults().rfind(|outage| follows_from(fault, outage)) {
+        fault = outage;
+    }
+    Some(fault)
+}
+
+/// Whether `fault` came during `outage` or in the minute after it, is over, and is smaller. The
+/// relation has no cycles, so the loop in `newest_fault` ends.
+fn follows_from(fault: &Episode<'_>, outage: &Episode<'_>) -> bool {
+    // The most that an outage may have cost includes the time in which its failed runs worked.
+    let proven = outage.gap.map_or(outage.cost(), |gap| gap.downtime_min);
+    let is_smaller = match (fault.stops_group(), outage.stops_group()) {
+        (true, true) => fault.cost() * 2 < proven,
+        (false, true) => !fault.is_outage() || proven >= OUTAGE_MIN,
+        // A restart that ends one job's outage costs the other work a moment. A job's silence
+        // proves no time without work, so its whole length counts.
+        (_, false) => {
+            fault.cost() < OUTAGE_MIN && outage.is_over && outage.cost() >= OUTAGE_MIN * 2
+        }
+    };
+    is_smaller
+        && fault.is_over
+        && outage.from <= fault.until
+        && fault.from <= outage.until.after(NEAR)
+}
+
+/// Returns a mere start only if there is nothing else. An outage counts as `NEAR` (a minute) newer,
+/// so that a deploy's handover wins over the restarts of followers after it.
+fn newest_change<'e, 'h>(
+    history: &History,
+    episodes: &'e [Episode<'h>],
+) -> Option<&'e Episode<'h>> {
+    // The state shows a single voter's last shutdown. The restart before it has a gap to tell of.
+    let is_alone = history.members.voters(history.span().1).len() == 1;
+    episodes.iter().max_by_key(|it| {
+        let lead = if it.is_outage() { NEAR } else { Duration::ZERO };
+        (it.severity > Severity::Start, is_alone && it.is_over, it.from.after(lead))
+    })
+}
+
+/// Returns the faults other than `explained`. Of a member's repeated faults, only the first counts.
+pub(crate) fn other_faults<'e, 'h>(
+    episodes: &'e [Episode<'h>],
+    explained: Option<&Episode<'_>>,
+) -> Vec<&'e Episode<'h>> {
+    let mut series = Vec::<Vec<&Episode<'_>>>::new();
+
+    // By member: the position of its newest series, and when that ended.
+    let mut newest = BTreeMap::<&Name, (usize, Moment)>::new();
+    for episode in episodes.iter().filter(|it| it.severity >= Severity::MemberFault) {
+        let member = episode.incidents.first().and_then(|incident| incident.member());
+        let at = match member.and_then(|member| newest.get(member)) {
+            Some((at, ended)) if episode.from.since(*ended) <= STREAK_WITHIN => *at,
+            _ => {
+                series.push(Vec::new());
+                series.len() - 1
+            }
+        };
+        series[at].push(episode);
+        newest.extend(member.map(|member| (member, (at, episode.until))));
+    }
+
+    // Leave out a series that the report of `explained` already shows. That report includes the
+    // faults of members within `NEAR` of it.
+    let is_shown = |it: &&Episode<'_>| {
+        explained.is_some_and(|explained| {
+            std::ptr::eq(*it, explained)
+                || (!it.is_outage() && explained.distance(it.from, it.from) <= NEAR)
+        })
+    };
+    series.iter().filter(|series| !series.iter().any(is_shown)).map(|series| series[0]).collect()
+}
+
+/// Returns the episode that begins at `at`, or else the one in progress, or else the nearest.
+pub(crate) fn nearest<'e, 'h>(episodes: &'e [Episode<'h>], at: Moment) -> Option<&'e Episode<'h>> {
+    // Reports print times to the millisecond, and old ones to the second.
+    let unit = if at.0.is_multiple_of(1_000_000_000) { 1_000_000_000 } else { 1_000_000 };
+    let begins = |episode: &Episode<'_>| episode.from.0 / unit == at.0 / unit;
+    // A member that is down for good does not hide what happens meanwhile.
+    episodes
+        .iter()
+        .min_by_key(|it| (!begins(it), it.distance(at, at), !it.is_outage(), Reverse(it.from)))
+}

@@ -1,0 +1,107 @@
+//! Collects the states that workers (AI agents outside the cluster) publish as spans.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::impasse::{self, Impasse, StateHistory};
+use crate::explain::timeline::{AgentState, History, Moment};
+use crate::name::Names;
+use crate::span::Span;
+use crate::{Name, OrderBy};
+
+/// Each state with the interval of its repetitions. `None` withdraws the state.
+type Records = BTreeMap<Moment, (Option<Name>, Duration)>;
+
+/// The states that workers have published with `Agent::publish`.
+#[derive(Debug, Clone, Default)]
+pub struct WorkerStates {
+    records: BTreeMap<(Name, Name), Records>, // By agent name and instance.
+    len: usize,
+}
+
+/// The state that one worker, an agent outside the cluster, had published at a given time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WorkerState {
+    /// The agent's name. While several replicas run, each has its instance behind a `#`.
+    pub name: Name,
+    /// `None` if it has withdrawn its state, or has stopped repeating it.
+    pub state: Option<AgentState>,
+    /// Its last record up to that moment.
+    pub last: Moment,
+    history: StateHistory,
+}
+
+impl WorkerStates {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
+        let mut name = |key| span.attributes.text(key).map(|text| names.get(text));
+        let Some(worker) = name("gen_ai.agent.name").zip(name("agent.instance")) else { return };
+        let interval = span.attributes.float("agent.status.interval").unwrap_or_default();
+        let record =
+            (name("agent.status"), Duration::try_from_secs_f64(interval).unwrap_or_default());
+        self.records.entry(worker).or_default().insert(Moment(span.start), record);
+        self.len += 1;
+    }
+
+    /// Returns the time at which any worker last published its state; `None` if none has.
+    #[must_use]
+    pub fn end(&self) -> Option<Moment> {
+        self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
+    }
+
+    /// Returns the state that each worker had last published at the time `at`. Workers republish at
+    /// a fixed interval, so `state` is `None` if the record is over two intervals old at `at`. A
+    /// worker's final record must also be that recent at `end`, the time at which the input ends,
+    /// unless it was written exactly at `at`.
+    #[must_use]
+    pub fn at(&self, at: Moment, end: Moment) -> Vec<WorkerState> {
+        let mut by_agent: BTreeMap<&Name, Vec<(&Name, WorkerState)>> = BTreeMap::new();
+        for ((name, instance), records) in &self.records {
+            let Some((&last, (status, interval))) = records.range(..=at).next_back() else {
+                continue;
+            };
+            // After the last record of a worker that has died, nothing shows when it did.
+            let silent_until =
+                if records.keys().next_back() == Some(&last) { end.max(at) } else { at };
+            let is_current = at == last || silent_until.since(last) <= interval.saturating_mul(2);
+            let parse = |status: &Option<Name>| AgentState::parse(status.as_ref()?);
+            let past = records.range(..=at).filter_map(|(at, (it, _))| Some((*at, parse(it)?)));
+            let mut history: StateHistory = past.collect();
+            history.dedup_by(|next, before| next.1 == before.1);
+            let state = parse(status).filter(|_| is_current);
+            let worker = WorkerState { name: name.clone(), state, last, history };
+            by_agent.entry(name).or_default().push((instance, worker));
+        }
+        by_agent.into_values().flat_map(running).collect()
+    }
+
+    /// Returns the deadlocks and livelocks at `at` among these workers and, if `members` is given,
+    /// the agents of that group. `end` is the time at which the input ends: a worker that had
+    /// stopped repeating its state by then is left out.
+    #[must_use]
+    pub fn impasses(&self, members: Option<&History>, at: Moment, end: Moment) -> Vec<Impasse> {
+        let mut histories =
+            members.map(|history| impasse::state_histories(history, at)).unwrap_or_default();
+        let running = self.at(at, end).into_iter().filter(|worker| worker.state.is_some());
+        histories.extend(running.map(|worker| (worker.name, worker.history)));
+        impasse::detect(&histories, at)
+    }
+}
+
+/// The instances of one agent that run, or else the one that ran last.
+fn running(mut instances: Vec<(&Name, WorkerState)>) -> Vec<WorkerState> {
+    instances.order_by_key(|(_, worker)| (worker.state.is_some(), worker.last));
+    let count = instances.iter().filter(|(_, worker)| worker.state.is_some()).count();
+    let named = |(instance, worker): (&Name, WorkerState)| match count {
+        0 | 1 => worker,
+        _ => {
+            let name = format!("{}#{:.6}", &*worker.name, &**instance);
+            WorkerState { name: name.as_str().into(), ..worker }
+        }
+    };
+    instances.into_iter().rev().take(count.max(1)).map(named).collect()
+}

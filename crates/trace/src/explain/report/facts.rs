@@ -1,0 +1,108 @@
+//! The four tables of `hustings why`: voters, broken links, jobs and changes. They hold only what
+//! the members recorded, and depend on no diagnosis.
+
+mod changes;
+mod jobs;
+mod links;
+mod voters;
+
+use serde_json::Value;
+
+use super::lines::{Form, Line};
+use crate::explain::diagnosis::health::Health;
+use crate::explain::timeline::history::History;
+use crate::explain::timeline::moment::Moment;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Facts {
+    pub(super) voters: Table,
+    pub(super) links: Table,
+    pub(super) jobs: Table,
+    pub(super) changes: Table,
+    /// The short form of the lost runs, which the full table of jobs has below each job.
+    pub(super) lost: Option<Line>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Table {
+    title: String,
+    rows: Vec<Row>,
+    /// The short form, with its own title.
+    summary: Vec<Line>,
+    /// Whether it shows a problem that holds at the end of the evidence, and its remedy.
+    pub(super) is_present: bool,
+    pub(super) remedy: Option<String>,
+}
+
+#[derive(Debug, Clone)]
+struct Row {
+    cells: Vec<String>,
+    json: Value,
+    remedy: Option<String>,
+    /// The lines below the row.
+    details: Vec<Line>,
+}
+
+impl Facts {
+    /// Voters and jobs are as at the end of the evidence. Links and changes cover the time from the
+    /// incident's beginning `from` to `until`. The short form has the changes near `focus`.
+    pub(super) fn of(
+        history: &History,
+        state: &Health,
+        (from, until): (Moment, Moment),
+        focus: (Moment, Moment),
+    ) -> Facts {
+        let breaks = links::breaks(history);
+        let (jobs, lost) = jobs::table(history, state, from);
+        Facts {
+            voters: voters::table(history, state, &breaks, from),
+            links: links::table(history, &breaks, from, until),
+            changes: changes::table(history, from, until, focus),
+            jobs,
+            lost,
+        }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let Facts { voters, links, jobs, changes, .. } = self;
+        let tables = [("voters", voters), ("links", links), ("jobs", jobs), ("changes", changes)];
+        let rows = |table: &Table| Value::from_iter(table.rows.iter().map(|row| row.json.clone()));
+        let known = tables.into_iter().filter(|(_, table)| !table.title.is_empty());
+        known.map(|(key, table)| (key, rows(table))).collect()
+    }
+}
+
+impl Table {
+    fn new(title: impl Into<String>, rows: Vec<Row>, summary: Vec<Line>) -> Table {
+        Table { title: title.into(), rows, summary, ..Table::default() }
+    }
+
+    pub(super) fn lines(&self, form: Form) -> Vec<Line> {
+        let Some(first) = self.rows.first() else { return Vec::new() };
+        if form == Form::Short {
+            return self.summary.clone();
+        }
+
+        let width = |at: usize| self.rows.iter().map(|row| row.cells[at].chars().count()).max();
+        let widths = Vec::from_iter((0..first.cells.len()).filter_map(width));
+        let mut lines = vec![Line::new(&self.title)];
+        for row in &self.rows {
+            let cells = row.cells.iter().zip(&widths);
+            let padded = Vec::from_iter(cells.map(|(cell, width)| format!("  {cell:width$}")));
+            lines.push(Line::new(padded.concat().trim_end()).with_remedy(row.remedy.clone()));
+            lines.extend_from_slice(&row.details);
+        }
+        lines
+    }
+}
+
+impl Row {
+    fn new(cells: Vec<String>, json: Value) -> Row {
+        Row { cells, json, remedy: None, details: Vec::new() }
+    }
+}
+
+/// Formats a time for the report of `history`.
+fn when(history: &History, at: Moment) -> String {
+    at.shown(history.span().1)
+}

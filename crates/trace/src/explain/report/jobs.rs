@@ -1,0 +1,285 @@
+//! The text and JSON of the jobs' failures, lost runs and orders.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use super::lines::Line;
+use super::remedies::table_advice;
+use super::words::{grouped, short_list};
+use crate::explain::diagnosis::{Failure, JobProblems, NEAR};
+use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
+use crate::{JobAttempt, Name, OrderBy, plain, printable};
+use hustings::internal::conditions::ConditionKind;
+
+const LINES_MAX: usize = 8;
+/// The most errors of jobs that the short form quotes. It counts the jobs with others.
+const ERRORS_MAX: usize = 3;
+const AFTER_OVERRUN: &str = " After an `overrun`, make the job faster or its period longer.";
+pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
+    and the platform's grace period above that, and signal only the member's own process.";
+
+impl JobProblems {
+    pub(crate) fn to_json(&self, conditions: &Value) -> Value {
+        let orders = self.orders.iter().map(|(at, [by, action, job])| {
+            json!({ "at": iso(*at), "by": &**by, "action": &**action, "job": &**job })
+        });
+        json!({
+            "conditions": conditions,
+            "missed": self.missed.iter().map(|(job, count)| (&**job, *count)).collect::<Value>(),
+            "lost": self.lost.iter().map(LostRuns::to_json).collect::<Value>(),
+            "orders": orders.collect::<Value>(),
+            "paused": self.paused.iter().map(|job| &**job).collect::<Value>(),
+            "failures": self.failures.values().map(Failure::to_json).collect::<Value>(),
+        })
+    }
+
+    /// Returns the lines below a job's row: its last failure, and its lost runs by reason. `from` is
+    /// the beginning of the incident.
+    pub(super) fn lines(
+        &self,
+        job: &Name,
+        last_success: Option<Moment>,
+        from: Moment,
+        now: Moment,
+    ) -> Vec<Line> {
+        let failure = self.failures.get(job).map(|failure| failure.line("    ", from, now));
+        let mut lines = Vec::from_iter(failure);
+
+        let is_past = |lost: &LostRuns| lost.is_past(last_success, from);
+        let mut lost = Vec::from_iter(self.lost.iter().filter(|it| it.job == *job).cloned());
+        let repeat = lost.iter().rfind(|it| it.needs_retry() && !is_past(it)).cloned();
+        lost.order_by_key(|it| (!is_past(it), it.reason.clone(), it.at));
+
+        for series in lost.chunk_by(|one, next| one.is_like(next) && is_past(one) == is_past(next))
+        {
+            let remedy = repeat.as_ref().filter(|it| series.contains(it)).map(LostRuns::advice);
+            let text = format!("    Lost: {}.", describe_losses(series, now));
+            lines.push(Line::new(text).with_remedy(remedy));
+        }
+        lines
+    }
+
+    /// Returns the `title` with the jobs that have recovered, and a line for each error of the rest.
+    pub(super) fn summarize_failures(
+        &self,
+        mut title: String,
+        from: Moment,
+        now: Moment,
+    ) -> Vec<Line> {
+        let names = |group: &[&Failure]| short_list(group.iter().map(|it| &it.attempt.job));
+        let recent = self.failures.values().filter(|it| !it.is_past(from));
+        let (mut open, recovered): (Vec<_>, Vec<_>) =
+            recent.partition(|it| it.cleared.is_none() || it.is_planned_stop());
+        open.order_by_key(|it| (!it.is_planned_stop(), !it.attempt.gave_up));
+        let mut errors = grouped(open, |it| (it.attempt.ending(), &it.attempt.error));
+        let others = errors.split_off(errors.len().min(ERRORS_MAX)).concat();
+
+        title
+            .extend((!recovered.is_empty()).then(|| format!("; recovered: {}", names(&recovered))));
+        let mut lines = vec![Line::new(title)];
+        for group in errors {
+            let mut line = group[0].line("  ", from, now);
+            line.text
+                .extend((group.len() > 1).then(|| format!(" Likewise: {}.", names(&group[1..]))));
+            lines.push(line);
+        }
+        let rest = format!("  With other errors: {}.", names(&others));
+        lines.extend((!others.is_empty()).then(|| Line::new(rest)));
+        lines
+    }
+
+    /// Counts all lost runs in one line.
+    pub(super) fn summarize_losses(
+        &self,
+        last_success: impl Fn(&Name) -> Option<Moment>,
+        from: Moment,
+    ) -> Option<Line> {
+        let reasons = match &*grouped(&self.lost, |it| &it.reason) {
+            [] => return None,
+            [only] => plain(only[0].reason.code()),
+            all => {
+                let one = |it: &Vec<&LostRuns>| {
+                    format!("{} {}", total(it.iter().copied()), plain(it[0].reason.code()))
+                };
+                Vec::from_iter(all.iter().map(one)).join(", ")
+            }
+        };
+        let jobs = short_list(self.lost.iter().map(|it| &it.job));
+        let of = if jobs == *self.lost[0].job { "job" } else { "jobs" };
+        let mut text = format!("Lost: {} of {of} {jobs} ({reasons})", runs(total(&self.lost)));
+        let due = self.lost.iter().flat_map(|it| it.due.iter().flatten());
+        let range = due.clone().min().zip(due.max());
+        let range = range.filter(|_| self.lost.iter().all(|it| it.due.is_some()));
+        text.extend(range.map(|(first, last)| match last.split_once('T') {
+            Some((day, time)) if first != last && first.starts_with(day) => {
+                describe_due(first, time)
+            }
+            _ => describe_due(first, last),
+        }));
+        text += &describe_made_up(self.lost.iter().map(|it| it.made_up.len()).sum());
+
+        let open = self
+            .lost
+            .iter()
+            .filter(|it| it.needs_retry() && !it.is_past(last_success(&it.job), from));
+        let remedy = match &*Vec::from_iter(open) {
+            [] => None,
+            [only] if only.count == 1 => Some(only.advice()),
+            all => Some(advice_on_losses(all)),
+        };
+        Some(Line::new(text + ".").with_remedy(remedy))
+    }
+}
+
+impl Failure {
+    fn line(&self, indent: &str, incident: Moment, now: Moment) -> Line {
+        let Failure { attempt, node, at, runs_given_up, cleared } = self;
+        let place = if attempt.ran.is_some() { "on" } else { "as found by" };
+        let mut text = format!("{indent}At {} {place} {node}, {attempt}.", at.shown(now));
+        if *runs_given_up > 1 {
+            text += &format!(" At least {runs_given_up} of its runs gave up.");
+        }
+        text.extend(cleared.map(|at| format!(" Cleared at {}.", at.shown(now))));
+
+        let needs_time = self.is_planned_stop() && !self.is_past(incident);
+        Line::new(text).with_remedy(needs_time.then(|| LET_RUNS_FINISH.to_owned()))
+    }
+
+    fn is_planned_stop(&self) -> bool {
+        self.attempt.ending() == JobOutcome::PlannedStop
+    }
+
+    fn is_past(&self, incident: Moment) -> bool {
+        self.cleared.is_some_and(|at| incident.since(at) > NEAR)
+    }
+}
+
+fn advice_on_losses(all: &[&LostRuns]) -> String {
+    let job = if all.iter().all(|it| it.job == all[0].job) { &all[0].job } else { "NAME" };
+    let mut text = format!(
+        "`hustings explain` has the due times, and `hustings job retry ADDRESS {job} --due TIME` repeats one."
+    );
+    if all.iter().any(|it| matches!(it.reason, JobOutcome::Interrupted | JobOutcome::PlannedStop)) {
+        text += " If planned stops cut runs off, raise `drain_limit`.";
+    }
+    text + if all.iter().any(|it| it.reason == JobOutcome::Overrun) { AFTER_OVERRUN } else { "" }
+}
+
+fn total<'l>(losses: impl IntoIterator<Item = &'l LostRuns>) -> u64 {
+    losses.into_iter().map(|it| it.count).fold(0, u64::saturating_add)
+}
+
+fn runs(count: u64) -> String {
+    format!("{count} {}", if count == 1 { "run" } else { "runs" })
+}
+
+fn describe_due(first: &str, last: &str) -> String {
+    if first == last { format!(", due {last}") } else { format!(", due {first} to {last}") }
+}
+
+fn describe_made_up(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(" ({count} made up by a retry)") }
+}
+
+/// Describes losses of one job for one reason, with their latest due times.
+pub(super) fn describe_losses(series: &[LostRuns], now: Moment) -> String {
+    let LostRuns { job, reason, .. } = &series[0];
+    let mut text = format!("{} of job {job} ({})", runs(total(series)), plain(reason.code()));
+
+    let (earlier, latest) = series.split_at(series.len().saturating_sub(LINES_MAX));
+    for lost in latest {
+        text += &match &lost.due {
+            Some([first, last]) => describe_due(first, last),
+            None => format!(", {} before {}", lost.count, lost.at.shown(now)),
+        };
+        text += &describe_made_up(lost.made_up.len());
+    }
+    text + if earlier.is_empty() { "" } else { "; --json lists the earlier ones" }
+}
+
+impl LostRuns {
+    /// Whether it came before the incident, and the job has succeeded since. It then has no remedy.
+    fn is_past(&self, last_success: Option<Moment>, incident: Moment) -> bool {
+        incident.since(self.at) > NEAR && last_success.is_some_and(|at| at > self.at)
+    }
+
+    /// Returns the table's remedy, with the command for the last of these runs.
+    pub(super) fn advice(&self) -> String {
+        use JobOutcome::{Crashed, Failed, Interrupted, PlannedStop, TimedOut};
+        let gave_up =
+            matches!(self.reason, Crashed | Failed | Interrupted | PlannedStop | TimedOut);
+        let kind = if gave_up { ConditionKind::JobGaveUp } else { ConditionKind::JobMissed };
+
+        let due = self.due.iter().flatten().rfind(|due| !self.made_up.contains(*due));
+        let due = due.map(|due| format!(" --due {due}")).unwrap_or_default();
+        let doubt = if self.is_uncertain {
+            " It may have done its work: check, then add --force."
+        } else {
+            ""
+        };
+
+        // Release 0.1.2 records neither the due times that it missed, nor the reason.
+        let may_overrun = self.reason == JobOutcome::Overrun || self.due.is_none();
+        let overrun = if may_overrun { AFTER_OVERRUN } else { "" };
+        table_advice(kind, &[]).replace("NAME", &format!("{}{due}", self.job)) + doubt + overrun
+    }
+
+    fn to_json(&self) -> Value {
+        json!({
+            "job": &*self.job,
+            "first": self.due.as_ref().map(|[first, _]| &**first),
+            "last": self.due.as_ref().map(|[_, last]| &**last),
+            "count": self.count,
+            "reason": self.reason.code(),
+            "uncertain": self.is_uncertain,
+            "made_up": self.made_up.iter().map(|due| &**due).collect::<Value>(),
+            "node": &*self.node,
+            "at": iso(self.at),
+        })
+    }
+}
+
+impl Failure {
+    fn to_json(&self) -> Value {
+        json!({
+            "job": &*self.attempt.job,
+            "due": self.attempt.due,
+            "attempt": self.attempt.attempt,
+            "outcome": &*self.attempt.outcome,
+            "reason": self.attempt.reason.as_deref(),
+            "late": self.attempt.late,
+            "error": self.attempt.error,
+            "gave_up": self.attempt.gave_up,
+            "runs_given_up": self.runs_given_up,
+            "node": &*self.node,
+            "at": iso(self.at),
+            "cleared": self.cleared.map(iso),
+        })
+    }
+}
+
+/// `job report (due 2026-01-01T02:30:00Z, attempt 3) failed, and the run gave up: no database`
+impl fmt::Display for JobAttempt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let due = self.due.as_ref().map(|due| format!("due {}, ", printable(due)));
+        write!(f, "job {} ({}attempt {}", self.job, due.unwrap_or_default(), self.attempt)?;
+        self.order.iter().try_for_each(|id| write!(f, ", order {}", printable(id)))?;
+        f.write_str(") ")?;
+
+        match self.ending() {
+            JobOutcome::PlannedStop => f.write_str("was interrupted by a planned stop")?,
+            JobOutcome::Cancelled => f.write_str("was cancelled by an operator")?,
+            JobOutcome::Unknown => f.write_str("was found without an outcome")?,
+            JobOutcome::Interrupted => f.write_str("was interrupted")?,
+            _ => f.write_str(&plain(&self.outcome))?,
+        }
+        if self.late {
+            f.write_str(", returned late")?;
+        }
+        if self.gave_up {
+            f.write_str(", and the run gave up")?;
+        }
+        self.error.iter().try_for_each(|error| write!(f, ": {}", printable(error)))
+    }
+}

@@ -1,0 +1,170 @@
+//! The period that a report covers, and the list of the other incidents in it.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::finding::Diagnosis;
+use crate::OrderBy;
+use crate::explain::diagnosis::{Cause, Episode, Fault, Verdict, other_faults};
+use crate::explain::timeline::{Gap, History, Moment, iso, spoken};
+
+/// Only this many of the longest incidents, and the newest, are diagnosed. The rest are counted.
+const DIAGNOSED_MAX: usize = 200;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Period {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    /// Longest first.
+    incidents: Vec<Listed>,
+    /// The number of other incidents, including those that are not diagnosed.
+    count: usize,
+    /// The arguments with which `hustings why` reads the same evidence.
+    pub(crate) arguments: String,
+}
+
+#[derive(Debug, Clone)]
+struct Listed {
+    from: Moment,
+    until: Option<Moment>,
+    gap: Option<Gap>,
+    /// The most time for which the group was without work or without a leader.
+    cost: Duration,
+    cause: Fault,
+}
+
+impl Period {
+    pub(crate) fn of(history: &History) -> Period {
+        let (from, until) = history.span();
+        Period { from, until, incidents: Vec::new(), count: 0, arguments: "FILES".to_owned() }
+    }
+
+    /// Diagnoses and stores the faults other than `explained`, which the report is about.
+    pub(crate) fn list_others(
+        &mut self,
+        history: &History,
+        episodes: &[Episode<'_>],
+        explained: Option<&Episode<'_>>,
+    ) {
+        let mut others = other_faults(episodes, explained);
+        self.count = others.len();
+
+        let newest = others.last().map(|episode| episode.from);
+        others.order_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
+        for (at, episode) in others.into_iter().enumerate() {
+            if at < DIAGNOSED_MAX || Some(episode.from) == newest {
+                // Omit a start or a planned change that cost neither work nor the leader, as when a
+                // follower loses contact in a shutdown of all members.
+                let cause = Verdict::of(history, episode).causes.swap_remove(0);
+                if cause.is_routine() && !episode.is_outage() {
+                    self.count -= 1;
+                    continue;
+                }
+
+                self.incidents.push(Listed {
+                    from: episode.from,
+                    until: episode.is_over.then_some(episode.until),
+                    gap: episode.gap.cloned(),
+                    cost: episode.cost(),
+                    cause,
+                });
+            }
+        }
+    }
+
+    pub(crate) fn heading(&self) -> String {
+        let lasted = spoken(self.until.since(self.from));
+        format!("The evidence covers {lasted}, from {} UTC.", self.from.dated(self.until))
+    }
+
+    pub(crate) fn has_others(&self) -> bool {
+        self.count > 0
+    }
+
+    /// Returns the short report's entry: how many other incidents there are, and the worst.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let worst = self.incidents.first()?;
+        let what = format!("{} at {}", self.headline(worst), worst.from.shown(self.until));
+        let (length, arguments) = (worst.length(self.until), &self.arguments);
+        Some(match self.count {
+            1 => format!("1 other incident: {what}; {length}. See `hustings explain {arguments}`."),
+            count => format!(
+                "{count} other incidents. The worst: {what}; {length}. `hustings explain {arguments}` lists them."
+            ),
+        })
+    }
+
+    /// Lists the other incidents, each with the command that explains it.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = match self.count {
+            0 => return Vec::new(),
+            1 => vec!["\n1 other incident in this period:".to_owned()],
+            count => vec![format!("\n{count} other incidents in this period, longest first:")],
+        };
+
+        for listed in &self.incidents {
+            let (from, length) = (listed.from.dated(self.until), listed.length(self.until));
+            let (headline, command) = (self.headline(listed), self.command(listed.from));
+            lines.push(format!("  {from}  {headline}: {length}\n    {command}"));
+        }
+
+        let more = self.count - self.incidents.len();
+        if more > 0 {
+            lines.push(format!("  and {more} more: narrow the period with --since and --until"));
+        }
+        lines
+    }
+
+    /// Whether the fault is the cause of one of the other incidents, and that incident is over.
+    pub(super) fn lists_as_over(&self, fault: &Fault) -> bool {
+        self.incidents.iter().any(|Listed { until, cause, .. }| {
+            until.is_some()
+                && (cause.cause, cause.at, &cause.members)
+                    == (fault.cause, fault.at, &fault.members)
+        })
+    }
+
+    fn headline(&self, listed: &Listed) -> String {
+        Diagnosis::of(&listed.cause, self.until).headline()
+    }
+
+    pub(super) fn command(&self, at: Moment) -> String {
+        format!("hustings why --at {} {}", iso(at), self.arguments)
+    }
+
+    /// Adds the period and its incidents to the JSON report.
+    pub(crate) fn add_to(&self, report: &mut Value) {
+        let one = |listed: &Listed| {
+            let gap = listed.gap.as_ref();
+            json!({
+                "from": iso(listed.from),
+                "to": listed.until.map(iso),
+                "min_s": gap.map(|gap| gap.downtime_min.as_secs_f64()),
+                "max_s": gap.and_then(Gap::proven_downtime_max).map(|most| most.as_secs_f64()),
+                "job": gap.and_then(|gap| gap.job.as_deref()),
+                "cause": listed.cause.cause.code(),
+                "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),
+                "command": self.command(listed.from),
+            })
+        };
+        report["covers"] = json!({ "from": iso(self.from), "to": iso(self.until) });
+        report["incidents"] = self.incidents.iter().map(one).collect();
+        report["incidents_omitted"] = (self.count - self.incidents.len()).into();
+    }
+}
+
+impl Listed {
+    fn length(&self, now: Moment) -> String {
+        match (&self.gap, self.until) {
+            (Some(gap), _) => gap.length(),
+            _ if self.cause.cause == Cause::JobLost => self.cause.signs[0].describe(now),
+            _ if !self.cost.is_zero() => format!("no leader for up to {}", spoken(self.cost)),
+            (None, Some(until)) => {
+                format!("a member's fault of {}", spoken(until.since(self.from)))
+            }
+            (None, None) => "a member's fault that is not over".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The conditions that the members reported, each with the time for which it held.
+
+use std::collections::BTreeMap;
+
+use super::event::Event;
+use super::members::Members;
+use super::moment::Moment;
+use super::process::SILENCE_MAX;
+use crate::fact::ConditionDetails;
+use crate::{Fact, Name, Role};
+use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
+
+/// One condition of one process. A change of its details begins another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Reported {
+    pub(crate) code: Name,
+    pub(crate) node: Name,
+    pub(crate) severity: Severity,
+    pub(crate) from: Moment,
+    /// `None` if it holds at the end of the evidence.
+    pub(crate) until: Option<Moment>,
+    /// Whether a later report ended or replaced it, as opposed to the end of the member's process.
+    pub(crate) is_cleared: bool,
+    /// Whether a leader reports the replaced disks of followers, and no problem of its own.
+    pub(crate) is_of_follower_disks: bool,
+    /// Whether such a disk is that of a second process. The follower itself then votes.
+    pub(crate) is_of_second_process: bool,
+    /// `None` if only signs of life (the periodic status reports) list it.
+    pub(crate) details: Option<Box<ConditionDetails>>,
+}
+
+/// Returns the conditions in the order of their first reports.
+pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
+    let mut all = Vec::<Reported>::new();
+    // The positions in `all` of the conditions that have not ended, by member and process.
+    let mut processes = BTreeMap::<(&Name, Moment), Vec<usize>>::new();
+
+    for event in events {
+        let (codes, details) = match &event.record.fact {
+            Fact::Alive(sign) => (&*sign.conditions, None),
+            Fact::ConditionDetails(it) if it.holds => {
+                (std::slice::from_ref(&it.condition), Some(it))
+            }
+            Fact::ConditionDetails(it) => (&[][..], Some(it)),
+            _ => continue,
+        };
+        let Some(process) = members.process_of(event) else { continue };
+        let open = processes.entry((event.node(), process.first)).or_default();
+
+        // A report replaces its own condition. A sign of life ends all that it does not list.
+        open.retain(|at| {
+            let one = &mut all[*at];
+            one.is_cleared =
+                details.map_or(!codes.contains(&one.code), |it| it.condition == one.code);
+            one.until = one.is_cleared.then_some(event.at);
+            !one.is_cleared
+        });
+        for code in codes {
+            if open.iter().all(|at| all[*at].code != *code) {
+                let is_of_follower_disks = is_of_follower_disks(&event.record.fact, code);
+                open.push(all.len());
+                all.push(Reported {
+                    code: code.clone(),
+                    node: event.node().clone(),
+                    from: event.at.before(details.and_then(|it| it.lasted).unwrap_or_default()),
+                    severity: severity(&event.record.fact, code),
+                    until: None,
+                    is_cleared: false,
+                    is_of_follower_disks,
+                    is_of_second_process: is_of_follower_disks
+                        && lets_rollout_proceed(&event.record.fact, code),
+                    details: details.cloned(),
+                });
+            }
+        }
+    }
+
+    // The others end with their process.
+    let end = events.last().map(|event| event.at).unwrap_or_default();
+    for ((node, first), open) in processes {
+        let (Some(process), next) = members.process_at(node, first) else { continue };
+        let is_silent = end.since(process.last) > process.interval.map_or(SILENCE_MAX, |it| 2 * it);
+        if next.is_some() || process.has_exited() || is_silent {
+            open.into_iter().for_each(|at| all[at].until = Some(process.last));
+        }
+    }
+    all
+}
+
+fn severity(report: &Fact, code: &Name) -> Severity {
+    match report {
+        Fact::ConditionDetails(details) => details.severity,
+        Fact::Alive(sign) if sign.minor_conditions.contains(code) => Severity::Ticket,
+        _ => ConditionKind::from_code(code).map_or(Severity::Page, ConditionKind::severity),
+    }
+}
+
+fn is_of_follower_disks(report: &Fact, code: &Name) -> bool {
+    match report {
+        Fact::ConditionDetails(details) => details.cause.as_deref() == Some(CAUSE_FOLLOWER_DISK),
+        // A leader's own disk is admitted, and a member's own disk always blocks a rollout.
+        Fact::Alive(sign) => {
+            (sign.role == Role::Leader || sign.minor_conditions.contains(code))
+                && *code == ConditionKind::DiskNotAdmitted.code()
+        }
+        _ => false,
+    }
+}
+
+fn lets_rollout_proceed(report: &Fact, code: &Name) -> bool {
+    match report {
+        Fact::ConditionDetails(details) => !details.blocks_rollout,
+        Fact::Alive(sign) => sign.minor_conditions.contains(code),
+        _ => false,
+    }
+}
+
+impl Reported {
+    /// Returns the members that have the problem. A sign of life does not name the followers.
+    pub(crate) fn affected(&self) -> &[Name] {
+        if !self.is_of_follower_disks {
+            return std::slice::from_ref(&self.node);
+        }
+        self.details.as_ref().map_or(&[], |it| &it.peers)
+    }
+
+    pub(crate) fn is(&self, kind: ConditionKind) -> bool {
+        self.code == kind.code()
+    }
+
+    pub(crate) fn overlaps(&self, from: Moment, until: Moment) -> bool {
+        self.from <= until && self.until.is_none_or(|end| from < end)
+    }
+
+    pub(crate) fn jobs(&self) -> &[Name] {
+        self.details.as_ref().map_or(&[], |it| &it.jobs)
+    }
+
+    pub(crate) fn has_cause(&self, code: &str) -> bool {
+        self.details.as_ref().is_some_and(|it| it.cause.as_deref() == Some(code))
+    }
+
+    /// Whether all work has stopped reporting progress, not just some jobs.
+    pub(crate) fn silences_work(&self) -> bool {
+        self.is(ConditionKind::WorkSilent) && self.jobs().is_empty()
+    }
+}

@@ -1,0 +1,342 @@
+//! Merges the records of all members into one ordered history per group.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::codes::Problem;
+use super::codes::Reason;
+use super::conditions::{self, Reported};
+use super::eras::{self, Era};
+use super::event::Event;
+use super::gaps::{self, Gap};
+use super::incident::{self, Incident, IncidentKind};
+use super::intervals::{self, Interval, IntervalKind, Outage};
+use super::job_failures::failing_jobs;
+use super::leaderships::Leaderships;
+use super::lost_runs::{LostRuns, lost_runs};
+use super::members::Members;
+use super::moment::Moment;
+use super::process::Process;
+use super::requests::{self, Serving};
+use super::series::PAIR_WITHIN;
+use super::work::{self, Stretch};
+use crate::clocks::Stamp;
+use crate::folding::Samples;
+use crate::{Clocks, Fact, Name, Offsets, Who};
+use hustings::internal::conditions::ConditionKind;
+
+/// The merged records of one group, with its leaderships and incidents.
+#[derive(Debug)]
+pub struct History {
+    /// The cluster.
+    pub cluster: Name,
+    /// The group.
+    pub group: Name,
+    /// The events, in order of corrected time. Of more than 500,000, the routine ones are replaced
+    /// by [`Fact::Thinned`](crate::Fact::Thinned).
+    pub events: Vec<Event>,
+    /// The number of records dropped: those without a time, and the oldest if there were too many.
+    pub left_out: u64,
+    /// Whether some of those were dropped because there were too many.
+    pub(crate) is_truncated: bool,
+    /// When a newer cluster of the same name took over, as after a recovery.
+    pub(crate) replaced_at: Option<Moment>,
+    /// Whether it took over from an older one, so that it has no earlier records.
+    pub(crate) is_replacement: bool,
+    /// The measures in the routine records that are folded into ranges.
+    pub(crate) samples: Samples,
+    clocks: Clocks,
+    traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
+    pub(crate) members: Members,
+    pub(crate) conditions: Vec<Reported>,
+    pub(crate) lost: Vec<LostRuns>,
+    eras: Vec<Era>,
+    intervals: Vec<Interval>,
+    incidents: Vec<Incident>,
+    pub(crate) work: Vec<Stretch>,
+    pub(crate) gaps: Vec<Gap>,
+    /// When the leaders admitted requests. Empty for a service without a `Requests`.
+    pub(crate) servings: Vec<Serving>,
+    /// The times in which single jobs failed, while others worked.
+    pub(crate) job_gaps: Vec<Gap>,
+    /// The voters that are down or out of contact at the end, each since when.
+    pub(crate) absent: Vec<(Name, Moment)>,
+}
+
+impl History {
+    /// `events` must be in order.
+    pub(super) fn of(
+        cluster: Name,
+        group: Name,
+        events: Vec<Event>,
+        clocks: Clocks,
+        traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
+    ) -> History {
+        let members = Members::of(&events);
+        let eras = eras::reconstruct(&events, &members);
+        let conditions = conditions::reported(&events, &members);
+
+        let known = Leaderships {
+            events: &events,
+            members: &members,
+            eras: &eras,
+            conditions: &conditions,
+        };
+        let (incidents, absent) = incident::find(known);
+        let intervals = intervals::divide(known, &incidents);
+        let jobs = failing_jobs(known);
+        let servings = requests::servings(known);
+        let work = work::with_requests(&work::timeline(known, &intervals, &jobs), &servings);
+        let gaps = gaps::find(known, &work, &jobs, &servings);
+        let job_gaps = gaps::of_jobs(known, jobs);
+
+        History {
+            cluster,
+            group,
+            lost: lost_runs(&events),
+            conditions,
+            events,
+            left_out: 0,
+            is_truncated: false,
+            replaced_at: None,
+            is_replacement: false,
+            samples: Samples::new(),
+            clocks,
+            traces,
+            members,
+            eras,
+            intervals,
+            incidents,
+            work,
+            gaps,
+            servings,
+            job_gaps,
+            absent,
+        }
+    }
+
+    /// Returns a history without members, for the traces of agents that have no elections.
+    pub(crate) fn empty() -> History {
+        History::of("".into(), "".into(), Vec::new(), Clocks::default(), BTreeMap::new())
+    }
+
+    /// Describes the records that were left out, if any. Not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn left_out_note(&self) -> Option<String> {
+        let (count, first) = (self.left_out, self.span().0);
+        if self.is_truncated {
+            return Some(format!(
+                "at least {count} records were left out, because there are too many: this report \
+                 begins at {first} UTC; read shorter periods with --since and --until"
+            ));
+        }
+        (count > 0).then(|| format!("{count} records were left out, because they have no time"))
+    }
+
+    /// Returns when a newer cluster of the same name replaced this one. Not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replaced_at(&self) -> Option<Moment> {
+        self.replaced_at
+    }
+
+    /// Whether spans are among the evidence, which omit repeated elections. Not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_spans(&self) -> bool {
+        self.events.iter().any(|event| event.record.source.span.is_some())
+    }
+
+    fn leaderships(&self) -> Leaderships<'_> {
+        let History { events, members, eras, conditions, .. } = self;
+        Leaderships { events, members, eras, conditions }
+    }
+
+    /// Returns every term that had a leader, in order.
+    #[must_use]
+    pub fn eras(&self) -> &[Era] {
+        &self.eras
+    }
+
+    /// Returns the recorded time, divided into led, leaderless and unobserved intervals.
+    #[must_use]
+    pub fn intervals(&self) -> &[Interval] {
+        &self.intervals
+    }
+
+    /// Returns all leader changes and member faults, in time order.
+    #[must_use]
+    pub fn incidents(&self) -> &[Incident] {
+        &self.incidents
+    }
+
+    /// Whether every voter that has records has shut down cleanly.
+    pub(crate) fn is_stopped(&self) -> bool {
+        let is_stopped =
+            |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
+        self.members.voters(self.span().1).iter().all(is_stopped)
+    }
+
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.members.nodes().flat_map(|node| self.members.processes(node))
+    }
+
+    /// Returns the times of the first and the last event.
+    #[must_use]
+    pub fn span(&self) -> (Moment, Moment) {
+        self.leaderships().span()
+    }
+
+    /// Estimates how far each member's clock was from the median clock at the time `at`.
+    #[must_use]
+    pub fn offsets(&self, at: Moment) -> Offsets {
+        self.clocks.at(at.0)
+    }
+
+    /// Returns the time of the first record read from the trace `id`; `None` if that id is unknown.
+    #[must_use]
+    pub fn trace(&self, id: u128) -> Option<Moment> {
+        let (who, stamp) = self.traces.get(&id)?;
+        Some(Moment(self.clocks.correct(who, *stamp)))
+    }
+
+    /// Returns the voters that have no records of their own.
+    #[must_use]
+    pub fn silent(&self) -> Vec<Name> {
+        let voters = self.members.voters(self.span().1).iter();
+        voters.filter(|node| self.members.processes(node).is_empty()).cloned().collect()
+    }
+
+    /// Returns bounds on the time without a leader in `incident`; `None` if it is no leader change.
+    #[must_use]
+    pub fn outage(&self, incident: &Incident) -> Option<Outage> {
+        let IncidentKind::Change { before, .. } = incident.kind else { return None };
+        let until = incident.until.unwrap_or(self.span().1);
+        let first = self.intervals().partition_point(|interval| interval.from < incident.from);
+        let within =
+            self.intervals()[first..].iter().take_while(|interval| interval.until <= until);
+        let unobserved = within.filter(|interval| interval.kind == IntervalKind::Unobserved);
+        let at_most = until.since(incident.from);
+        let unobserved = unobserved.map(Interval::lasted).sum();
+
+        // A leader that did not record its end may have held its lease after the last contact.
+        let unannounced = before
+            .map(|at| &self.eras()[at])
+            .filter(|era| matches!(era.step_down, None | Some(Reason::Paused)));
+        let lease = unannounced.map_or(Duration::ZERO, |era| {
+            let expiry = incident.from.after(self.members.timeout(incident.from));
+            let mut events = self.during(incident.from, expiry).iter();
+            let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
+            gone.map_or(expiry, |event| event.at).since(incident.from)
+        });
+
+        // Do not subtract the unobserved part of that lease twice.
+        let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
+        let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
+        let at_least = at_most.saturating_sub(unobserved + lease);
+
+        let is_first_start = |process: &Process| process.has_start && process.incarnation == 1;
+        let first_process =
+            self.events.first().and_then(|event| self.members.processes(event.node()).first());
+        let has_beginning = before.is_some() || first_process.is_some_and(is_first_start);
+        Some(Outage {
+            at_least,
+            at_most,
+            unobserved,
+            has_beginning,
+            is_over: incident.until.is_some(),
+        })
+    }
+
+    /// Returns the conditions of one kind that held at any time in this range.
+    pub(crate) fn reports(
+        &self,
+        kind: ConditionKind,
+        from: Moment,
+        until: Moment,
+    ) -> impl Iterator<Item = &Reported> {
+        self.conditions.iter().filter(move |it| it.overlaps(from, until) && it.is(kind))
+    }
+
+    pub(crate) fn failures(&self) -> impl Iterator<Item = Moment> {
+        self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
+    }
+
+    /// Whether a member's records are missing, or begin too late to hold all failures of `gap`.
+    pub(crate) fn may_lack_failures(&self, gap: &Gap) -> bool {
+        let is_cut = |it: &Process| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN);
+        !self.silent().is_empty()
+            || self.processes().any(is_cut)
+            || self.members.hides_failures(gap.from, gap.until)
+    }
+
+    pub(crate) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
+        let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
+        &gaps[..gaps.partition_point(|gap| gap.from <= until)]
+    }
+
+    pub(crate) fn work_during(&self, from: Moment, until: Moment) -> &[Stretch] {
+        let work = &self.work[self.work.partition_point(|one| one.until <= from)..];
+        &work[..work.partition_point(|one| one.from < until)]
+    }
+
+    /// Returns the eras that had begun by `at`.
+    pub(crate) fn eras_until(&self, at: Moment) -> &[Era] {
+        &self.eras[..self.eras.partition_point(|era| era.since <= at)]
+    }
+
+    /// Whether the last answer of `node` to a request for votes in that time blamed its own disk.
+    pub(crate) fn refuses_for_storage(&self, node: &Name, from: Moment, until: Moment) -> bool {
+        let answer = self.last_answer(node, from, until);
+        answer.is_some_and(|(_, reason)| reason == Problem::StorageError)
+    }
+
+    /// Whether the voter `node` last told another voter that it has no vote. Its record then names
+    /// another disk for it.
+    pub(crate) fn refuses_for_replaced_disk(
+        &self,
+        node: &Name,
+        from: Moment,
+        until: Moment,
+    ) -> bool {
+        self.last_answer(node, from, until).is_some_and(|(candidate, reason)| {
+            reason == Problem::NotAVoter && self.members.voters(until).contains(candidate)
+        })
+    }
+
+    /// Returns the candidate that `node` answered last in that time, and the reason that it gave.
+    fn last_answer(&self, node: &Name, from: Moment, until: Moment) -> Option<(&Name, Problem)> {
+        self.during(from, until).iter().rev().find_map(|event| match &event.record.fact {
+            Fact::VoteCounted { voter, reason, .. } if voter == node => {
+                Some((event.node(), Problem::of(reason)))
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns the members that have records.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<Name> {
+        self.members.nodes().cloned().collect()
+    }
+
+    /// Returns the group's events from `from` to `until`, both included, in time order.
+    #[must_use]
+    pub fn during(&self, from: Moment, until: Moment) -> &[Event] {
+        self.leaderships().during(from, until)
+    }
+}
+
+/// Returns every term that had a leader, in order.
+#[must_use]
+pub fn eras(history: &History) -> Vec<Era> {
+    history.eras().to_vec()
+}
+
+/// Returns the leader changes and member faults of `history`, in order. `_eras` is ignored.
+#[must_use]
+pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
+    history.incidents().to_vec()
+}

@@ -1,0 +1,112 @@
+//! Renders elections as a Mermaid sequence diagram.
+
+use std::fmt::Write;
+
+use super::election::Election;
+use super::{GroupChart, describe};
+use crate::explain::{Moment, Round, Vote, spoken};
+use crate::time::length;
+use crate::{Name, OrderBy, printable};
+
+pub(super) fn diagram(groups: &[GroupChart]) -> String {
+    let mut text = "sequenceDiagram\n".to_owned();
+    for (number, group) in groups.iter().enumerate() {
+        Diagram { number, group, text: &mut text }.write();
+    }
+    text
+}
+
+struct Diagram<'d> {
+    /// The group's index, since members of two groups may share a name.
+    number: usize,
+    group: &'d GroupChart,
+    text: &'d mut String,
+}
+
+impl Diagram<'_> {
+    /// Writes one group: its members, notes on its worst downtimes, and its first few elections.
+    fn write(&mut self) {
+        let (elections, rest) = self.group.first_elections();
+        for name in &self.group.nodes {
+            self.line(&format!("participant {} as {}", self.id(name), escaped(name)));
+        }
+
+        for downtime in self.group.worst_downtimes().0 {
+            let what = describe::downtime(self.group, downtime);
+            let at = Moment(downtime.time.from).shown(self.group.history.span().1);
+            self.note(&format!("At {at}, {}: {what}", downtime.label()));
+        }
+
+        for election in elections {
+            self.election(election);
+        }
+        if rest > 0 {
+            self.note(&format!("and {rest} more elections"));
+        }
+    }
+
+    fn line(&mut self, line: &str) {
+        let _ = writeln!(self.text, "    {line}");
+    }
+
+    /// Members beyond the limit of those drawn share one extra id.
+    fn id(&self, node: &Name) -> String {
+        format!("g{}n{}", self.number, self.group.node(node).unwrap_or(self.group.nodes.len()))
+    }
+
+    fn note(&mut self, text: &str) {
+        let (group, last) = (self.number, self.group.nodes.len().saturating_sub(1));
+        self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", escaped(text)));
+    }
+
+    fn election(&mut self, election: &Election) {
+        self.note(&describe::title(election));
+        // `rows` merges identical consecutive rounds, and counts them.
+        for (round, times) in election.rows() {
+            if times > 1 {
+                self.line(&format!("loop {times} times"));
+            }
+            self.round(round);
+            if times > 1 {
+                self.line("end");
+            }
+        }
+
+        let (Some(winner), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
+        let after = length(winner.since.0.saturating_sub(election.time.from));
+        let text = format!("leader of T{}, {after} after the first campaign", winner.term);
+        self.line(&format!("Note over {}: {text}", self.id(&winner.leader)));
+    }
+
+    /// Draws a round's requests, then its replies. `handled` is when the voter received and
+    /// answered. Without it, the arrow ends in a cross (`-x`), and a note replaces the reply.
+    fn round(&mut self, round: &Round) {
+        let (candidate, ballot) = (self.id(&round.candidate), describe::ballot(round.ballot));
+        for vote in &round.votes {
+            let (arrow, voter) = (vote.handled.map_or("-x", |_| "->>"), self.id(&vote.voter));
+            self.line(&format!("{candidate}{arrow}{voter}: {ballot} T{}?", round.term));
+        }
+
+        let mut votes: Vec<&Vote> = round.votes.iter().collect();
+        votes.order_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
+        for vote in votes {
+            let (voter, text) = (self.id(&vote.voter), escaped(&describe::answer(&vote.answer).1));
+            let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();
+            self.line(&match vote.handled {
+                Some(_) => format!("{voter}-->>{candidate}: {text}{took}"),
+                None => format!("Note over {voter}: {text}"),
+            });
+        }
+    }
+}
+
+/// Escapes everything that is special in Mermaid or HTML as a numeric entity.
+fn escaped(text: &str) -> String {
+    // `end` is a Mermaid keyword, so all of its letters are escaped.
+    let is_keyword = text.trim().eq_ignore_ascii_case("end");
+    let escape = |c: char| match !is_keyword && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
+        true => c.to_string(),
+        false => format!("#{};", u32::from(c)),
+    };
+    printable(text).chars().map(escape).collect()
+}
