@@ -21,7 +21,7 @@ macro_rules! pages {
 }
 
 pages! {
-    #[cfg_attr(doctest, cfg(all(unix, feature = "_test-deps", feature = "_sqlite")))]
+    #[cfg(not(doctest))] // `tests/integration` compiles its programs.
     getting_started:
         "guide/1-first-election.md",
         "guide/2-rust-service.md",
@@ -35,7 +35,7 @@ pages! {
 
     #[cfg_attr(doctest, cfg(feature = "service"))]
     library: "library.md";
-    #[cfg_attr(doctest, cfg(all(unix, feature = "_test-deps")))]
+    #[cfg(not(doctest))] // Likewise.
     service: "embedding.md";
     #[cfg_attr(doctest, cfg(feature = "otlp"))]
     transports: "transports.md";

@@ -3,8 +3,6 @@
 mod support;
 
 mod docs {
-    #[cfg(feature = "cli")]
-    mod outputs;
     mod properties;
     mod readme;
     mod tidy;

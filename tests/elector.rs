@@ -39,14 +39,10 @@ mod elector {
     mod membership;
     mod moves;
     mod overlapping_work;
-    #[cfg(feature = "_test-deps")]
-    mod proxies;
     mod readiness;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod refusals;
     mod rollouts;
-    #[cfg(all(feature = "sim", feature = "grpc"))]
-    mod service;
     mod settings;
     mod short_work;
     #[cfg(all(feature = "sim", feature = "grpc"))]

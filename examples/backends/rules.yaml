@@ -7,7 +7,7 @@
 # - A member may arrive twice, scraped and pushed. The copies differ in `job` or `otel_scope_name`, so sums take the larger copy of each
 #   member. Its buckets are first given one spelling: Prometheus stores a scraped bound as `5.0`, and a pushed one as `5`.
 # The rules run in order, and each step reads the one before. Keep them in one group.
-# The runbook is docs/alerts.md. The rules are tested against killed members (tests/processes/backends/alerts.rs), and with:
+# The runbook is docs/alerts.md. The rules are tested against killed members (crates/cli/tests/processes/backends/alerts.rs), and with:
 #   promtool test rules examples/backends/rules_*test.yaml
 groups:
   - name: hustings

@@ -1,10 +1,6 @@
 //! Checks that the facts, programs and sample output in the README and the guide match the code.
 
 mod programs;
-#[cfg(all(unix, feature = "service"))]
-mod services;
-#[cfg(all(unix, feature = "_test-deps"))]
-mod shards;
 
 use hustings::config::Timing;
 use hustings::types::Millis;

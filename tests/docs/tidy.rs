@@ -1,7 +1,6 @@
 //! Lints for the source tree: layering, purity, links and log targets. Each has a test that makes it fail.
 
 mod cancel_safety;
-#[cfg(feature = "cli")]
 mod cli;
 mod documents;
 mod layers;

@@ -8,9 +8,9 @@ use hustings::elector::{ConditionKind, Elector};
 use hustings::observer::Severity::{self, Page, Ticket};
 use tokio::time::sleep;
 
-use super::service::Member::{Witness, Worker};
-use super::service::{SECOND, Service, run_case};
 use crate::support::electors::node;
+use crate::support::service::Member::{Witness, Worker};
+use crate::support::service::{SECOND, Service, run_case};
 
 /// Returns the kind and severity of each condition, and whether it blocks a rollout.
 fn ratings(elector: &Elector) -> Vec<(ConditionKind, Severity, bool)> {

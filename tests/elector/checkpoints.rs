@@ -7,9 +7,9 @@
 use hustings::elector::ElectorBuilder;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::service::Member::{Witness, Worker};
-use super::service::{Job, SECOND, Service, ms, run_case, timing};
 use crate::support::electors::node;
+use crate::support::service::Member::{Witness, Worker};
+use crate::support::service::{Job, SECOND, Service, ms, run_case, timing};
 use crate::support::waiting::{patiently, until};
 
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -9,9 +9,9 @@ use hustings::types::TraceContext;
 use tokio::time::{sleep, timeout};
 
 use super::checkpoints::Stop;
-use super::service::Member::Worker;
-use super::service::{Job, SECOND, Service, ms, run_case, timing};
 use crate::support::electors::{node, request};
+use crate::support::service::Member::Worker;
+use crate::support::service::{Job, SECOND, Service, ms, run_case, timing};
 use crate::support::waiting::{patiently, until};
 
 /// Slow enough to call in the middle of an election or a handover.

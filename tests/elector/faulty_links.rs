@@ -12,8 +12,8 @@ use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::TraceContext;
 
-use super::service::{Job, Member, Service};
 use crate::support::electors::node;
+use crate::support::service::{Job, Member, Service};
 
 /// A value so large that a lossy link drops the record that carries it.
 pub(super) const LARGE: &[u8] = &[7; 2_000];

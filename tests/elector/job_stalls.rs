@@ -21,10 +21,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::faulty_links::Links;
-use super::service::Member::Worker;
-use super::service::{SECOND, run_case};
 use crate::support::electors;
 use crate::support::fakes::{Call, Fault, Faults, Recorder};
+use crate::support::service::Member::Worker;
+use crate::support::service::{SECOND, run_case};
 use crate::support::waiting::until;
 
 const LONG_RUN: Duration = Duration::from_secs(45);

@@ -9,9 +9,9 @@ use hustings::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::faulty_links::Links;
-use super::service::Member::{Witness, Worker};
-use super::service::{SECOND, Service, ms, run_case, timing};
 use crate::support::electors::{leader_among, node};
+use crate::support::service::Member::{Witness, Worker};
+use crate::support::service::{SECOND, Service, ms, run_case, timing};
 use crate::support::virtual_time;
 
 type Setting = fn(ElectorBuilder) -> ElectorBuilder;

@@ -73,25 +73,6 @@ fn the_guide_lists_every_key() {
     assert_eq!(defaults.tolerate_pauses, Some(hustings::settings::TOLERATE_PAUSES));
 }
 
-#[cfg(feature = "trace")]
-#[test]
-fn the_example_file_parses_as_a_nested_table_for_every_replica() {
-    #[derive(Deserialize)]
-    struct Config {
-        election: Settings,
-    }
-    let file = GUIDE.split("```toml").nth(1).and_then(|rest| rest.split("```").next());
-    let config: Config = toml::from_str(file.expect("an example")).expect("valid");
-    assert_eq!(config.election.drain_limit, Some(Duration::from_secs(90)));
-    let directory = tempfile::tempdir().expect("a directory");
-    let of = |id: &str| {
-        let given = variables(&format!("ID={id};DATA={}", directory.path().display()));
-        config.election.clone().with_variables(given).expect("valid").check()
-    };
-    assert_eq!((of("planner-0"), of("planner-2")), (Ok(()), Ok(())));
-    assert_eq!(of("planer-2").expect_err("a fourth member").key(), "expect_members");
-}
-
 #[test]
 fn every_key_has_a_variable_and_survives_a_round_trip() {
     let all = Key::all().iter().map(|key| (key.variable(), key.example));
@@ -289,23 +270,6 @@ fn a_wrong_setting_names_its_key_its_source_and_a_value_that_works() {
     let mut assigned = from_variables("SINGLE=1;ID=a");
     assigned.id = Some(String::new());
     assert_eq!(assigned.check().expect_err("an empty name").origin(), &Source::Code);
-}
-
-#[cfg(feature = "_test-deps")]
-#[tokio::test]
-async fn certificates_are_checked_before_the_directory_is_created() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let (authority, data) =
-        (crate::support::authority::Authority::new(), directory.path().join("d"));
-    authority.write(directory.path(), &authority.pem(), "b");
-    let of = |id| {
-        parsed(
-            json!({"single": true, "id": id, "listen": ports::free(), "data": data, "tls": directory.path()}),
-        )
-    };
-    let error = of("a").builder().expect_err("the certificate of b");
-    assert!(error.key() == "tls" && !data.exists(), "{error}");
-    started(&of("b")).await.shutdown().await;
 }
 
 #[tokio::test]

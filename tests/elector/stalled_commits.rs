@@ -7,9 +7,9 @@ use hustings::elector::{ConditionKind, Elector, ProclaimError};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::faulty_links::{LARGE, Links};
-use super::service::Member::{Witness, Worker};
-use super::service::{SECOND, Service, ms, run_case};
 use crate::support::electors::node;
+use crate::support::service::Member::{Witness, Worker};
+use crate::support::service::{SECOND, Service, ms, run_case};
 
 fn reports_stall(elector: &Elector) -> bool {
     elector.conditions().iter().any(|condition| condition.kind == ConditionKind::CommitStalled)

@@ -3,9 +3,9 @@
 use hustings::elector::ElectorBuilder;
 use tokio::time::{Instant, sleep};
 
-use super::service::Member::{Witness, Worker};
-use super::service::{SECOND, Service, ms, run_case};
 use crate::support::electors::node;
+use crate::support::service::Member::{Witness, Worker};
+use crate::support::service::{SECOND, Service, ms, run_case};
 use crate::support::virtual_time;
 use crate::support::waiting::patiently;
 

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::observer::journal::{self, Line};
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::storage::FileStorage;
 use hustings::storage::Storage;
@@ -13,14 +12,6 @@ use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, Term
 use serde_json::Value;
 
 use crate::support::bench::node;
-
-const JOURNALS: [(&str, u64); 5] = [
-    ("journal-v1", 1),
-    ("journal-v2", 2),
-    ("journal-v2-reports", 2),
-    ("journal-v2-work", 2),
-    ("journal-v2-jobs", 2),
-];
 
 #[test]
 fn a_state_file_of_version_1_opens() {
@@ -45,38 +36,6 @@ fn a_state_file_keeps_its_job_table() {
     assert_eq!(record.proclaimed, std::fs::read(stored.join("table.json")).expect("a fixture"));
 }
 
-/// The expected counts come from the archive's lines, as `zcat` prints them.
-#[cfg(feature = "trace")]
-#[test]
-fn an_archive_keeps_its_attempts_and_markers() {
-    use hustings_trace::{Fact, Reader};
-
-    let file = fixture("journal-v2-archive").join("hustings.journal.archive.gz");
-    let mut facts = Vec::new();
-    Reader::new().read_file(file, &mut |read| facts.push(read.expect("no flaw").fact));
-
-    let count = |is_wanted: fn(&Fact) -> bool| facts.iter().filter(|it| is_wanted(it)).count();
-    assert_eq!(count(|it| matches!(it, Fact::Started { .. })), 2);
-    assert_eq!(count(|it| matches!(it, Fact::Thinned { is_steady: true, .. })), 7);
-    assert_eq!(count(|it| matches!(it, Fact::JobAttempt(run) if run.outcome == "failed")), 33);
-    assert_eq!(count(|it| matches!(it, Fact::JobAttempt(run) if run.outcome == "succeeded")), 136);
-}
-
-/// A gap in the events that were read would leave `check` without a verdict.
-#[cfg(feature = "cli")]
-#[test]
-fn the_cli_checks_and_explains_an_archive() {
-    for (command, expected) in [("check", "  holds       L4"), ("explain", "OSError: no database")]
-    {
-        let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
-        let output =
-            cli.arg(command).arg(fixture("journal-v2-archive")).output().expect("it starts");
-
-        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
-    }
-}
-
 #[test]
 fn a_drain_marker_is_read_and_is_written_again_after_the_directory_was_lost() {
     let root = tempfile::tempdir().expect("a directory");
@@ -96,78 +55,6 @@ fn a_drain_marker_is_read_and_is_written_again_after_the_directory_was_lost() {
     assert!(open(&directory).load_drained().expect("it loads"));
     assert!(open(&directory).save_drained(false).expect("it saves"));
     assert!(!open(&directory).load_drained().expect("it loads"));
-}
-
-#[test]
-fn every_line_of_each_journal_version_is_read() {
-    for (format, version) in JOURNALS {
-        for file in journals(format) {
-            let text = std::fs::read_to_string(&file).expect("a fixture");
-            let lines: Vec<Line> = journal::read(&file)
-                .expect("it opens")
-                .map(|line| line.expect("it is read"))
-                .collect();
-            assert!(lines.len() > 20 && lines.len() == text.lines().count(), "{file:?}");
-            for (line, raw) in lines.iter().zip(text.lines()) {
-                let raw: Value = serde_json::from_str(raw).expect("JSON");
-                assert_eq!(raw["v"], version);
-                assert_eq!(matches!(line, Line::Event(_)), raw["event"].is_object(), "{raw}");
-                let Line::Event(event) = line else { continue };
-                let read = serde_json::to_value(event).expect("JSON");
-                // Version 1 has other names for the rest, which `journal.rs` compares kind by kind.
-                let same: &[&str] =
-                    if version == 1 { &["/at", "/sequence", "/term", "/who/node"] } else { &[""] };
-                for field in same {
-                    assert_eq!(
-                        read.pointer(field).expect(field),
-                        raw["event"].pointer(field).expect(field)
-                    );
-                }
-            }
-        }
-    }
-}
-
-/// The CLI has a reader of its own.
-#[cfg(feature = "cli")]
-#[test]
-fn the_cli_explains_each_journal_version() {
-    for (format, _) in JOURNALS {
-        for (command, expected) in
-            [(&["why", "--term", "2"][..], "CRASH of "), (&["check"], "  holds       S1")]
-        {
-            let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
-            let output = cli.args(command).args(journals(format)).output().expect("it starts");
-            assert!(output.status.success() && output.stderr.is_empty(), "{format}: {output:?}");
-            assert!(
-                String::from_utf8_lossy(&output.stdout).contains(expected),
-                "{format}: {output:?}"
-            );
-        }
-    }
-}
-
-#[cfg(feature = "cli")]
-#[test]
-fn the_cli_reads_the_reports_about_work() {
-    let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
-    let output = cli.args(["why", "--json"]).args(journals("journal-v2-work")).output();
-    let report = String::from_utf8(output.expect("it starts").stdout).expect("UTF-8");
-    for code in ["work_failed", "work_stalled", "work_finished", "drain_limit"] {
-        assert!(report.contains(&format!("\"{code}\"")), "{code}: {report}");
-    }
-}
-
-#[cfg(feature = "cli")]
-#[test]
-fn the_cli_reads_the_attempts_of_jobs() {
-    let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
-    let output = cli.args(["why", "--json"]).args(journals("journal-v2-jobs")).output();
-    let report: Value = serde_json::from_slice(&output.expect("it starts").stdout).expect("JSON");
-
-    let failure = &report["state"]["jobs"]["failures"][0];
-    assert_eq!(failure["outcome"], "unknown", "{report}");
-    assert!(failure["gave_up"] == true && failure["cleared"].is_string(), "{report}");
 }
 
 #[cfg(feature = "agent")]
@@ -232,10 +119,6 @@ fn assert_opens(format: &str, file: &str, groups: u64) {
 
 fn fixture(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/storage/formats").join(format)
-}
-
-fn journals(format: &str) -> [PathBuf; 3] {
-    ["a", "b", "c"].map(|node| fixture(format).join(format!("{node}.journal")))
 }
 
 fn group(number: u64) -> GroupId {

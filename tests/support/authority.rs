@@ -12,24 +12,24 @@ use rcgen::{
 use time::OffsetDateTime;
 
 /// A root or an intermediate CA.
-pub(crate) struct Authority {
+pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     root: String,
     /// The certificates from this one up to the root, without the root.
-    pub(crate) intermediates: String,
+    pub intermediates: String,
 }
 
 /// The content of a TLS directory.
 #[derive(Clone)]
-pub(crate) struct Files {
-    pub(crate) ca: String,
-    pub(crate) certificate: String,
-    pub(crate) key: String,
+pub struct Files {
+    pub ca: String,
+    pub certificate: String,
+    pub key: String,
 }
 
 impl Files {
     /// Each file is replaced atomically, one after the other.
-    pub(crate) fn write(&self, directory: &Path) {
+    pub fn write(&self, directory: &Path) {
         fs::create_dir_all(directory).expect("a directory");
         let Files { ca, certificate, key } = self;
         for (name, text) in [("ca.crt", ca), ("tls.crt", certificate), ("tls.key", key)] {
@@ -40,7 +40,7 @@ impl Files {
 }
 
 /// Returns an edit that makes a certificate valid from `begin` to `end`, in seconds from now.
-pub(crate) fn valid(begin: i64, end: i64) -> impl Fn(&mut CertificateParams) + Copy {
+pub fn valid(begin: i64, end: i64) -> impl Fn(&mut CertificateParams) + Copy {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970");
     let at = move |seconds| date_time_ymd(1970, 1, 1) + now + time::Duration::seconds(seconds);
     move |params| (params.not_before, params.not_after) = (at(begin), at(end))
@@ -60,17 +60,17 @@ fn ca_params(edit: impl FnOnce(&mut CertificateParams)) -> (CertificateParams, K
 }
 
 impl Authority {
-    pub(crate) fn new() -> Authority {
+    pub fn new() -> Authority {
         Authority::root(|_| {})
     }
 
-    pub(crate) fn root(edit: impl FnOnce(&mut CertificateParams)) -> Authority {
+    pub fn root(edit: impl FnOnce(&mut CertificateParams)) -> Authority {
         let (params, key) = ca_params(edit);
         let issuer = CertifiedIssuer::self_signed(params, key).expect("an authority");
         Authority { root: issuer.pem(), issuer, intermediates: String::new() }
     }
 
-    pub(crate) fn intermediate(&self, edit: impl FnOnce(&mut CertificateParams)) -> Authority {
+    pub fn intermediate(&self, edit: impl FnOnce(&mut CertificateParams)) -> Authority {
         let (params, key) = ca_params(edit);
         let issuer = CertifiedIssuer::signed_by(params, key, &self.issuer).expect("an authority");
         let intermediates = issuer.pem() + &self.intermediates;
@@ -78,7 +78,7 @@ impl Authority {
     }
 
     /// Another certificate for an intermediate CA, with its name and key.
-    pub(crate) fn recertify(
+    pub fn recertify(
         &self,
         other: &Authority,
         edit: impl FnOnce(&mut CertificateParams),
@@ -90,18 +90,18 @@ impl Authority {
     }
 
     /// The root certificate.
-    pub(crate) fn pem(&self) -> String {
+    pub fn pem(&self) -> String {
         self.root.clone()
     }
 
     /// Returns a certificate and its key. A name with `://` becomes a URI SAN, any other a DNS SAN.
-    pub(crate) fn issue(&self, names: &[&str], is_expired: bool) -> (String, String) {
+    pub fn issue(&self, names: &[&str], is_expired: bool) -> (String, String) {
         let year = if is_expired { 2020 } else { 4096 };
         self.issue_until(names, date_time_ymd(year, 1, 1))
     }
 
     /// Returns TLS settings whose certificate expires in `days` days and one hour.
-    pub(crate) fn ending_in(&self, days: u32, names: &[&str]) -> Tls {
+    pub fn ending_in(&self, days: u32, names: &[&str]) -> Tls {
         let hours = Duration::from_secs(3600) * (days * 24 + 1);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let (certificate, key) = self.issue_until(names, date_time_ymd(1970, 1, 1) + now + hours);
@@ -113,7 +113,7 @@ impl Authority {
         (files.certificate, files.key)
     }
 
-    pub(crate) fn files(&self, names: &[&str], edit: impl FnOnce(&mut CertificateParams)) -> Files {
+    pub fn files(&self, names: &[&str], edit: impl FnOnce(&mut CertificateParams)) -> Files {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new([]).expect("no names");
         let name = |name: &&str| {
@@ -127,23 +127,23 @@ impl Authority {
         Files { ca: self.pem(), certificate: own + &self.intermediates, key: key.serialize_pem() }
     }
 
-    pub(crate) fn tls(&self, names: &[&str]) -> Tls {
+    pub fn tls(&self, names: &[&str]) -> Tls {
         self.tls_trusting(self, names)
     }
 
     /// Returns TLS settings with a certificate from this CA that trust only `other`.
-    pub(crate) fn tls_trusting(&self, other: &Authority, names: &[&str]) -> Tls {
+    pub fn tls_trusting(&self, other: &Authority, names: &[&str]) -> Tls {
         let (certificate, key) = self.issue(names, false);
         Tls::from_pem(other.pem(), certificate, key).expect("they fit")
     }
 
-    pub(crate) fn expired(&self, names: &[&str]) -> Tls {
+    pub fn expired(&self, names: &[&str]) -> Tls {
         let (certificate, key) = self.issue(names, true);
         Tls::from_pem(self.pem(), certificate, key).expect("they fit")
     }
 
     /// Writes a TLS directory with a new certificate for `node`, and `authorities` as its `ca.crt`.
-    pub(crate) fn write(&self, directory: &Path, authorities: &str, node: &str) {
+    pub fn write(&self, directory: &Path, authorities: &str, node: &str) {
         Files { ca: authorities.to_owned(), ..self.files(&[node], |_| {}) }.write(directory);
     }
 }

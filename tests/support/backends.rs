@@ -1,5 +1,5 @@
 //! Real telemetry backends, started from the files in `examples/backends`.
 
-pub(crate) mod program;
-pub(crate) mod prometheus;
-pub(crate) mod servers;
+pub mod program;
+pub mod prometheus;
+pub mod servers;

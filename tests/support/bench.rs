@@ -24,35 +24,35 @@ use hustings::types::{
     ClusterHash, ClusterId, DiskId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
 };
 
-pub(crate) const MS: Duration = Duration::from_millis(1);
+pub const MS: Duration = Duration::from_millis(1);
 /// The default times: heartbeat 50 ms, election timeout 150 to 300 ms, promise 150 ms.
-pub(crate) const HEARTBEAT: Duration = Duration::from_millis(50);
-pub(crate) const ET_MIN: Duration = Duration::from_millis(150);
-pub(crate) const ET_MAX: Duration = Duration::from_millis(300);
-pub(crate) const PROMISE: Duration = Duration::from_millis(150);
+pub const HEARTBEAT: Duration = Duration::from_millis(50);
+pub const ET_MIN: Duration = Duration::from_millis(150);
+pub const ET_MAX: Duration = Duration::from_millis(300);
+pub const PROMISE: Duration = Duration::from_millis(150);
 
-pub(crate) fn node(name: &str) -> NodeId {
+pub fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
 
-pub(crate) fn id(term: u64, index: u64) -> RecordId {
+pub fn id(term: u64, index: u64) -> RecordId {
     RecordId { term: Term(term), index }
 }
 
 /// Returns a member's disk id at bootstrap: 1 for `a`, 2 for `b`, and so on.
-pub(crate) fn disk_of(name: &str) -> DiskId {
+pub fn disk_of(name: &str) -> DiskId {
     DiskId(u128::from(name.as_bytes()[0] - b'a') + 1)
 }
 
 /// The first record of a cluster with one member for each letter.
-pub(crate) fn first_record(members: &str) -> Record {
+pub fn first_record(members: &str) -> Record {
     let member =
         |c: char| Member { node: node(&c.to_string()), disk: disk_of(&c.to_string()), voter: true };
     Record::first(members.chars().map(member).collect())
 }
 
 /// The record `(term, index)` of that cluster.
-pub(crate) fn record_of(members: &str, term: u64, index: u64) -> Record {
+pub fn record_of(members: &str, term: u64, index: u64) -> Record {
     let first = first_record(members);
     if (term, index) == (0, 0) {
         return first;
@@ -65,9 +65,9 @@ pub(crate) fn record_of(members: &str, term: u64, index: u64) -> Record {
 }
 
 /// The initial configuration and hard state of node `a`.
-pub(crate) struct Setup {
-    pub(crate) config: Config,
-    pub(crate) state: HardState,
+pub struct Setup {
+    pub config: Config,
+    pub state: HardState,
     members: String,
     seed: u64,
     quarantined: bool,
@@ -75,12 +75,12 @@ pub(crate) struct Setup {
 }
 
 /// A member `a` of `abc` that has voted before: term 1, record (1,1).
-pub(crate) fn abc() -> Setup {
+pub fn abc() -> Setup {
     Setup::of("abc")
 }
 
 impl Setup {
-    pub(crate) fn of(members: &str) -> Setup {
+    pub fn of(members: &str) -> Setup {
         let names: Vec<NodeId> = members.chars().map(|c| node(&c.to_string())).collect();
         let config = Config::new(ClusterId::new("test").expect("a name"), node("a"), names);
 
@@ -101,34 +101,34 @@ impl Setup {
         }
     }
 
-    pub(crate) fn term(mut self, term: u64) -> Setup {
+    pub fn term(mut self, term: u64) -> Setup {
         self.state.term = Term(term);
         self
     }
 
-    pub(crate) fn voted(mut self, name: &str) -> Setup {
+    pub fn voted(mut self, name: &str) -> Setup {
         self.state.voted_for = Some(node(name));
         self
     }
 
-    pub(crate) fn record(mut self, term: u64, index: u64) -> Setup {
+    pub fn record(mut self, term: u64, index: u64) -> Setup {
         self.state.record = Some(Arc::new(record_of(&self.members, term, index)));
         self
     }
 
-    pub(crate) fn seed(mut self, seed: u64) -> Setup {
+    pub fn seed(mut self, seed: u64) -> Setup {
         self.seed = seed;
         self
     }
 
     /// Starts with a disk that no record has admitted as a voter.
-    pub(crate) fn amnesiac(mut self) -> Setup {
+    pub fn amnesiac(mut self) -> Setup {
         self.state.votes_above = None;
         self
     }
 
     /// A disk that holds nothing: a first start, or a lost disk.
-    pub(crate) fn blank(mut self) -> Setup {
+    pub fn blank(mut self) -> Setup {
         let incarnation = self.state.incarnation;
         self.state = HardState {
             incarnation,
@@ -137,29 +137,29 @@ impl Setup {
         self
     }
 
-    pub(crate) fn disk(mut self, disk: u128) -> Setup {
+    pub fn disk(mut self, disk: u128) -> Setup {
         self.state.disk = DiskId(disk);
         self
     }
 
     /// Starts within the restart quarantine. By default the clock skips past it.
-    pub(crate) fn quarantined(mut self) -> Setup {
+    pub fn quarantined(mut self) -> Setup {
         self.quarantined = true;
         self
     }
 
     /// Keeps each write pending until [`Bench::persisted`] or [`Bench::persist_failed`].
-    pub(crate) fn slow_disk(mut self) -> Setup {
+    pub fn slow_disk(mut self) -> Setup {
         self.manual_disk = true;
         self
     }
 
-    pub(crate) fn with(mut self, change: impl FnOnce(&mut Setup)) -> Setup {
+    pub fn with(mut self, change: impl FnOnce(&mut Setup)) -> Setup {
         change(&mut self);
         self
     }
 
-    pub(crate) fn start(self) -> Bench {
+    pub fn start(self) -> Bench {
         let mut now = Time(1_000_000_000);
         let mut out = Output::default();
         let quarantine = self.state.promise_max;
@@ -186,14 +186,14 @@ impl Setup {
 }
 
 /// The node, its time and its disk.
-pub(crate) struct Bench {
-    pub(crate) node: Node,
-    pub(crate) now: Time,
+pub struct Bench {
+    pub node: Node,
+    pub now: Time,
     /// The pending write, if `manual_disk` is set.
-    pub(crate) writing: Option<Persist>,
+    pub writing: Option<Persist>,
     /// The output of the node's start.
-    pub(crate) started: Output,
-    pub(crate) manual_disk: bool,
+    pub started: Output,
+    pub manual_disk: bool,
     members: String,
     next_call: u64,
     next_request: u64,
@@ -202,14 +202,14 @@ pub(crate) struct Bench {
 
 /// The identity that another member puts in its messages.
 #[derive(Clone)]
-pub(crate) struct Peer(pub(crate) Identity);
+pub struct Peer(pub Identity);
 
 impl Peer {
-    pub(crate) fn instance(&self) -> Instance {
+    pub fn instance(&self) -> Instance {
         self.0.instance()
     }
 
-    pub(crate) fn with(mut self, change: impl FnOnce(&mut Identity)) -> Peer {
+    pub fn with(mut self, change: impl FnOnce(&mut Identity)) -> Peer {
         change(&mut self.0);
         self
     }
@@ -217,32 +217,32 @@ impl Peer {
 
 /// Accessors.
 impl Bench {
-    pub(crate) fn role(&self) -> Role {
+    pub fn role(&self) -> Role {
         self.node.role()
     }
 
-    pub(crate) fn term(&self) -> u64 {
+    pub fn term(&self) -> u64 {
         self.node.term().0
     }
 
-    pub(crate) fn leader(&self) -> Option<&str> {
+    pub fn leader(&self) -> Option<&str> {
         self.node.leader().map(NodeId::as_str)
     }
 
-    pub(crate) fn voted_for(&self) -> Option<&str> {
+    pub fn voted_for(&self) -> Option<&str> {
         self.node.hard_state().voted_for.as_ref().map(NodeId::as_str)
     }
 
-    pub(crate) fn last(&self) -> RecordId {
+    pub fn last(&self) -> RecordId {
         self.node.hard_state().last().expect("a record")
     }
 
-    pub(crate) fn is_exclusive(&self) -> bool {
+    pub fn is_exclusive(&self) -> bool {
         self.node.lease().is_some_and(|lease| lease.is_exclusive(self.now))
     }
 
     /// Returns another member of this cluster, with its original disk.
-    pub(crate) fn peer(&self, name: &str) -> Peer {
+    pub fn peer(&self, name: &str) -> Peer {
         let mut identity = Identity::new(ClusterId::new("test").expect("a name"), node(name));
         identity.cluster_hash = first_record(&self.members).cluster_hash();
         identity.disk = disk_of(name);
@@ -253,14 +253,14 @@ impl Bench {
     }
 
     /// The other members' names.
-    pub(crate) fn others(&self) -> Vec<String> {
+    pub fn others(&self) -> Vec<String> {
         self.members.chars().skip(1).map(String::from).collect()
     }
 }
 
 /// Inputs.
 impl Bench {
-    pub(crate) fn step(&mut self, input: Input) -> Output {
+    pub fn step(&mut self, input: Input) -> Output {
         let mut out = Output::default();
         self.node.step(self.now, input, &mut out);
         self.settle(out)
@@ -281,24 +281,24 @@ impl Bench {
     }
 
     /// Completes the pending write.
-    pub(crate) fn persisted(&mut self) -> Output {
+    pub fn persisted(&mut self) -> Output {
         let persist = self.writing.take().expect("a write under way");
         self.step(Input::Persisted(persist.write))
     }
 
     /// Fails the pending write.
-    pub(crate) fn persist_failed(&mut self) -> Output {
+    pub fn persist_failed(&mut self) -> Output {
         let persist = self.writing.take().expect("a write under way");
         self.step(Input::PersistFailed(persist.write, "EIO".to_owned()))
     }
 
     /// Advances the clock without ticking the node.
-    pub(crate) fn pass(&mut self, duration: Duration) {
+    pub fn pass(&mut self, duration: Duration) {
         self.now = self.now + duration;
     }
 
     /// Advances the clock, with a tick at each deadline.
-    pub(crate) fn wait(&mut self, duration: Duration) -> Output {
+    pub fn wait(&mut self, duration: Duration) -> Output {
         let end = self.now + duration;
         let mut out = Output::default();
         while self.node.deadline() <= end {
@@ -310,7 +310,7 @@ impl Bench {
     }
 
     /// Advances the clock to the node's next deadline, and ticks.
-    pub(crate) fn tick(&mut self) -> Output {
+    pub fn tick(&mut self) -> Output {
         self.now = self.now.max(self.node.deadline());
         self.ticks += 1;
         assert!(self.ticks < 10_000, "a deadline that was served comes again and again");
@@ -322,13 +322,13 @@ impl Bench {
         self.step(Input::Tick)
     }
 
-    pub(crate) fn request(&mut self, from: &Peer, term: u64, body: RequestBody) -> Request {
+    pub fn request(&mut self, from: &Peer, term: u64, body: RequestBody) -> Request {
         self.next_request += 1;
         let from = Arc::new(from.0.clone());
         Request::new(from, node("a"), RequestId(self.next_request), Term(term), body)
     }
 
-    pub(crate) fn receive(&mut self, request: Request, peer: Option<&str>) -> Output {
+    pub fn receive(&mut self, request: Request, peer: Option<&str>) -> Output {
         self.next_call += 1;
         let call = CallId(self.next_call);
         self.step(Input::Request {
@@ -340,39 +340,33 @@ impl Bench {
     }
 
     /// Delivers a request from a peer.
-    pub(crate) fn ask(&mut self, from: &Peer, term: u64, body: RequestBody) -> Output {
+    pub fn ask(&mut self, from: &Peer, term: u64, body: RequestBody) -> Output {
         let request = self.request(from, term, body);
         self.receive(request, None)
     }
 
-    pub(crate) fn request_vote(&mut self, from: &str, term: u64, last: RecordId) -> Output {
+    pub fn request_vote(&mut self, from: &str, term: u64, last: RecordId) -> Output {
         let peer = self.peer(from);
         self.ask(&peer, term, RequestBody::RequestVote { last: Some(last), transfer: None })
     }
 
-    pub(crate) fn pre_vote(&mut self, from: &str, term: u64, last: RecordId) -> Output {
+    pub fn pre_vote(&mut self, from: &str, term: u64, last: RecordId) -> Output {
         let peer = self.peer(from);
         self.ask(&peer, term, RequestBody::PreVote { last: Some(last) })
     }
 
-    pub(crate) fn heartbeat(&mut self, from: &str, term: u64) -> Output {
+    pub fn heartbeat(&mut self, from: &str, term: u64) -> Output {
         let peer = self.peer(from);
         self.ask(&peer, term, append_entries(None, None))
     }
 
-    pub(crate) fn append(&mut self, from: &str, term: u64, record: Record) -> Output {
+    pub fn append(&mut self, from: &str, term: u64, record: Record) -> Output {
         let peer = self.peer(from);
         self.ask(&peer, term, append_entries(Some(record), None))
     }
 
     /// Builds the reply of the peer that `request` was sent to.
-    pub(crate) fn reply(
-        &self,
-        request: &Request,
-        term: u64,
-        verdict: Verdict,
-        body: ReplyBody,
-    ) -> Reply {
+    pub fn reply(&self, request: &Request, term: u64, verdict: Verdict, body: ReplyBody) -> Reply {
         let from = self.peer(request.to.as_str());
         Reply::new(
             Arc::new(from.0),
@@ -386,18 +380,18 @@ impl Bench {
     }
 
     /// Grants a vote or pre-vote, from a voter with no outstanding promise.
-    pub(crate) fn grant(&mut self, request: &Request) -> Output {
+    pub fn grant(&mut self, request: &Request) -> Output {
         self.grant_owing(request, Duration::ZERO)
     }
 
     /// Grants a vote or pre-vote, from a voter whose last promise runs for another `remainder`.
-    pub(crate) fn grant_owing(&mut self, request: &Request, remainder: Duration) -> Output {
+    pub fn grant_owing(&mut self, request: &Request, remainder: Duration) -> Output {
         let body = ReplyBody::Vote { remainder, record: None, leader_hint: None, voted_for: None };
         let reply = self.reply(request, request.term.0, Verdict::Granted, body);
         self.step(Input::Reply(reply))
     }
 
-    pub(crate) fn refuse(&mut self, request: &Request, term: u64, reason: Reason) -> Output {
+    pub fn refuse(&mut self, request: &Request, term: u64, reason: Reason) -> Output {
         let body = ReplyBody::Vote {
             remainder: Duration::ZERO,
             record: None,
@@ -410,7 +404,7 @@ impl Bench {
 
     /// Builds an acknowledgement that gives the requested promise and reports the sent record as
     /// durable.
-    pub(crate) fn ack_reply(&self, request: &Request) -> Reply {
+    pub fn ack_reply(&self, request: &Request) -> Reply {
         let RequestBody::AppendEntries { promise, record, .. } = &request.body else {
             panic!("{request:?}")
         };
@@ -426,7 +420,7 @@ impl Bench {
     }
 
     /// Builds the reply of a disk that is not admitted, and has stored this node's committed record.
-    pub(crate) fn reply_of_new_disk(&self, request: &Request, disk: DiskId) -> Reply {
+    pub fn reply_of_new_disk(&self, request: &Request, disk: DiskId) -> Reply {
         let mut reply = self.ack_reply(request);
         let from = Arc::make_mut(&mut reply.from);
         (from.disk, from.amnesiac) = (disk, true);
@@ -437,7 +431,7 @@ impl Bench {
         reply
     }
 
-    pub(crate) fn ack(&mut self, request: &Request) -> Output {
+    pub fn ack(&mut self, request: &Request) -> Output {
         let reply = self.ack_reply(request);
         self.step(Input::Reply(reply))
     }
@@ -446,21 +440,21 @@ impl Bench {
 /// Role transitions.
 impl Bench {
     /// Follows `leader` in `term`.
-    pub(crate) fn follow(&mut self, leader: &str, term: u64) {
+    pub fn follow(&mut self, leader: &str, term: u64) {
         let out = self.heartbeat(leader, term);
         assert!(verdict(&out).is_granted(), "{out:?}");
         assert_eq!(self.leader(), Some(leader));
     }
 
     /// Lets the election timeout expire. Returns the node's pre-vote requests.
-    pub(crate) fn become_pre_candidate(&mut self) -> Vec<Request> {
+    pub fn become_pre_candidate(&mut self) -> Vec<Request> {
         let out = self.tick();
         assert_eq!(self.role(), Role::PreCandidate, "{:?}", out.events);
         requests(&out, RequestKind::PreVote)
     }
 
     /// Makes the node win a pre-vote. Returns its vote requests.
-    pub(crate) fn become_candidate(&mut self) -> Vec<Request> {
+    pub fn become_candidate(&mut self) -> Vec<Request> {
         let asked = self.become_pre_candidate();
         let mut votes = Vec::new();
         for request in &asked {
@@ -473,7 +467,7 @@ impl Bench {
     }
 
     /// Lets a candidacy time out, and returns the output of its last step.
-    pub(crate) fn time_out(&mut self) -> Output {
+    pub fn time_out(&mut self) -> Output {
         loop {
             let out = self.tick();
             if self.role() != Role::Candidate {
@@ -483,7 +477,7 @@ impl Bench {
     }
 
     /// Makes the node win an election. Returns the requests that replicate its no-op.
-    pub(crate) fn become_leader(&mut self) -> Vec<Request> {
+    pub fn become_leader(&mut self) -> Vec<Request> {
         let asked = self.become_candidate();
         let mut appends = Vec::new();
         for request in &asked {
@@ -496,7 +490,7 @@ impl Bench {
     }
 
     /// Makes the node the exclusive leader, with its no-op acknowledged by all peers.
-    pub(crate) fn lead(&mut self) -> Output {
+    pub fn lead(&mut self) -> Output {
         let mut out = Output::default();
         for request in self.become_leader() {
             let acked = self.ack(&request);
@@ -507,12 +501,12 @@ impl Bench {
     }
 
     /// Starts a heartbeat round, and returns its requests.
-    pub(crate) fn round(&mut self) -> Vec<Request> {
+    pub fn round(&mut self) -> Vec<Request> {
         requests(&self.step(Input::Heartbeat), RequestKind::AppendEntries)
     }
 }
 
-pub(crate) fn append_entries(record: Option<Record>, committed: Option<RecordId>) -> RequestBody {
+pub fn append_entries(record: Option<Record>, committed: Option<RecordId>) -> RequestBody {
     RequestBody::AppendEntries {
         promise: PROMISE,
         record: record.map(Arc::new),
@@ -533,21 +527,21 @@ fn append(out: &mut Output, mut more: Output) {
 }
 
 /// The one reply of an output.
-pub(crate) fn reply(out: &Output) -> &Reply {
+pub fn reply(out: &Output) -> &Reply {
     assert_eq!(out.replies.len(), 1, "one reply: {:?}", out.replies);
     &out.replies[0].1
 }
 
-pub(crate) fn verdict(out: &Output) -> Verdict {
+pub fn verdict(out: &Output) -> Verdict {
     reply(out).verdict.clone()
 }
 
-pub(crate) fn refused(reason: Reason) -> Verdict {
+pub fn refused(reason: Reason) -> Verdict {
     Verdict::Refused(reason)
 }
 
 /// Returns the remaining promise time in a vote reply.
-pub(crate) fn remainder(out: &Output) -> Duration {
+pub fn remainder(out: &Output) -> Duration {
     match &reply(out).body {
         ReplyBody::Vote { remainder, .. } => *remainder,
         other => panic!("{other:?}"),
@@ -555,31 +549,31 @@ pub(crate) fn remainder(out: &Output) -> Duration {
 }
 
 /// Returns the promise and the durable record in an `AppendEntries` reply.
-pub(crate) fn acked(out: &Output) -> (Duration, Option<RecordId>) {
+pub fn acked(out: &Output) -> (Duration, Option<RecordId>) {
     match &reply(out).body {
         ReplyBody::Append { promised, durable, .. } => (*promised, *durable),
         other => panic!("{other:?}"),
     }
 }
 
-pub(crate) fn requests(out: &Output, kind: RequestKind) -> Vec<Request> {
+pub fn requests(out: &Output, kind: RequestKind) -> Vec<Request> {
     out.requests.iter().filter(|request| request.body.kind() == kind).cloned().collect()
 }
 
 /// Returns the recipient of each request.
-pub(crate) fn asked(requests: &[Request]) -> Vec<&str> {
+pub fn asked(requests: &[Request]) -> Vec<&str> {
     requests.iter().map(|request| request.to.as_str()).collect()
 }
 
-pub(crate) fn happened(out: &Output, which: impl Fn(&EventKind) -> bool) -> bool {
+pub fn happened(out: &Output, which: impl Fn(&EventKind) -> bool) -> bool {
     out.events.iter().any(|event: &Event| which(&event.kind))
 }
 
-pub(crate) fn value(text: &'static str) -> Bytes {
+pub fn value(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
 /// The cluster hash of a member that has not bootstrapped.
-pub(crate) fn no_cluster_hash() -> ClusterHash {
+pub fn no_cluster_hash() -> ClusterHash {
     ClusterHash(0)
 }

@@ -7,7 +7,7 @@ const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 /// Runs `script` at the end of `page`. Returns a line for each page error and blocked request,
 /// followed by the script's result.
-pub(crate) fn ask(name: &str, page: &str, script: &str) -> String {
+pub fn ask(name: &str, page: &str, script: &str) -> String {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::create_dir_all(&folder).expect("a folder");
 

@@ -9,23 +9,23 @@ use hustings::transport::memory::MemoryNetwork;
 use super::electors::{leader_among, members_with, node, stop};
 use super::virtual_time;
 
-pub(crate) struct MemoryCluster {
-    pub(crate) network: MemoryNetwork,
-    pub(crate) electors: Vec<Elector>,
+pub struct MemoryCluster {
+    pub network: MemoryNetwork,
+    pub electors: Vec<Elector>,
 }
 
 impl MemoryCluster {
     /// The timing of members in virtual time.
-    pub(crate) fn virtual_timing() -> Timing {
+    pub fn virtual_timing() -> Timing {
         Timing::of(Duration::from_millis(200))
     }
 
     /// Starts volatile members in virtual time.
-    pub(crate) async fn start(size: usize) -> MemoryCluster {
+    pub async fn start(size: usize) -> MemoryCluster {
         MemoryCluster::start_with(size, |_, builder| builder).await
     }
 
-    pub(crate) async fn start_with(
+    pub async fn start_with(
         size: usize,
         change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
     ) -> MemoryCluster {
@@ -34,7 +34,7 @@ impl MemoryCluster {
         MemoryCluster::start_in_real_time(&MemoryNetwork::new(1), size, change).await
     }
 
-    pub(crate) async fn start_in_real_time(
+    pub async fn start_in_real_time(
         network: &MemoryNetwork,
         size: usize,
         change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
@@ -44,19 +44,19 @@ impl MemoryCluster {
     }
 
     /// Waits until one member leads and all know it.
-    pub(crate) async fn leader(&self) -> usize {
+    pub async fn leader(&self) -> usize {
         leader_among(&self.electors, &Vec::from_iter(0..self.electors.len())).await
     }
 
-    pub(crate) fn others(&self, than: usize) -> Vec<usize> {
+    pub fn others(&self, than: usize) -> Vec<usize> {
         (0..self.electors.len()).filter(|at| *at != than).collect()
     }
 
-    pub(crate) fn isolate(&self, at: usize) {
+    pub fn isolate(&self, at: usize) {
         self.network.isolate(&node(at), &Vec::from_iter((0..self.electors.len()).map(node)));
     }
 
-    pub(crate) async fn stop(&self) {
+    pub async fn stop(&self) {
         stop(&self.electors).await;
     }
 }

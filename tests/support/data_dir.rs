@@ -10,27 +10,27 @@ use hustings::types::{ClusterId, DiskId, GroupId, Term};
 
 use super::bench::node;
 
-pub(crate) fn try_open(dir: &Path) -> Result<FileStorage, StorageError> {
+pub fn try_open(dir: &Path) -> Result<FileStorage, StorageError> {
     FileStorage::open(dir, &ClusterId::new("test").expect("a name"), &node("a"))
 }
 
-pub(crate) fn open(dir: &Path) -> FileStorage {
+pub fn open(dir: &Path) -> FileStorage {
     try_open(dir).expect("the directory is free and sound")
 }
 
-pub(crate) fn state(term: u64) -> HardState {
+pub fn state(term: u64) -> HardState {
     let empty = HardState::new(DiskId(7), Duration::from_millis(150));
     HardState { term: Term(term), voted_for: Some(node("b")), ..empty }
 }
 
-pub(crate) fn main_group() -> GroupId {
+pub fn main_group() -> GroupId {
     GroupId::default()
 }
 
-pub(crate) fn load(dir: &Path) -> Result<Option<HardState>, StorageError> {
+pub fn load(dir: &Path) -> Result<Option<HardState>, StorageError> {
     open(dir).load(&main_group())
 }
 
-pub(crate) fn file_in(dir: &Path) -> PathBuf {
+pub fn file_in(dir: &Path) -> PathBuf {
     dir.join("group-main.state")
 }

@@ -12,18 +12,18 @@ use hustings::types::{ClusterHash, DiskId, NodeId, StartId, Term};
 
 use super::waiting::{patiently, until, until_told};
 
-pub(crate) fn node(at: usize) -> NodeId {
+pub fn node(at: usize) -> NodeId {
     NodeId::new(format!("n{at}")).expect("a name")
 }
 
 /// The timing that `Service` and `hustings run` use by default. Members in real time need it, because
 /// a shorter lease lapses when the machine stalls.
-pub(crate) fn shipped() -> Timing {
+pub fn shipped() -> Timing {
     Timing::tolerating(Duration::from_secs(2)).expect("a valid tolerance")
 }
 
 /// Volatile member `at` of a cluster of `size`.
-pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
+pub fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
     Elector::builder()
         .cluster("test")
         .node(node(at).as_str())
@@ -34,11 +34,11 @@ pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> Electo
 }
 
 /// Starts `size` volatile members on `network`.
-pub(crate) async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
+pub async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
     members_with(network, size, |_, builder| builder).await
 }
 
-pub(crate) async fn members_with(
+pub async fn members_with(
     network: &MemoryNetwork,
     size: usize,
     change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
@@ -51,14 +51,14 @@ pub(crate) async fn members_with(
     electors
 }
 
-pub(crate) async fn stop(electors: impl IntoIterator<Item = &Elector>) {
+pub async fn stop(electors: impl IntoIterator<Item = &Elector>) {
     for elector in electors {
         patiently(elector.shutdown()).await;
     }
 }
 
 /// Waits until one of these members leads and all of them know it.
-pub(crate) async fn leader_among(electors: &[Elector], among: &[usize]) -> usize {
+pub async fn leader_among(electors: &[Elector], among: &[usize]) -> usize {
     until("one leads, and all know it", || {
         let leader = *among.iter().find(|at| electors[**at].view().role == Role::Leader)?;
         among.iter().all(|at| electors[*at].view().leader == Some(node(leader))).then_some(leader)
@@ -67,11 +67,11 @@ pub(crate) async fn leader_among(electors: &[Elector], among: &[usize]) -> usize
 }
 
 /// Campaigns on all members, and returns the first leadership.
-pub(crate) async fn first_to_lead(electors: &[Elector]) -> (usize, Leadership) {
+pub async fn first_to_lead(electors: &[Elector]) -> (usize, Leadership) {
     first_to_lead_among(electors, &Vec::from_iter(0..electors.len())).await
 }
 
-pub(crate) async fn first_to_lead_among(all: &[Elector], among: &[usize]) -> (usize, Leadership) {
+pub async fn first_to_lead_among(all: &[Elector], among: &[usize]) -> (usize, Leadership) {
     let mut campaigns = tokio::task::JoinSet::new();
     for (at, elector) in among.iter().map(|at| (*at, all[*at].clone())) {
         campaigns.spawn(async move { (at, elector.campaign().await.expect("it runs")) });
@@ -81,7 +81,7 @@ pub(crate) async fn first_to_lead_among(all: &[Elector], among: &[usize]) -> (us
 
 /// Makes `successor` ask for one leadership, which it gives up at once. Returns when `leader` knows
 /// that it can take over.
-pub(crate) async fn offer_successor(leader: &Elector, successor: &Elector) {
+pub async fn offer_successor(leader: &Elector, successor: &Elector) {
     let name = successor.status().await.node;
     let successor = successor.clone();
     tokio::spawn(async move { drop(successor.campaign().await) });
@@ -94,7 +94,7 @@ pub(crate) async fn offer_successor(leader: &Elector, successor: &Elector) {
 }
 
 /// A pre-vote request with a made-up sender.
-pub(crate) fn request(cluster: &str, from: &str, to: usize) -> Request {
+pub fn request(cluster: &str, from: &str, to: usize) -> Request {
     let mut identity =
         Identity::new(cluster.parse().expect("a name"), NodeId::new(from).expect("a name"));
     identity.cluster_hash = ClusterHash(1);

@@ -18,7 +18,7 @@ use super::brake::Brake;
 use super::waiting::wait_for;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Call {
+pub enum Call {
     Save,
     Settle,
     Verify,
@@ -26,7 +26,7 @@ pub(crate) enum Call {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Fault {
+pub enum Fault {
     Fails,
     Panics,
     /// Blocks its thread, so it needs real time.
@@ -35,7 +35,7 @@ pub(crate) enum Fault {
 
 /// The faults of one storage. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Faults {
+pub struct Faults {
     active: Arc<Mutex<Vec<(Call, Fault)>>>,
     changed: Arc<Condvar>,
     started_over: Arc<AtomicUsize>,
@@ -43,26 +43,26 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    pub(crate) fn wrap<S: Storage>(&self, storage: S) -> FaultyStorage<S> {
+    pub fn wrap<S: Storage>(&self, storage: S) -> FaultyStorage<S> {
         FaultyStorage(storage, self.clone())
     }
 
-    pub(crate) fn set(&self, calls: &[Call], fault: Fault) {
+    pub fn set(&self, calls: &[Call], fault: Fault) {
         *self.active.lock().unwrap() = calls.iter().map(|call| (*call, fault)).collect();
         self.changed.notify_all();
     }
 
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.set(&[], Fault::Fails);
     }
 
     /// The number of successful calls of `start_over`.
-    pub(crate) fn started_over(&self) -> usize {
+    pub fn started_over(&self) -> usize {
         self.started_over.load(Ordering::SeqCst)
     }
 
     /// The number of calls that have blocked.
-    pub(crate) fn hung(&self) -> usize {
+    pub fn hung(&self) -> usize {
         self.hung.load(Ordering::SeqCst)
     }
 
@@ -83,7 +83,7 @@ impl Faults {
 }
 
 /// A failed call does not reach the inner storage.
-pub(crate) struct FaultyStorage<S>(S, Faults);
+pub struct FaultyStorage<S>(S, Faults);
 
 impl<S: Storage> Storage for FaultyStorage<S> {
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
@@ -115,7 +115,7 @@ impl<S: Storage> Storage for FaultyStorage<S> {
 
 /// A transport that rewrites the wall clock in replies, because members in one process share a
 /// clock.
-pub(crate) struct ShiftedClocks(pub MemoryTransport, pub fn(&Request, Duration) -> Duration);
+pub struct ShiftedClocks(pub MemoryTransport, pub fn(&Request, Duration) -> Duration);
 
 impl Transport for ShiftedClocks {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
@@ -142,24 +142,24 @@ impl Transport for ShiftedClocks {
 
 /// An observer that keeps what it gets, and blocks in each event while its brake is set.
 #[derive(Clone, Default)]
-pub(crate) struct Recorder {
-    pub(crate) brake: Brake,
-    pub(crate) events: Arc<Mutex<Vec<Event>>>,
-    pub(crate) gauges: Arc<OnceLock<Arc<Gauges>>>,
+pub struct Recorder {
+    pub brake: Brake,
+    pub events: Arc<Mutex<Vec<Event>>>,
+    pub gauges: Arc<OnceLock<Arc<Gauges>>>,
     /// The times between received heartbeats, of those that were sampled.
-    pub(crate) intervals: Arc<Mutex<Vec<Duration>>>,
+    pub intervals: Arc<Mutex<Vec<Duration>>>,
 }
 
 impl Recorder {
-    pub(crate) fn events(&self) -> Vec<Event> {
+    pub fn events(&self) -> Vec<Event> {
         self.events.lock().unwrap().clone()
     }
 
-    pub(crate) fn saw(&self, what: impl Fn(&EventKind) -> bool) -> bool {
+    pub fn saw(&self, what: impl Fn(&EventKind) -> bool) -> bool {
         self.events.lock().unwrap().iter().any(|event| what(&event.kind))
     }
 
-    pub(crate) fn gauges(&self) -> &Gauges {
+    pub fn gauges(&self) -> &Gauges {
         wait_for("the gauges", || self.gauges.get())
     }
 }

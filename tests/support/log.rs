@@ -14,7 +14,7 @@ use super::brake::Brake;
 static LINES: Mutex<Vec<Line>> = Mutex::new(Vec::new());
 
 /// Installs the global subscriber that keeps the lines.
-pub(crate) fn start() {
+pub fn start() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| tracing::subscriber::set_global_default(Capture).expect("the only one"));
 }
@@ -25,31 +25,31 @@ fn flushed() -> MutexGuard<'static, Vec<Line>> {
     LINES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(crate) fn lines(wanted: impl Fn(&Line) -> bool) -> Vec<Line> {
+pub fn lines(wanted: impl Fn(&Line) -> bool) -> Vec<Line> {
     flushed().iter().filter(|line| wanted(line)).cloned().collect()
 }
 
 /// All messages, one per line.
-pub(crate) fn all() -> String {
+pub fn all() -> String {
     flushed().iter().map(|line| line.field("message")).collect::<Vec<_>>().join("\n")
 }
 
 /// The newest message about a failed export to that address.
-pub(crate) fn about(address: &str) -> Option<String> {
+pub fn about(address: &str) -> Option<String> {
     let is_it = |text: &str| text.contains("cannot be exported") && text.contains(address);
     Some(lines(|line| is_it(line.field("message"))).pop()?.field("message").to_owned())
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Line {
-    pub(crate) name: &'static str,
-    pub(crate) target: &'static str,
-    pub(crate) level: Level,
-    pub(crate) fields: BTreeMap<&'static str, String>,
+pub struct Line {
+    pub name: &'static str,
+    pub target: &'static str,
+    pub level: Level,
+    pub fields: BTreeMap<&'static str, String>,
 }
 
 impl Line {
-    pub(crate) fn of(event: &Event<'_>) -> Line {
+    pub fn of(event: &Event<'_>) -> Line {
         let about = event.metadata();
         let fields = BTreeMap::new();
         let mut line =
@@ -59,7 +59,7 @@ impl Line {
     }
 
     /// Empty if the line has no such field.
-    pub(crate) fn field(&self, name: &str) -> &str {
+    pub fn field(&self, name: &str) -> &str {
         self.fields.get(name).map_or("", String::as_str)
     }
 }
@@ -94,13 +94,13 @@ impl Subscriber for Capture {
 
 /// An in-memory writer, which blocks like a full pipe while its brake is set. Clones share both.
 #[derive(Clone, Default)]
-pub(crate) struct Buffer {
-    pub(crate) brake: Brake,
+pub struct Buffer {
+    pub brake: Brake,
     bytes: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Buffer {
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         String::from_utf8(self.bytes.lock().unwrap().clone()).expect("UTF-8")
     }
 }

@@ -1,31 +1,27 @@
-//! Helpers shared by all test binaries.
+//! The helpers that need only the library and its dev-dependencies. The library's tests compile them
+//! as a module. Other packages get them, and more, from `lib.rs`.
 
 #![allow(dead_code, unreachable_pub, reason = "each test binary uses only some of them")]
 
-#[cfg(feature = "_test-deps")]
-pub(crate) mod authority;
-#[cfg(feature = "_test-deps")]
-pub(crate) mod backends;
-pub(crate) mod bench;
-pub(crate) mod brake;
-pub(crate) mod browser;
-pub(crate) mod cluster;
-pub(crate) mod data_dir;
-pub(crate) mod electors;
-pub(crate) mod fakes;
-pub(crate) mod log;
-#[cfg(all(unix, feature = "_test-deps"))]
-pub(crate) mod members;
-pub(crate) mod ports;
+pub mod bench;
+pub mod brake;
+pub mod cluster;
+pub mod data_dir;
+pub mod electors;
+pub mod fakes;
 #[cfg(feature = "grpc")]
-pub(crate) mod probe;
-pub(crate) mod process;
-pub(crate) mod proxy;
-#[cfg(feature = "trace")]
-pub(crate) mod samples;
+pub mod http;
+pub mod log;
+pub mod ports;
 #[cfg(feature = "grpc")]
-pub(crate) mod site;
-#[cfg(feature = "_test-deps")]
-pub(crate) mod trace_audit;
-pub(crate) mod virtual_time;
-pub(crate) mod waiting;
+pub mod probe;
+pub mod process;
+pub mod proxy;
+#[cfg(feature = "grpc")]
+pub mod relay;
+#[cfg(all(feature = "sim", feature = "grpc"))]
+pub mod service;
+#[cfg(feature = "grpc")]
+pub mod site;
+pub mod virtual_time;
+pub mod waiting;

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Returns a new loopback address with no listener.
-pub(crate) fn free() -> String {
+pub fn free() -> String {
     raise_file_limit();
     reserve().expect("a free port").to_string()
 }
@@ -40,7 +40,7 @@ fn reserve() -> io::Result<SocketAddr> {
 
 /// Raises this process's soft limit of open files, as far as its hard limit allows. A suite runs
 /// dozens of members at once, and needs more than the usual 256 of macOS and 1,024 of Linux.
-pub(crate) fn raise_file_limit() {
+pub fn raise_file_limit() {
     #[cfg(unix)]
     {
         use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -12,24 +12,24 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct CheckRequest {
+pub struct CheckRequest {
     #[prost(string, tag = "1")]
     service: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct CheckResponse {
+pub struct CheckResponse {
     #[prost(int32, tag = "1")]
-    pub(crate) status: i32,
+    pub status: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ListResponse {
+pub struct ListResponse {
     #[prost(btree_map = "string, message", tag = "1")]
-    pub(crate) statuses: BTreeMap<String, CheckResponse>,
+    pub statuses: BTreeMap<String, CheckResponse>,
 }
 
-pub(crate) struct Protobuf<E, D>(PhantomData<(E, D)>);
+pub struct Protobuf<E, D>(PhantomData<(E, D)>);
 
 impl<E: Message + Default + 'static, D: Message + Default + 'static> Codec for Protobuf<E, D> {
     type Encode = E;
@@ -64,16 +64,16 @@ impl<E, D: Message + Default> Decoder for Protobuf<E, D> {
     }
 }
 
-pub(crate) struct Probe(tonic::client::Grpc<Channel>);
+pub struct Probe(tonic::client::Grpc<Channel>);
 
 impl Probe {
-    pub(crate) async fn connect(address: &str) -> Probe {
+    pub async fn connect(address: &str) -> Probe {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
         let channel = patiently(endpoint.connect()).await.expect("it listens");
         Probe(tonic::client::Grpc::new(channel))
     }
 
-    pub(crate) async fn ask<D: Message + Default + 'static>(
+    pub async fn ask<D: Message + Default + 'static>(
         &mut self,
         method: &'static str,
         service: &str,
@@ -85,13 +85,13 @@ impl Probe {
         Ok(patiently(answer).await?.into_inner())
     }
 
-    pub(crate) async fn check(&mut self, service: &str) -> Result<i32, Code> {
+    pub async fn check(&mut self, service: &str) -> Result<i32, Code> {
         let answer: Result<CheckResponse, Status> =
             self.ask("/grpc.health.v1.Health/Check", service).await;
         answer.map(|answer| answer.status).map_err(|status| status.code())
     }
 
-    pub(crate) async fn watch(&mut self, service: &str) -> Streaming<CheckResponse> {
+    pub async fn watch(&mut self, service: &str) -> Streaming<CheckResponse> {
         self.0.ready().await.expect("a connection");
         let request = Request::new(CheckRequest { service: service.to_owned() });
         let path = PathAndQuery::from_static("/grpc.health.v1.Health/Watch");

@@ -10,29 +10,29 @@ use super::waiting::wait_for;
 const CHILD: &str = "HUSTINGS_TEST_CHILD";
 
 /// A child process that is killed when dropped, so that a failed test leaves none behind.
-pub(crate) struct ChildProcess(Child);
+pub struct ChildProcess(Child);
 
 impl ChildProcess {
-    pub(crate) fn spawn(command: &mut Command) -> ChildProcess {
+    pub fn spawn(command: &mut Command) -> ChildProcess {
         let child = command.spawn();
         ChildProcess(child.unwrap_or_else(|error| panic!("{command:?} does not start: {error}")))
     }
 
-    pub(crate) fn pid(&self) -> i32 {
+    pub fn pid(&self) -> i32 {
         self.0.id().cast_signed()
     }
 
     /// Returns `None` while the process runs.
-    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().expect("a child of this process")
     }
 
-    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
         wait_for("a child process to exit", || self.exit_status())
     }
 
     /// Kills the process if it still runs, and waits for it.
-    pub(crate) fn kill(&mut self) -> std::io::Result<ExitStatus> {
+    pub fn kill(&mut self) -> std::io::Result<ExitStatus> {
         self.0.kill()?;
         self.0.wait()
     }
@@ -45,12 +45,12 @@ impl Drop for ChildProcess {
 }
 
 /// The path of an outside program. Fails the test if it is missing.
-pub(crate) fn find(name: &str) -> PathBuf {
+pub fn find(name: &str) -> PathBuf {
     find_any(&[name])
 }
 
 /// Like [`find`], for a program that has several names.
-pub(crate) fn find_any(names: &[&str]) -> PathBuf {
+pub fn find_any(names: &[&str]) -> PathBuf {
     let path = env::var_os("PATH").unwrap_or_default();
     let find = |name| env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
     names.iter().find_map(find).unwrap_or_else(|| {
@@ -62,18 +62,18 @@ pub(crate) fn find_any(names: &[&str]) -> PathBuf {
 }
 
 /// Whether this process was started by [`child`] to run the current test.
-pub(crate) fn is_child() -> bool {
+pub fn is_child() -> bool {
     env::var(CHILD).is_ok_and(|test| test == current_test())
 }
 
 /// A command that runs the current test again, with [`is_child`] true.
-pub(crate) fn child() -> Command {
+pub fn child() -> Command {
     child_running(&this_binary(), &[], &current_test())
 }
 
 /// A command that runs one test of `binary` as a child. `arguments` come first on its command line,
 /// where the harness takes them for names of further tests.
-pub(crate) fn child_running(binary: &Path, arguments: &[&str], test: &str) -> Command {
+pub fn child_running(binary: &Path, arguments: &[&str], test: &str) -> Command {
     let mut command = Command::new(binary);
     command.args(arguments).args([test, "--exact", "--include-ignored", "--nocapture", "--quiet"]);
     command.env(CHILD, test);
@@ -84,7 +84,7 @@ pub(crate) fn child_running(binary: &Path, arguments: &[&str], test: &str) -> Co
 ///
 /// Runs the current test in a child, fails if that fails, and returns true. Returns false in the child.
 #[must_use]
-pub(crate) fn passed_in_child() -> bool {
+pub fn passed_in_child() -> bool {
     if is_child() {
         return false;
     }
@@ -95,11 +95,11 @@ pub(crate) fn passed_in_child() -> bool {
     true
 }
 
-pub(crate) fn this_binary() -> PathBuf {
+pub fn this_binary() -> PathBuf {
     env::current_exe().expect("the path of this test binary")
 }
 
 /// The harness names each test's thread after the test.
-pub(crate) fn current_test() -> String {
+pub fn current_test() -> String {
     std::thread::current().name().expect("called on the test's thread").to_owned()
 }

@@ -21,7 +21,7 @@ const PACKET_MAX: usize = 2_500;
 const SETTLED: Duration = Duration::from_millis(500);
 
 /// One proxy for each direction between two members. They run on a thread of their own.
-pub(crate) struct Proxies {
+pub struct Proxies {
     runtime: Runtime,
     links: BTreeMap<(String, String), Link>,
 }
@@ -43,7 +43,7 @@ struct Faults {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Cut {
+pub enum Cut {
     /// Connections stay open, and nothing arrives until the link heals.
     Silent,
     /// Connections are closed.
@@ -52,7 +52,7 @@ pub(crate) enum Cut {
 
 impl Proxies {
     /// `members` has each member's name, and the address on which it listens.
-    pub(crate) fn between(members: &[(&str, String)]) -> Proxies {
+    pub fn between(members: &[(&str, String)]) -> Proxies {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
 
@@ -74,13 +74,13 @@ impl Proxies {
     }
 
     /// Returns the other members, with the addresses at which `node` reaches them.
-    pub(crate) fn peers_of(&self, node: &str) -> Vec<(String, String)> {
+    pub fn peers_of(&self, node: &str) -> Vec<(String, String)> {
         let outbound = self.links.iter().filter(|((from, _), _)| from == node);
         outbound.map(|((_, to), link)| (to.clone(), link.address.clone())).collect()
     }
 
     /// Closes the connections of the chosen links, and refuses new ones for `downtime`.
-    pub(crate) fn restart(&mut self, downtime: Duration, is_chosen: impl Fn(&str, &str) -> bool) {
+    pub fn restart(&mut self, downtime: Duration, is_chosen: impl Fn(&str, &str) -> bool) {
         let chosen = self.links.iter_mut().filter(|((from, to), _)| is_chosen(from, to));
         let mut links: Vec<&mut Link> = chosen.map(|(_, link)| link).collect();
 
@@ -95,7 +95,7 @@ impl Proxies {
     }
 
     /// Whether every other member has had a connection to `node` for long enough to rely on it.
-    pub(crate) fn are_connected_to(&self, node: &str) -> bool {
+    pub fn are_connected_to(&self, node: &str) -> bool {
         let mut inbound = self.links.iter().filter(|((_, to), _)| to == node);
         inbound.all(|(_, link)| {
             link.accepted_at.lock().unwrap().last().is_some_and(|at| at.elapsed() > SETTLED)
@@ -104,17 +104,17 @@ impl Proxies {
 
     /// Sends the new connections of one link to `upstream`, as after a change of a host name. Open
     /// connections stay where they are.
-    pub(crate) fn redirect(&self, from: &str, to: &str, upstream: &str) {
+    pub fn redirect(&self, from: &str, to: &str, upstream: &str) {
         upstream.clone_into(&mut self.link(from, to).upstream.lock().unwrap());
     }
 
     /// Closes the open connections of one link, which accepts new ones at once.
-    pub(crate) fn close(&self, from: &str, to: &str) {
+    pub fn close(&self, from: &str, to: &str) {
         self.link(from, to).faults.closed.notify_waiters();
     }
 
     /// Returns the number of connections that one link has accepted.
-    pub(crate) fn connections(&self, from: &str, to: &str) -> usize {
+    pub fn connections(&self, from: &str, to: &str) -> usize {
         self.link(from, to).accepted_at.lock().unwrap().len()
     }
 
@@ -123,19 +123,19 @@ impl Proxies {
     }
 
     /// Cuts the links to and from `node`, and heals all others.
-    pub(crate) fn cut_off(&self, node: &str, cut: Cut) {
+    pub fn cut_off(&self, node: &str, cut: Cut) {
         for ((from, to), link) in &self.links {
             link.faults.cut.send_replace((from == node || to == node).then_some(cut));
         }
     }
 
-    pub(crate) fn heal(&self) {
+    pub fn heal(&self) {
         for link in self.links.values() {
             link.faults.cut.send_replace(None);
         }
     }
 
-    pub(crate) fn lose_large_packets_of(&self, node: &str) {
+    pub fn lose_large_packets_of(&self, node: &str) {
         for ((from, to), link) in &self.links {
             link.faults.loses_large_packets.store(from == node || to == node, Ordering::Relaxed);
         }

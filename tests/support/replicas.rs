@@ -9,7 +9,7 @@ use crate::support::ports;
 use crate::support::process::{self, ChildProcess};
 
 /// Replaces a fixed address at the end of `text` with the one that [`Service`] has reserved for it.
-pub(super) fn with_free_port(text: String) -> String {
+pub fn with_free_port(text: String) -> String {
     match text.split_once("127.0.0.1:") {
         Some((scheme, port)) if port.parse::<u16>().is_ok() => {
             let address = std::env::var(format!("ADDRESS_FOR_{port}"));
@@ -20,21 +20,21 @@ pub(super) fn with_free_port(text: String) -> String {
 }
 
 /// The three replicas of an example, each a child that runs the current test.
-pub(super) struct Service {
-    pub(super) replicas: Vec<ChildProcess>,
-    pub(super) folder: tempfile::TempDir,
+pub struct Service {
+    pub replicas: Vec<ChildProcess>,
+    pub folder: tempfile::TempDir,
     /// The address that stands in for each port of the example.
-    pub(super) addresses: BTreeMap<usize, String>,
+    pub addresses: BTreeMap<usize, String>,
 }
 
 impl Service {
     /// `first_ports` are the example's ports for replica 0. The other replicas have the next two.
-    pub(super) fn start(first_ports: &[usize], prepare: impl Fn(&mut Command)) -> Service {
+    pub fn start(first_ports: &[usize], prepare: impl Fn(&mut Command)) -> Service {
         Service::start_only(&["0", "1", "2"], first_ports, prepare)
     }
 
     /// Starts these of the three replicas.
-    pub(super) fn start_only(
+    pub fn start_only(
         replicas: &[&str],
         first_ports: &[usize],
         prepare: impl Fn(&mut Command),
@@ -64,7 +64,7 @@ impl Service {
         service
     }
 
-    pub(super) fn terminate(&self, replica: usize) {
+    pub fn terminate(&self, replica: usize) {
         let pid = Pid::from_raw(self.replicas[replica].pid()).expect("a process");
         kill_process(pid, Signal::TERM).expect("it runs");
     }

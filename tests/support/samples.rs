@@ -1,26 +1,23 @@
-//! Reads the compressed journals and spans in `tests/trace/samples`.
+//! Reads the compressed journals and spans in `crates/trace/tests/trace/samples`.
 
 use std::fs::File;
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use flate2::read::GzDecoder;
 use hustings_trace::{Flaw, Reader, Record};
 
-pub(crate) const JOURNALS: &[&str] = &["a.journal.gz", "b.journal.gz", "c.journal.gz"];
+pub const JOURNALS: &[&str] = &["a.journal.gz", "b.journal.gz", "c.journal.gz"];
 /// The spans of one run, in each backend's format.
-pub(crate) const SPANS: &[&str] =
+pub const SPANS: &[&str] =
     &["otlp.jsonl.gz", "jaeger.json.gz", "tempo-v1.jsonl.gz", "tempo-v2.jsonl.gz"];
 
-pub(crate) fn path(file: &str) -> PathBuf {
-    // The benchmarks read them too, from a package further down.
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let samples = above.map(|dir| dir.join("tests/trace/samples")).find(|dir| dir.is_dir());
-    samples.expect("tests/trace/samples").join(file)
+pub fn path(file: &str) -> PathBuf {
+    super::root().join("crates/trace/tests/trace/samples").join(file)
 }
 
 /// Parses sample files into records and read errors.
-pub(crate) fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
+pub fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
     let mut records = Vec::new();
     let mut flaws = Vec::new();
     let mut reader = Reader::new();
@@ -34,7 +31,7 @@ pub(crate) fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
 }
 
 /// Returns the decompressed text of a sample.
-pub(crate) fn plain(file: &str) -> String {
+pub fn plain(file: &str) -> String {
     let mut text = String::new();
     let file = File::open(path(file)).expect("a sample");
     GzDecoder::new(file).read_to_string(&mut text).expect("text");

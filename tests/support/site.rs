@@ -8,7 +8,7 @@ use hustings::node::MembershipRefused;
 use tempfile::TempDir;
 
 #[allow(unused_imports, reason = "each test binary uses only some of the helpers")]
-pub(crate) use super::electors::stop;
+pub use super::electors::stop;
 use super::electors::{node, shipped};
 use super::waiting::{until, until_told};
 use super::{ports, virtual_time};
@@ -16,36 +16,36 @@ use super::{ports, virtual_time};
 /// More hosts than any test needs.
 const HOSTS: usize = 9;
 
-pub(crate) struct Site {
+pub struct Site {
     disks: TempDir,
     /// Puts a member in virtual time, or leaves it in real time, and sets its timing.
     environment: fn(ElectorBuilder) -> ElectorBuilder,
-    pub(crate) addresses: Vec<String>,
+    pub addresses: Vec<String>,
 }
 
 impl Site {
-    pub(crate) fn new() -> Site {
+    pub fn new() -> Site {
         let disks = tempfile::tempdir().expect("a directory");
         let addresses = (0..HOSTS).map(|_| ports::free()).collect();
         Site { disks, environment: |builder| builder.timing(shipped()), addresses }
     }
 
     /// Returns a site with in-memory sockets, which only its members can reach.
-    pub(crate) fn in_virtual_time() -> Site {
+    pub fn in_virtual_time() -> Site {
         let environment = |builder| virtual_time::apply(builder).timing(virtual_time::timing());
         Site { environment, ..Site::new() }
     }
 
-    pub(crate) fn disk(&self, at: usize) -> PathBuf {
+    pub fn disk(&self, at: usize) -> PathBuf {
         self.disks.path().join(at.to_string())
     }
 
-    pub(crate) fn wipe(&self, at: usize) {
+    pub fn wipe(&self, at: usize) {
         std::fs::remove_dir_all(self.disk(at)).expect("a data directory");
     }
 
     /// A member with these peers and itself on its list.
-    pub(crate) fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
+    pub fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
         let others = peers.iter().copied().filter(|peer| *peer != at);
         let list = others.chain([at]).map(|at| (node(at).to_string(), self.addresses[at].clone()));
         let builder = (self.environment)(Elector::builder());
@@ -59,12 +59,12 @@ impl Site {
     }
 
     /// Three ready members with these groups.
-    pub(crate) async fn three_with(&self, groups: &[&str]) -> Vec<Vec<Elector>> {
+    pub async fn three_with(&self, groups: &[&str]) -> Vec<Vec<Elector>> {
         self.three_changed(groups, |_, builder| builder).await
     }
 
     /// Like [`Site::three_with`], and passes each member's builder through `change`.
-    pub(crate) async fn three_changed(
+    pub async fn three_changed(
         &self,
         groups: &[&str],
         change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
@@ -78,12 +78,12 @@ impl Site {
     }
 
     /// Three ready members with one group.
-    pub(crate) async fn three(&self) -> Vec<Elector> {
+    pub async fn three(&self) -> Vec<Elector> {
         self.three_with(&["main"]).await.concat()
     }
 
     /// Starts a newcomer with these peers, and has `leader` add it.
-    pub(crate) async fn add(&self, leader: &Elector, at: usize, peers: &[usize]) -> Elector {
+    pub async fn add(&self, leader: &Elector, at: usize, peers: &[usize]) -> Elector {
         let newcomer = start_one(self.member(at, peers).join_existing()).await;
         let added = exclusively(async || leader.add_member(node(at), &self.addresses[at]).await);
         added.await.expect("it is added");
@@ -92,22 +92,22 @@ impl Site {
     }
 }
 
-pub(crate) async fn start(builder: ElectorBuilder, groups: &[&str]) -> Vec<Elector> {
+pub async fn start(builder: ElectorBuilder, groups: &[&str]) -> Vec<Elector> {
     builder.start_groups(groups.iter().copied()).await.expect("it starts")
 }
 
-pub(crate) async fn start_one(builder: ElectorBuilder) -> Elector {
+pub async fn start_one(builder: ElectorBuilder) -> Elector {
     builder.start().await.expect("it starts")
 }
 
-pub(crate) async fn ready(electors: impl IntoIterator<Item = &Elector>) {
+pub async fn ready(electors: impl IntoIterator<Item = &Elector>) {
     for elector in electors {
         until("it is ready", || elector.readiness().is_ready()).await;
     }
 }
 
 /// Retries a membership change until the leader is exclusive, and returns its result.
-pub(crate) async fn exclusively(
+pub async fn exclusively(
     change: impl AsyncFn() -> Result<(), MembershipError>,
 ) -> Result<(), MembershipError> {
     let early = Err(MembershipError::Refused(MembershipRefused::NotExclusive));
@@ -118,7 +118,7 @@ pub(crate) async fn exclusively(
 }
 
 /// Removes a member once a new leader has heard from the voters that remain.
-pub(crate) async fn remove(leader: &Elector, at: usize) {
+pub async fn remove(leader: &Elector, at: usize) {
     let early = Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum));
     let removed = until_told("the leader has heard the others", async || {
         Some(leader.remove_member(node(at)).await).filter(|done| *done != early)
@@ -128,7 +128,7 @@ pub(crate) async fn remove(leader: &Elector, at: usize) {
 
 /// Runs work on `elector`, and waits until it starts. No other member may be willing to lead.
 /// Returns a list that receives the fence of each start.
-pub(crate) async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
+pub async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
     let fences = Arc::new(Mutex::new(Vec::new()));
     let worker = elector.clone();
     let seen = fences.clone();
@@ -148,13 +148,13 @@ pub(crate) async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
 }
 
 /// The text of a condition, once it is reported.
-pub(crate) async fn condition(elector: &Elector, kind: ConditionKind) -> String {
+pub async fn condition(elector: &Elector, kind: ConditionKind) -> String {
     let found = || elector.conditions().into_iter().find(|condition| condition.kind == kind);
     until(kind.code(), found).await.to_string()
 }
 
 /// The voters by the committed record.
-pub(crate) fn voters(elector: &Elector) -> Vec<String> {
+pub fn voters(elector: &Elector) -> Vec<String> {
     let voters = elector.members().into_iter().filter(|member| member.voter);
     voters.map(|member| member.node.to_string()).collect()
 }

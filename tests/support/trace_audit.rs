@@ -23,10 +23,10 @@ use hustings::types::{NodeId, Term, Time};
 const BURST: u32 = 2 * ELECTIONS_PER_MINUTE;
 
 /// One start of a member.
-pub(crate) struct Process {
-    pub(crate) events: Vec<Event>,
+pub struct Process {
+    pub events: Vec<Event>,
     /// Events from this time on may be lost. `NEVER` unless the process was killed.
-    pub(crate) excused_from: Time,
+    pub excused_from: Time,
 }
 
 impl Process {
@@ -50,17 +50,17 @@ impl Process {
 }
 
 #[derive(Debug)]
-pub(crate) struct Span {
-    pub(crate) name: String,
-    pub(crate) trace: u128,
-    pub(crate) id: u64,
+pub struct Span {
+    pub name: String,
+    pub trace: u128,
+    pub id: u64,
     /// Zero for a root.
-    pub(crate) parent: u64,
-    pub(crate) attributes: BTreeMap<String, String>,
+    pub parent: u64,
+    pub attributes: BTreeMap<String, String>,
     /// The name and the sequence number of each span event.
-    pub(crate) events: Vec<(String, u64)>,
+    pub events: Vec<(String, u64)>,
     /// The traces of its links. An attribute that mirrors a link does not count.
-    pub(crate) links: Vec<u128>,
+    pub links: Vec<u128>,
 }
 
 impl Span {
@@ -83,7 +83,7 @@ impl Span {
 }
 
 /// Returns a line for each event that is missing, misplaced or unlinked, and for each orphan.
-pub(crate) fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
+pub fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
     let index = Index::new(processes, spans);
     let mut faults = Vec::new();
 
@@ -114,7 +114,7 @@ pub(crate) fn faults(processes: &[Process], spans: &[Span]) -> Vec<String> {
     faults
 }
 
-pub(crate) fn elections_won(processes: &[Process]) -> usize {
+pub fn elections_won(processes: &[Process]) -> usize {
     let events = processes.iter().flat_map(|process| &process.events);
     events.filter(|event| matches!(event.kind, E::Elected { .. })).count()
 }

@@ -18,17 +18,17 @@ use hustings::transport::memory::MemoryNetwork;
 use super::electors;
 
 #[cfg(all(feature = "sim", feature = "grpc"))]
-pub(crate) mod machine;
+pub mod machine;
 #[cfg(all(feature = "sim", feature = "grpc"))]
-pub(crate) use machine::apply;
+pub use machine::apply;
 
 #[cfg(not(all(feature = "sim", feature = "grpc")))]
-pub(crate) fn apply(builder: ElectorBuilder) -> ElectorBuilder {
+pub fn apply(builder: ElectorBuilder) -> ElectorBuilder {
     builder
 }
 
 /// A lease of 1.2 s, for tests that need more room than the 300 ms of [`builder`].
-pub(crate) fn timing() -> Timing {
+pub fn timing() -> Timing {
     Timing::of(Duration::from_millis(400))
 }
 
@@ -36,15 +36,15 @@ fn with_short_lease(builder: ElectorBuilder) -> ElectorBuilder {
     apply(builder).timing(Timing::of(Duration::from_millis(100)))
 }
 
-pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
+pub fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
     with_short_lease(electors::builder(network, size, at))
 }
 
-pub(crate) async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
+pub async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
     members_with(network, size, |_, builder| builder).await
 }
 
-pub(crate) async fn members_with(
+pub async fn members_with(
     network: &MemoryNetwork,
     size: usize,
     change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
@@ -53,6 +53,6 @@ pub(crate) async fn members_with(
 }
 
 /// Starts the only member of a cluster.
-pub(crate) async fn single(change: impl FnOnce(ElectorBuilder) -> ElectorBuilder) -> Elector {
+pub async fn single(change: impl FnOnce(ElectorBuilder) -> ElectorBuilder) -> Elector {
     change(builder(&MemoryNetwork::new(1), 1, 0)).start().await.expect("an elector starts")
 }

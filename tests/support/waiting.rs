@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 /// The timeout of a wait. Only a hang should reach it, even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
@@ -17,7 +17,7 @@ fn patience() -> Duration {
 }
 
 /// The result of checking a condition. `true` or `Some` ends the wait.
-pub(crate) trait CheckResult {
+pub trait CheckResult {
     type Found;
     fn found(self) -> Option<Self::Found>;
 }
@@ -91,7 +91,7 @@ fn backoff(waited: Duration) -> Duration {
 }
 
 /// Whether the current runtime is in virtual time.
-pub(crate) fn is_clock_paused() -> bool {
+pub fn is_clock_paused() -> bool {
     let before = tokio::time::Instant::now();
     let real = Instant::now();
     while Instant::now() == real {}
@@ -99,7 +99,7 @@ pub(crate) fn is_clock_paused() -> bool {
 }
 
 /// Polls `holds` until it returns `true` or `Some`. Panics with `what` at the timeout.
-pub(crate) async fn until<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
+pub async fn until<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
     let mut wait = Wait::begin(what);
     let began = tokio::time::Instant::now();
     loop {
@@ -111,10 +111,7 @@ pub(crate) async fn until<S: CheckResult>(what: &str, mut holds: impl FnMut() ->
 }
 
 /// Like [`until`], for an async condition.
-pub(crate) async fn until_told<S: CheckResult>(
-    what: &str,
-    mut holds: impl AsyncFnMut() -> S,
-) -> S::Found {
+pub async fn until_told<S: CheckResult>(what: &str, mut holds: impl AsyncFnMut() -> S) -> S::Found {
     let mut wait = Wait::begin(what);
     let began = tokio::time::Instant::now();
     loop {
@@ -126,12 +123,12 @@ pub(crate) async fn until_told<S: CheckResult>(
 }
 
 /// Awaits a future, and panics at the timeout.
-pub(crate) async fn patiently<T>(what: impl Future<Output = T>) -> T {
+pub async fn patiently<T>(what: impl Future<Output = T>) -> T {
     tokio::time::timeout(patience(), what).await.expect("it hangs")
 }
 
 /// Like [`until`], but blocks the thread and needs no runtime.
-pub(crate) fn wait_for<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
+pub fn wait_for<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
     let mut wait = Wait::begin(what);
     loop {
         if let Some(found) = holds().found() {
@@ -142,7 +139,7 @@ pub(crate) fn wait_for<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S)
 }
 
 /// Like [`wait_for`], with twice the timeout, because an alert can take a minute.
-pub(crate) fn poll<T>(what: &str, mut holds: impl FnMut() -> Option<T>) -> T {
+pub fn poll<T>(what: &str, mut holds: impl FnMut() -> Option<T>) -> T {
     let mut wait = Wait { timeout: 2 * PATIENCE, ..Wait::begin(what) };
     loop {
         if let Some(found) = holds() {

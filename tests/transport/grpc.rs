@@ -43,6 +43,7 @@ use crate::support::bench::node as name;
 use crate::support::electors::{first_to_lead, node, shipped, stop};
 use crate::support::ports;
 use crate::support::process;
+use crate::support::relay::{ACCEPT, OFFER, Speaks, relay};
 use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
@@ -396,44 +397,6 @@ async fn heartbeats_of_several_groups_are_answered_one_by_one() {
     }
 }
 
-/// The bytes with which a member opens a connection. The peer's reply follows below.
-pub(super) const OFFER: &[u8] =
-    b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
-pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
-
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Speaks {
-    Frames,
-    /// The relay changes the offer of frames to an unknown version, which forces gRPC.
-    Grpc,
-}
-
-/// Starts a TCP proxy to `to`. Returns its address and a count of the bytes that it forwards there.
-pub(super) async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let (address, count) = (listener.local_addr().expect("an address"), Arc::default());
-    let pass = move |near: TcpStream, count: Arc<AtomicUsize>| async move {
-        let (mut near, mut back) = near.into_split();
-        let (mut far, mut onward) = TcpStream::connect(to).await?.into_split();
-        tokio::spawn(async move { tokio::io::copy(&mut far, &mut back).await });
-        let mut bytes = [0; 4096];
-        while let len @ 1.. = near.read(&mut bytes).await? {
-            bytes[len - 1] += u8::from(speaks == Speaks::Grpc && bytes[..len] == *OFFER);
-            count.fetch_add(len, Ordering::Relaxed);
-            onward.write_all(&bytes[..len]).await?;
-        }
-        std::io::Result::Ok(())
-    };
-
-    let counted = Arc::clone(&count);
-    tokio::spawn(async move {
-        while let Ok((near, _)) = listener.accept().await {
-            tokio::spawn(pass(near, Arc::clone(&counted)));
-        }
-    });
-    (address, count)
-}
-
 /// Uses more groups than a non-member's connection has slots for.
 #[tokio::test]
 async fn the_heartbeats_of_a_member_are_23_bytes_each() {
@@ -524,7 +487,6 @@ async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
     assert!(a.news.try_recv().is_err(), "and was never replaced");
 }
 
-#[cfg(feature = "_test-deps")]
 #[tokio::test]
 async fn error_details_that_are_not_base64_are_ignored() {
     use http_body_util::{BodyExt as _, Empty};

@@ -5,82 +5,15 @@ use std::process::Command;
 use hustings::internal::Order;
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::{Elector, ElectorBuilder};
-use hyper::body::Body as _;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
 use crate::support::electors::{node, shipped};
+use crate::support::http::Http;
 use crate::support::site::{Site, lead, ready, start, start_one, stop};
 use crate::support::waiting::{PATIENCE, patiently, until_told};
 use crate::support::{ports, process};
-
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Http {
-    One,
-    Two,
-}
-
-#[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) code: u16,
-    pub(super) headers: hyper::HeaderMap,
-    pub(super) text: String,
-}
-
-impl Answer {
-    pub(super) fn json(&self) -> Value {
-        assert_eq!(self.headers["content-type"], "application/json", "{self:?}");
-        serde_json::from_str(&self.text).expect("JSON")
-    }
-}
-
-impl Http {
-    pub(super) const BOTH: [Http; 2] = [Http::One, Http::Two];
-
-    pub(super) async fn get(self, address: &str, path: &str) -> Answer {
-        self.ask(address, &format!("GET {path}"), &[]).await
-    }
-
-    pub(super) async fn ask(self, address: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
-        self.ask_on(TcpStream::connect(address).await.expect("it listens"), line, headers).await
-    }
-
-    /// A `POST` has an admin command as its body.
-    async fn ask_on(self, stream: TcpStream, line: &str, headers: &[(&str, &str)]) -> Answer {
-        let (method, path) = line.split_once(' ').expect("a method and a path");
-        let body = if method == "POST" { "\"resign\"" } else { "" }.to_owned();
-        let request = hyper::Request::builder().method(method);
-        let request = headers.iter().fold(request, |it, (name, value)| it.header(*name, *value));
-        let stream = TokioIo::new(stream);
-        let response = match self {
-            Http::One => {
-                let greeted = hyper::client::conn::http1::handshake(stream).await;
-                let (mut sender, connection) = greeted.expect("a connection");
-                tokio::spawn(connection);
-                let request = request.uri(path).body(body).expect("a request");
-                patiently(sender.send_request(request)).await
-            }
-            Http::Two => {
-                let greeted = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream);
-                let (mut sender, connection) = greeted.await.expect("a connection");
-                tokio::spawn(connection);
-                let request = request.uri(format!("http://member{path}")).body(body);
-                patiently(sender.send_request(request.expect("a request"))).await
-            }
-        };
-        let (head, mut body) = response.expect("an answer").into_parts();
-        let mut text = Vec::new();
-        while let Some(frame) =
-            std::future::poll_fn(|cx| std::pin::Pin::new(&mut body).poll_frame(cx)).await
-        {
-            text.extend(frame.expect("all of it").into_data().unwrap_or_default());
-        }
-        let text = String::from_utf8(text).expect("a text");
-        Answer { code: head.status.as_u16(), headers: head.headers, text }
-    }
-}
 
 /// Sends `request`, and returns all that the member sends until it closes the connection.
 async fn raw(address: &str, request: &str) -> String {

@@ -7,7 +7,8 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 
-use super::http::{Http, leader};
+use super::http::leader;
+use crate::support::http::Http;
 use crate::support::site::Site;
 use crate::support::waiting::{patiently, until_told};
 

@@ -1,4 +1,4 @@
-//! Tests of the pure parts. `tests/testing/schedules.rs` runs jobs on a cluster.
+//! Tests of the pure parts. `tests/integration/tests/testing/schedules.rs` runs jobs on a cluster.
 //!
 //! This file has their fixture. A `Plan` declares the jobs, the `Table` is their replicated state,
 //! and a `Machine` (`machine.rs`) is one leader's scheduling logic.

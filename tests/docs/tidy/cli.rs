@@ -26,19 +26,6 @@ fn each_part_imports_only_earlier_ones() {
     none(sources(CLI).into_iter().flat_map(wrong_imports));
 }
 
-#[test]
-fn the_commands_are_named_as_in_the_help() {
-    let help = Command::new(env!("CARGO_BIN_EXE_hustings")).arg("--help").output();
-    let help = String::from_utf8(help.expect("it runs").stdout).expect("text");
-    let names = help.lines().filter_map(|line| line.strip_prefix("  ")?.split_once("  "));
-    let is_name = |name: &&str| name.starts_with(char::is_lowercase) && !name.contains(' ');
-    let listed = names.map(|(name, _)| name).filter(is_name).filter(|name| *name != "help");
-
-    let files = sources(&format!("{CLI}/commands")).into_iter().map(module);
-    let modules = files.filter_map(|it| Some(it.split("::").nth(1)?.replace('_', "-")));
-    assert_eq!(BTreeSet::from_iter(modules), listed.map(str::to_owned).collect());
-}
-
 fn module(source: &Source) -> String {
     source.module_path().trim_start_matches("bin::hustings::").to_owned()
 }

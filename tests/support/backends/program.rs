@@ -15,7 +15,7 @@ use crate::support::process::ChildProcess;
 use crate::support::waiting::poll;
 
 /// A program that runs until this is dropped.
-pub(crate) struct Program {
+pub struct Program {
     name: &'static str,
     child: ChildProcess,
     folder: tempfile::TempDir,
@@ -28,23 +28,23 @@ fn root() -> &'static Path {
 }
 
 /// A file of `examples/backends`.
-pub(crate) fn config(name: &str) -> PathBuf {
+pub fn config(name: &str) -> PathBuf {
     root().join("examples/backends").join(name)
 }
 
 /// Returns `N` free loopback addresses.
-pub(crate) fn addresses<const N: usize>() -> [String; N] {
+pub fn addresses<const N: usize>() -> [String; N] {
     std::array::from_fn(|_| ports::free())
 }
 
 /// The port of an address.
-pub(crate) fn port(address: &str) -> &str {
+pub fn port(address: &str) -> &str {
     address.rsplit_once(':').expect("an address").1
 }
 
 impl Program {
     /// Starts a program. `configure` gets its command and its temporary directory.
-    pub(crate) fn start(
+    pub fn start(
         name: &'static str,
         program: &Path,
         configure: impl FnOnce(&mut Command, &Path),
@@ -59,12 +59,12 @@ impl Program {
         Program { name, child: ChildProcess::spawn(&mut command), folder }
     }
 
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
     /// Waits until a `GET` of `path` succeeds. Fails if the program exits.
-    pub(crate) fn ready(&mut self, address: &str, path: &str) {
+    pub fn ready(&mut self, address: &str, path: &str) {
         let name = self.name;
         poll(&format!("{name} to be ready"), || {
             if let Some(status) = self.child.exit_status() {
@@ -94,12 +94,12 @@ impl Drop for Program {
 }
 
 /// Sends a `GET`. Returns the response body if the status is 200.
-pub(crate) fn get(address: &str, path: &str) -> Option<Vec<u8>> {
+pub fn get(address: &str, path: &str) -> Option<Vec<u8>> {
     request(address, &format!("GET {path}"), "Accept: application/json", &[])
 }
 
 /// Posts a protobuf message. Returns the response body if the status is 200.
-pub(crate) fn post(address: &str, path: &str, body: &[u8]) -> Option<Vec<u8>> {
+pub fn post(address: &str, path: &str, body: &[u8]) -> Option<Vec<u8>> {
     let headers = format!("Content-Type: application/x-protobuf\r\nContent-Length: {}", body.len());
     request(address, &format!("POST {path}"), &headers, body)
 }
@@ -120,12 +120,12 @@ fn request(address: &str, method_and_path: &str, headers: &str, body: &[u8]) -> 
 }
 
 /// Like [`get`], and parses the body as JSON.
-pub(crate) fn get_json(address: &str, path: &str) -> Option<Value> {
+pub fn get_json(address: &str, path: &str) -> Option<Value> {
     serde_json::from_slice(&get(address, path)?).ok()
 }
 
 /// Percent-encodes a query parameter.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
     text.bytes()
         .map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
@@ -133,7 +133,7 @@ pub(crate) fn escaped(text: &str) -> String {
 }
 
 /// Sets environment variables.
-pub(crate) fn variables<V: AsRef<OsStr>>(
+pub fn variables<V: AsRef<OsStr>>(
     command: &mut Command,
     variables: impl IntoIterator<Item = (&'static str, V)>,
 ) {

@@ -19,10 +19,10 @@ use crate::support::process::find;
 use crate::support::waiting::poll;
 
 /// Tells a member where it is scraped: `NAME=ADDRESS` for each target, with commas between them.
-pub(crate) const TARGETS: &str = "HUSTINGS_TEST_SCRAPE_TARGETS";
+pub const TARGETS: &str = "HUSTINGS_TEST_SCRAPE_TARGETS";
 
 /// A running Prometheus. Its constructors divide all durations in the shipped files by `factor`.
-pub(crate) struct Prometheus {
+pub struct Prometheus {
     _program: Program,
     address: String,
     /// The name and address of each scrape target. If empty, members push their metrics.
@@ -30,12 +30,12 @@ pub(crate) struct Prometheus {
 }
 
 impl Prometheus {
-    pub(crate) fn start(factor: u64) -> Prometheus {
+    pub fn start(factor: u64) -> Prometheus {
         Prometheus::scraping(factor, &[])
     }
 
     /// Scrapes a free address for each of these names, once a second.
-    pub(crate) fn scraping(factor: u64, names: &[&str]) -> Prometheus {
+    pub fn scraping(factor: u64, names: &[&str]) -> Prometheus {
         let targets: Vec<_> =
             names.iter().map(|name| ((*name).to_owned(), ports::free())).collect();
         let program = find("prometheus");
@@ -61,12 +61,12 @@ impl Prometheus {
     }
 
     /// Returns the address of the scrape target `name`.
-    pub(crate) fn target(&self, name: &str) -> Option<&str> {
+    pub fn target(&self, name: &str) -> Option<&str> {
         self.targets.iter().find(|(known, _)| known == name).map(|(_, address)| address.as_str())
     }
 
     /// Fails if any evaluation of a rule has failed, as a join of duplicate series does.
-    pub(crate) fn assert_no_rule_failed(&self) {
+    pub fn assert_no_rule_failed(&self) {
         let page = get(&self.address, "/metrics").expect("its own metrics");
         let page = String::from_utf8_lossy(&page);
         let failures =
@@ -75,7 +75,7 @@ impl Prometheus {
     }
 
     /// The values of a label in the answer to a query.
-    pub(crate) fn labels(&self, query: &str, label: &str) -> Option<BTreeSet<String>> {
+    pub fn labels(&self, query: &str, label: &str) -> Option<BTreeSet<String>> {
         let answer = get_json(&self.address, &format!("/api/v1/query?query={}", escaped(query)))?;
         let value = |series: &Value| series["metric"][label].as_str().map(str::to_owned);
         let values: BTreeSet<_> =
@@ -84,7 +84,7 @@ impl Prometheus {
     }
 
     /// The environment that makes a member serve its metrics, or push them four times a second.
-    pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
+    pub fn variables(&self) -> Vec<(&'static str, String)> {
         if !self.targets.is_empty() {
             let targets = self.targets.iter().map(|(name, address)| format!("{name}={address}"));
             return vec![(TARGETS, targets.collect::<Vec<_>>().join(","))];
@@ -93,7 +93,7 @@ impl Prometheus {
     }
 
     /// The environment that makes a member push four times a second, even if it is scraped.
-    pub(crate) fn push_variables(&self) -> Vec<(&'static str, String)> {
+    pub fn push_variables(&self) -> Vec<(&'static str, String)> {
         let endpoint = format!("http://{}/api/v1/otlp/v1/metrics", self.address);
         vec![
             ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "http/protobuf".to_owned()),
@@ -103,14 +103,14 @@ impl Prometheus {
     }
 
     /// Returns a provider for members in this process, which pushes four times a second.
-    pub(crate) fn meters(&self) -> SdkMeterProvider {
+    pub fn meters(&self) -> SdkMeterProvider {
         let reader = PeriodicReader::builder(OtlpPusher(self.address.clone()));
         let reader = reader.with_interval(Duration::from_millis(250)).build();
         SdkMeterProvider::builder().with_reader(reader).build()
     }
 
     /// Waits until `alert` has fired for `cluster`, even if it has since resolved.
-    pub(crate) fn wait_for_alert(&self, alert: &str, cluster: &str) {
+    pub fn wait_for_alert(&self, alert: &str, cluster: &str) {
         let of = format!(r#"alertname="{alert}", raft_cluster_id="{cluster}""#);
         let fired = format!(r#"last_over_time(ALERTS{{{of}, alertstate="firing"}}[1h])"#);
         poll(&fired, || self.answer(&fired));
@@ -118,7 +118,7 @@ impl Prometheus {
 
     /// Runs an instant query. Returns one value for each series, or `None` if there is no series
     /// or the request fails.
-    pub(crate) fn answer(&self, query: &str) -> Option<Vec<f64>> {
+    pub fn answer(&self, query: &str) -> Option<Vec<f64>> {
         let answer = get_json(&self.address, &format!("/api/v1/query?query={}", escaped(query)))?;
         assert_eq!(answer["status"], "success", "{query}: {answer}");
         let value = |series: &Value| series["value"][1].as_str()?.parse().ok();
@@ -128,7 +128,7 @@ impl Prometheus {
     }
 
     /// Whether the query has no series. A request that fails does not count as that.
-    pub(crate) fn has_no_series(&self, query: &str) -> bool {
+    pub fn has_no_series(&self, query: &str) -> bool {
         let count = format!("count({query}) or vector(0)");
         poll("Prometheus to answer", || self.answer(&count)) == [0.0]
     }

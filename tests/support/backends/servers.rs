@@ -5,7 +5,7 @@ use crate::support::process::find;
 use crate::support::waiting::poll;
 
 /// Starts Jaeger. Also returns its query address, and its OTLP endpoints for gRPC and HTTP.
-pub(crate) fn jaeger() -> (Program, String, [String; 2]) {
+pub fn jaeger() -> (Program, String, [String; 2]) {
     let program = find("jaeger");
     let [query_http, query_grpc, grpc, http] = addresses();
     let mut jaeger = Program::start("jaeger", &program, |command, _| {
@@ -26,7 +26,7 @@ pub(crate) fn jaeger() -> (Program, String, [String; 2]) {
 }
 
 /// Starts Tempo. Also returns its query address and its OTLP/gRPC endpoint.
-pub(crate) fn tempo() -> (Program, String, String) {
+pub fn tempo() -> (Program, String, String) {
     let program = find("tempo");
     let [query_http, inner, gossip, grpc, http] = addresses();
     let mut tempo = Program::start("tempo", &program, |command, folder| {
@@ -49,12 +49,12 @@ pub(crate) fn tempo() -> (Program, String, String) {
 
 /// Starts a collector that keeps `share` percent of uneventful traces. Also returns its OTLP
 /// endpoints for gRPC and HTTP.
-pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, [String; 2]) {
+pub fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, [String; 2]) {
     otelcol_after("", files, share, zipkin)
 }
 
 /// Like [`otelcol`], with the `earlier` exports of a previous collector in its file.
-pub(crate) fn otelcol_after(
+pub fn otelcol_after(
     earlier: &str,
     files: &[&str],
     share: &str,

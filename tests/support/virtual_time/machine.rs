@@ -28,12 +28,12 @@ thread_local! {
 }
 
 /// Puts a member in virtual time, and pauses the runtime's clock if it still runs.
-pub(crate) fn apply(builder: ElectorBuilder) -> ElectorBuilder {
+pub fn apply(builder: ElectorBuilder) -> ElectorBuilder {
     apply_with_disk(builder, Duration::ZERO)
 }
 
 /// Like [`apply`], with a disk on which every call takes this long.
-pub(crate) fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> ElectorBuilder {
+pub fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> ElectorBuilder {
     let boot = &*BOOT;
     if !is_clock_paused() {
         tokio::time::pause();
@@ -47,7 +47,7 @@ pub(crate) fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> 
 
 /// Returns a member's whole response to an HTTP `GET`. The clock stands still meanwhile, so that a
 /// real thread has time to answer.
-pub(crate) async fn get(address: &str, path: &str) -> String {
+pub async fn get(address: &str, path: &str) -> String {
     let (_running, ended) = std::sync::mpsc::channel::<()>();
     tokio::task::spawn_blocking(move || ended.recv());
 

@@ -1,5 +1,5 @@
 //! Writes the journal lines of one member in virtual time. A real member would take too long to
-//! produce a month of them; `tests/trace/thinned.rs` has shorter runs of real ones.
+//! produce a month of them; `crates/trace/tests/trace/thinned.rs` has shorter runs of real ones.
 //!
 //! This is a fixture for the tests of thinning, which replaces repetitive lines with *markers*.
 
