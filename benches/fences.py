@@ -143,7 +143,7 @@ def build_writers() -> None:
     shutil.copy2(ROOT / source, released / source)
 
     os.environ["RELEASED_CHECKOUTS"] = str(folder)
-    subprocess.run([ROOT / ".ci/clients", "build"], stdout=sys.stderr, check=True)
+    subprocess.run([ROOT / ".ci/scripts/clients", "build"], stdout=sys.stderr, check=True)
     build_released_node_package()
 
     # One target directory shares the dependencies, so each build replaces the other's program.

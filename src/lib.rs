@@ -65,7 +65,7 @@
 //! |---|---|
 //! | **a service** | [`jobs`](jobs/index.html), [`settings`], [`elector`], [`telemetry`](telemetry/index.html), [`agent`](agent/index.html), [`status`], [`testing`](testing/index.html) |
 //! | **extending hustings** with your own network, disk, observer or event loop | [`transport`], [`wire`], [`message`], [`storage`], [`record`], [`observer`], [`event`], [`node`], [`config`], [`types`], [`clock`] |
-//! | **its own tools** and tests | [`trace`](trace/index.html), [`properties`] |
+//! | **the protocol's rules** | [`properties`] |
 //!
 //! hustings only elects leaders. It does not replicate your data, and has no service discovery.
 //!
@@ -93,8 +93,9 @@
 //! | `jobs` | no | named and periodic jobs |
 //! | `testing` | no | `TestCluster`: kill, pause and partition members in your tests, in virtual time |
 //! | `sim` | no | the deterministic simulator behind `hustings sim`, which has no public API |
-//! | `trace` | no | reading, verifying and explaining exported traces and journals |
-//! | `cli` | no | the `hustings` command, with `tls` and `otlp-tls` |
+//!
+//! Two more packages build on this one. `hustings-cli` is the command `hustings`. `hustings-trace`
+//! reads journals and traces, and lets your tests check them against the safety rules.
 //!
 //! # Running the core yourself
 //!
@@ -130,19 +131,18 @@
 //!
 //! # The source
 //!
-//! `src` has nine folders, and each imports only from those above it. Public paths omit the folder.
+//! `src` has eight folders, and each imports only from those above it. Public paths omit the folder.
 //!
 //! | folder | job |
 //! |---|---|
 //! | `raft/` | the election, as a state machine without I/O |
 //! | `host/` | the clock, the disk and the log |
-//! | `observe/` | observers, the journal, conditions and the status |
+//! | `observe/` | observers, the journal, conditions, reports, gauges and the status |
 //! | `net/` | the `Transport` trait, its implementations and the wire format |
 //! | `telemetry/` | spans and metrics |
-//! | `member/` | the event loop, [`Elector`] and [`Leadership`] |
+//! | `member/` | the event loop, the leader's work, [`Elector`] and [`Leadership`] |
 //! | `app/` | `Service`, settings, jobs, agents and `TestCluster` |
-//! | `tools/` | the reader and checker of traces, and the simulator |
-//! | `bin/` | the `hustings` command |
+//! | `sim/` | the simulator |
 //!
 //! [`guide::architecture`] says where to begin. The code cites rules by letter and number (S3, E5,
 //! D2), which [`properties`] lists with their sources and tests.
@@ -154,7 +154,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![warn(clippy::mod_module_files, clippy::too_many_lines)]
 
-// The folders, in order: each imports only from those before it. `bin`, the CLI, is the last.
+// The folders, in order: each imports only from those before it.
 mod raft;
 
 mod host;

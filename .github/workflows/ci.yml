@@ -42,7 +42,7 @@ jobs:
       - name: Install the command
         working-directory: hustings
         run: |
-          cargo install --locked --path . --features cli
+          cargo install --locked --path crates/cli
           hustings --version
       - name: Build the service in a new project
         run: |
@@ -54,7 +54,7 @@ jobs:
           cargo build
       - name: Tests
         working-directory: hustings
-        run: cargo test --all-features
+        run: cargo test --all-features -p hustings -p hustings-trace -p hustings-cli -p hustings-integration
 
   lint:
     strategy:
@@ -68,7 +68,7 @@ jobs:
       - run: git config --global core.autocrlf false
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy
-      - run: cargo clippy --locked --all-features --lib --bins --examples -- -D warnings
+      - run: cargo clippy --locked --all-features -p hustings -p hustings-trace -p hustings-cli --lib --bins --examples -- -D warnings
 
   gate:
     strategy:

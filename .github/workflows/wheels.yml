@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
-      # clients/python/pyproject.toml has the features.
+      # clients/python/pyproject.toml names the package.
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: clients/python

@@ -208,7 +208,7 @@ class Lab(contextlib.ExitStack):
     def __init__(self):
         super().__init__()
         if not os.access(PROGRAM, os.X_OK):
-            remedy = "run `cargo build --features cli`, or set HUSTINGS_PROGRAM"
+            remedy = "run `cargo build -p hustings-cli`, or set HUSTINGS_PROGRAM"
             raise FileNotFoundError(f"{PROGRAM} is missing: {remedy}")
         # The path of a socket must be short, so pytest's directories will not do.
         self.directory = Path(tempfile.mkdtemp(prefix="hustings-"))

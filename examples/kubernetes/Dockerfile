@@ -3,7 +3,7 @@
 FROM rust:1-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo install --locked --path . --features cli --root /out
+RUN cargo install --locked --path crates/cli --root /out
 
 # Any base with glibc 2.36 or later will do, such as the image of your Python program.
 FROM debian:bookworm-slim

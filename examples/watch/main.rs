@@ -7,7 +7,7 @@
 //! cargo run --example watch -- --all        # disk writes and single requests too
 //! cargo run --example watch -- --forever    # repeats the faults until interrupted
 //! OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4317 cargo run --features otlp --example watch
-//! cargo run --features cli -- sim watch     # a screen, with keys to break a simulated cluster
+//! cargo run -p hustings-cli -- sim watch     # a screen, with keys to break a simulated cluster
 //! ```
 //!
 //! Each member keeps its term and vote in a temporary directory. Messages pass through the wire

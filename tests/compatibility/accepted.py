@@ -69,6 +69,9 @@ RETRIES = "Retries wait longer"
 DISPUTED = '"0 0 */2 1 1 UTC"'
 
 FENCE_LAYER = "`FenceLayer` needs a store, or `volatile`"
+COLLECTOR = "examples/agents/src/collector.rs"
+READER = Path(__file__).resolve().parents[2] / "crates/trace"
+ADD_READER = f"\n[dependencies]\nhustings-trace = {{ path = '{READER}' }}\n"
 WORKER = "examples/agents/src/worker.rs"
 A2A = "examples/neighbours/src/bin/a2a.rs"
 STORED_LAYER = """{
@@ -99,6 +102,17 @@ ACCEPTED = [
         A2A,
         "named `new` found for struct `FenceLayer`",
         (Edit(A2A, "FenceLayer::new", "FenceLayer::volatile"),),
+    ),
+    Accepted(
+        "The reader of traces is a package of its own",
+        Check.RUST_BUILD,
+        COLLECTOR,
+        "unresolved import `hustings::trace`",
+        (
+            Edit("examples/agents/Cargo.toml", "\n[dependencies]\n", ADD_READER),
+            Edit(COLLECTOR, "hustings::trace", "hustings_trace"),
+            Edit("examples/agents/src/bin/cascade.rs", "hustings::trace", "hustings_trace"),
+        ),
     ),
     Accepted(
         SINGLE,

@@ -38,7 +38,9 @@ class Error(NamedTuple):
 
 def point_at_checkout(tree: Path) -> None:
     text = (tree / "Cargo.toml").read_text()
-    features = [name for name in tomllib.loads(text)["features"] if not name.startswith("_")]
+    # crates/cli/tests/cli/released checks that no feature is gone without an upgrade step.
+    current = tomllib.loads((ROOT / "Cargo.toml").read_text())["features"]
+    features = [it for it in tomllib.loads(text)["features"] if it in current and it[0] != "_"]
 
     # Of the workspace's members, only the examples remain.
     text = re.sub(r'^    "(benches|tests)/.*\n', "", text, flags=re.MULTILINE)

@@ -92,7 +92,7 @@ fn page() -> BTreeMap<String, Vec<String>> {
 fn every_rule_that_is_cited_is_defined() {
     let defined = page();
     let mut wrong = Vec::new();
-    for dir in ["src", "tests", "examples", "benches"] {
+    for dir in ["src", "crates", "tests", "examples", "benches"] {
         for path in files(&root().join(dir), &["rs"]) {
             // Skip this file, whose test data cites undefined rules on purpose.
             if !path.ends_with(file!()) {

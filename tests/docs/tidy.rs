@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-const SOURCE_DIRS: [&str; 4] = ["src", "tests", "examples", "benches"];
+const SOURCE_DIRS: [&str; 5] = ["src", "crates", "tests", "examples", "benches"];
+/// The sources of the library, the reader and the CLI.
+const PACKAGES: [&str; 3] = ["src", "crates/trace/src", "crates/cli/src"];
 
 /// The sources that do no I/O and read no clock.
 const PURE: [&str; 3] = ["src/raft", "src/observe/conditions", "src/observe/reports"];
@@ -18,8 +20,8 @@ const PURE: [&str; 3] = ["src/raft", "src/observe/conditions", "src/observe/repo
 const WITH_OPENTELEMETRY: [&str; 4] = [
     "src/telemetry",
     "src/app/agent",
-    "src/tools/collected_spans.rs",
-    "src/bin/hustings/evidence/input/protobuf.rs",
+    "crates/trace/src/collected_spans",
+    "crates/cli/src/evidence/input/protobuf.rs",
 ];
 /// The folders of the driver beside its loop.
 const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
@@ -37,7 +39,7 @@ fn the_pure_layers_have_no_explicit_panic() {
 
 #[test]
 fn the_stages_of_an_explanation_import_only_earlier_ones() {
-    let imports = imports_within("tools/trace/explain", &EXPLAIN_STAGES);
+    let imports = imports_within("crates/trace/src", "explain", &EXPLAIN_STAGES);
     assert!(imports["report/review"].contains("timeline/history"), "imports are found");
 
     let stage = |unit: &str| EXPLAIN_STAGES.iter().position(|stage| unit.starts_with(stage));
@@ -54,7 +56,7 @@ fn only_the_loop_writes_the_peer_table() {
         Some(source.at(line, "borrows the peer table mutably"))
     }));
 
-    let imports = imports_within("member/driver", &DRIVER_PARTS);
+    let imports = imports_within("src", "member/driver", &DRIVER_PARTS);
     assert!(imports["lease/guard"].contains("lease/lease_cell"), "imports are found");
     for (unit, named) in imports.iter().filter(|(unit, _)| unit.contains('/')) {
         assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
@@ -63,14 +65,14 @@ fn only_the_loop_writes_the_peer_table() {
 
 #[test]
 fn only_telemetry_names_opentelemetry() {
-    none(sources("src").into_iter().flat_map(stray_telemetry));
+    none(published().flat_map(stray_telemetry));
 }
 
 #[test]
 fn library_sources_are_reached_by_ordinary_modules_only() {
     let all = SOURCE_DIRS.into_iter().flat_map(sources);
     none(all.filter_map(|source| {
-        let in_library = source.path.starts_with("src/");
+        let in_library = source.is_in(&PACKAGES);
         let is_wrong = |line: &String| {
             line.trim().starts_with("#[path") && (in_library || line.contains("/src/"))
         };
@@ -148,16 +150,20 @@ fn stray_telemetry(source: &Source) -> Vec<String> {
 
 /// The units that each unit of `folder` imports, such as `group` and `lease/guard`. A file and its
 /// submodules count as one unit, and the files of each of `parts` as separate ones.
-fn imports_within(folder: &str, parts: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
+fn imports_within(
+    package: &str,
+    folder: &str,
+    parts: &[&str],
+) -> BTreeMap<String, BTreeSet<String>> {
     let root: Vec<&str> = ["crate"].into_iter().chain(folder.split('/')).collect();
     let unit = |path: &[&str]| {
         let len = if parts.contains(path.first()?) { 2 } else { 1 };
         Some(path.get(..len)?.join("/"))
     };
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for source in sources(&format!("src/{folder}")) {
+    for source in sources(&format!("{package}/{folder}")) {
         let path =
-            source.path.trim_start_matches(&format!("src/{folder}/")).trim_end_matches(".rs");
+            source.path.trim_start_matches(&format!("{package}/{folder}/")).trim_end_matches(".rs");
         let module: Vec<&str> = path.split('/').collect();
         let Some(own) = unit(&module) else { continue };
         let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
@@ -212,14 +218,19 @@ impl Source {
 
     /// The module of the file: `raft::node::leader` for `src/raft/node/leader.rs`.
     fn module_path(&self) -> String {
-        self.path.trim_start_matches("src/").trim_end_matches(".rs").replace('/', "::")
+        let (_, inner) = self.path.split_once("src/").expect("a package's source");
+        inner.trim_end_matches(".rs").replace('/', "::")
     }
 
     /// The paths that the file names through `crate::` or `super::`, from the crate root, with
     /// their lines. A macro's `$crate::` is left out, because other crates need its public path.
     fn imports(&self) -> Vec<(usize, String)> {
+        self.paths_from(&["crate::", "super::"])
+    }
+
+    fn paths_from(&self, roots: &[&str]) -> Vec<(usize, String)> {
         let code: String = self.production().map(|(_, code)| format!("{code}\n")).collect();
-        let starts = code.match_indices("crate::").chain(code.match_indices("super::"));
+        let starts = roots.iter().flat_map(|root| code.match_indices(root));
         let is_within_path = |c: char| c.is_alphanumeric() || "_:$".contains(c);
 
         let mut found = Vec::new();
@@ -233,9 +244,9 @@ impl Source {
     fn resolve(&self, path: &str) -> String {
         let own = self.module_path();
         let mut resolved: Vec<&str> = own.split("::").collect();
-        for name in path.split("::") {
+        for (at, name) in path.split("::").enumerate() {
             match name {
-                "crate" => resolved.clear(),
+                "crate" | "hustings" if at == 0 => resolved.clear(),
                 "super" => drop(resolved.pop()),
                 name => resolved.push(name),
             }
@@ -398,6 +409,10 @@ fn sources(dir: &str) -> Vec<&'static Source> {
     found
 }
 
+fn published() -> impl Iterator<Item = &'static Source> {
+    PACKAGES.into_iter().flat_map(sources)
+}
+
 fn read_sources() -> Vec<Source> {
     let read = |path: PathBuf| {
         Source::new(&shown(&path), &std::fs::read_to_string(&path).expect("a source"))
@@ -415,8 +430,8 @@ fn read_sources() -> Vec<Source> {
 
 /// The paths, without `.rs`, of the modules that a file declares below `#[cfg(test)]`.
 fn test_modules(source: &Source) -> Vec<String> {
-    let parent = source.path.strip_suffix("lib.rs").map(|dir| dir.trim_end_matches('/').to_owned());
-    let parent = parent.unwrap_or_else(|| source.path.trim_end_matches(".rs").to_owned());
+    let roots = ["/lib.rs", "/main.rs", ".rs"];
+    let parent = roots.iter().find_map(|end| source.path.strip_suffix(end)).expect("a source");
     let is_for_tests = |line: &str| line == "#[cfg(test)]" || line.starts_with("#[cfg(all(test,");
     let pairs = source.code.windows(2).filter(|pair| is_for_tests(pair[0].trim()));
     let name =

@@ -6,7 +6,7 @@
 //! majority, and *kept* if the old leader has them and is not replaced. Times are in election
 //! timeouts, and the rules are in `src/properties.md`.
 //!
-//! `cargo run --release --features cli -- sim graph` runs all 81,920 cases of five nodes.
+//! `cargo run --release -p hustings-cli -- sim graph` runs all 81,920 cases of five nodes.
 
 use hustings::internal::sim::graph::{Case, Graph, Survey, cases, survey};
 

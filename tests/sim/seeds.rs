@@ -8,7 +8,7 @@
 //!
 //! The suite `sim` runs a few seeds of each test. The optimized `tests/mutants` runs many.
 //!
-//! The long hunt: `cargo run --profile simulate --features cli -- sim hunt --net leases --seeds 0..1000000`.
+//! The long hunt: `cargo run --profile simulate -p hustings-cli -- sim hunt --net leases --seeds 0..1000000`.
 
 use std::ops::Range;
 use std::sync::OnceLock;

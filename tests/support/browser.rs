@@ -1,6 +1,5 @@
 //! Evaluates a script on a page in headless Chromium.
 
-use std::path::Path;
 use std::process::Command;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
@@ -8,8 +7,8 @@ const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 /// Runs `script` at the end of `page`. Returns a line for each page error and blocked request,
 /// followed by the script's result.
 pub fn ask(name: &str, page: &str, script: &str) -> String {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    std::fs::create_dir_all(&folder).expect("a folder");
+    let directory = tempfile::Builder::new().prefix(name).tempdir().expect("a folder");
+    let folder = directory.path();
 
     let error_listener = "<head><script>const wrong = [];\
         addEventListener('error', event => wrong.push(event.message));\

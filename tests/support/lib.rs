@@ -14,6 +14,7 @@ pub mod browser;
 pub mod collector;
 #[cfg(unix)]
 pub mod members;
+pub mod node_example;
 #[cfg(unix)]
 pub mod replicas;
 pub mod samples;

@@ -129,7 +129,7 @@ def postgres_programs() -> Path:
     newest = max(debian, key=lambda path: float(path.parents[1].name), default=None)
     initdb = newest or shutil.which("initdb")
     if initdb is None:
-        raise FileNotFoundError("PostgreSQL's initdb is missing: run .ci/install")
+        raise FileNotFoundError("PostgreSQL's initdb is missing: run .ci/scripts/install")
     return Path(initdb).parent
 
 

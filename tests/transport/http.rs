@@ -5,6 +5,7 @@ use std::process::Command;
 use hustings::internal::Order;
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::{Elector, ElectorBuilder};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};

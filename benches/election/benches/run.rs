@@ -3,7 +3,7 @@
 //! members.
 //!
 //! ```sh
-//! cargo build --release --features cli --bin hustings
+//! cargo build --release -p hustings-cli
 //! cargo bench -p hustings-benches --bench run -- [TRIALS] [no-etcd]
 //! ```
 //!
@@ -256,7 +256,7 @@ fn program() -> Result<PathBuf, Failure> {
     }
 
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
-    let build = format!("cargo build{release} --features cli --bin hustings");
+    let build = format!("cargo build{release} -p hustings-cli");
     let remedy = format!("run `{build}`, or set HUSTINGS_PROGRAM to its absolute path");
     Err(format!("{} is missing: {remedy}", program.display()).into())
 }

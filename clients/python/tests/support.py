@@ -98,7 +98,7 @@ class Member(Process):
 
     def __init__(self, folder: Path, *arguments, env=None) -> None:
         assert PROGRAM.is_file(), (
-            f"{PROGRAM} is missing: run `cargo build --features cli`, or set HUSTINGS_PROGRAM"
+            f"{PROGRAM} is missing: run `cargo build -p hustings-cli`, or set HUSTINGS_PROGRAM"
         )
         self.port, self.socket = free_port(), folder / "socket"
         settings = ["--single", "--cluster", "planner", "--id", "a", "--data", folder / "data"]

@@ -1,7 +1,7 @@
 """Runs agents of five libraries through handovers and kills, and compares what `hustings` reads
 from Jaeger with the ledger of their model.
 
-Start it with .ci/ledger.
+Start it with .ci/scripts/harness ledger.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ RUNS = [f"{library}-{work}" for work in ("jobs", "loop") for library in LIBRARIE
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog=".ci/ledger", description=__doc__)
+    parser = argparse.ArgumentParser(prog=".ci/scripts/harness ledger", description=__doc__)
     parser.add_argument("runs", nargs="*", help=f"of {', '.join(RUNS)} (default: all)")
     parser.add_argument("--parallel", type=int, default=4, help="runs at a time (default: 4)")
     parser.add_argument("--node-modules", type=Path, required=True, help=argparse.SUPPRESS)

@@ -1,6 +1,6 @@
 """Takes web services through releases and faults, and judges their rows.
 
-Start it with .ci/services. A run named with a hyphen is a control: it lacks one safeguard, and
+Start it with .ci/scripts/harness services. A run named with a hyphen is a control: it lacks one safeguard, and
 passes only if the judge finds the damage.
 """
 
@@ -67,7 +67,7 @@ RUNS = {
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog=".ci/services", description=__doc__)
+    parser = argparse.ArgumentParser(prog=".ci/scripts/harness services", description=__doc__)
     parser.add_argument("runs", nargs="*", help=f"of {', '.join(RUNS)} (default: all)")
     parser.add_argument("--parallel", type=int, default=4, help="runs at a time (default: 4)")
     parser.add_argument("--node-modules", type=Path, required=True, help=argparse.SUPPRESS)

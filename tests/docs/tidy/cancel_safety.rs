@@ -2,9 +2,8 @@
 
 use super::{Source, none, only, sources};
 
-/// The command, the functions that check a transport, and the scheduler that only the command calls.
-const NOT_METHODS_OF_THE_API: [&str; 4] = [
-    "src/bin",
+/// The functions that check a transport, and the scheduler that only the command calls.
+const NOT_METHODS_OF_THE_API: [&str; 3] = [
     "src/net/transport/contract.rs",
     "src/net/transport/contract/heartbeat.rs",
     "src/app/jobs/scheduler.rs",

@@ -1,11 +1,8 @@
-//! The parts of the CLI are layers too, and its folder `commands` has what `--help` lists.
-
-use std::collections::BTreeSet;
-use std::process::Command;
+//! The parts of the CLI are layers too.
 
 use super::{Source, none, only, sources};
 
-const CLI: &str = "src/bin/hustings";
+const CLI: &str = "crates/cli/src";
 /// Each part imports only those before it.
 const PARTS: [&str; 6] = ["terminal", "verdict", "cluster", "evidence", "commands", "help"];
 /// The same within `cluster`: asking, then judging, then the words for the result.
@@ -26,10 +23,6 @@ fn each_part_imports_only_earlier_ones() {
     none(sources(CLI).into_iter().flat_map(wrong_imports));
 }
 
-fn module(source: &Source) -> String {
-    source.module_path().trim_start_matches("bin::hustings::").to_owned()
-}
-
 /// The position of a module's part, and its position within `cluster`.
 fn rank(path: &str) -> Option<(usize, Option<usize>)> {
     let position = |names: &[&str], path: &str| {
@@ -40,7 +33,7 @@ fn rank(path: &str) -> Option<(usize, Option<usize>)> {
 }
 
 fn wrong_imports(source: &Source) -> Vec<String> {
-    let own = module(source);
+    let own = source.module_path();
     if own == "main" {
         return Vec::new();
     }
@@ -49,8 +42,7 @@ fn wrong_imports(source: &Source) -> Vec<String> {
     };
 
     let judge = |(line, imported): (usize, String)| {
-        let imported = imported.trim_start_matches("bin::hustings::");
-        let fault = match rank(imported) {
+        let fault = match rank(&imported) {
             None => "is in `main.rs`",
             Some(other) if other > own_rank => "is in a later part",
             Some(_) => return None,
@@ -65,7 +57,7 @@ fn wrong_imports_are_found() {
     let found = |path, text| wrong_imports(&Source::new(&format!("{CLI}/{path}"), text));
     assert_eq!(
         only(found("cluster/survey.rs", "use crate::commands::status;")),
-        "src/bin/hustings/cluster/survey.rs:1: `crate::commands::status` is in a later part"
+        "crates/cli/src/cluster/survey.rs:1: `crate::commands::status` is in a later part"
     );
     for (path, text) in [
         ("terminal/output.rs", "use super::super::evidence::store;"),

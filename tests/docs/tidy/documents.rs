@@ -101,8 +101,9 @@ fn exists(path: &str) -> Option<String> {
 
 /// Every document, by its path.
 fn documents() -> Vec<(String, String)> {
-    let below =
-        ["docs", "src", "tests", "benches", "examples"].iter().flat_map(|dir| files(dir, ".md"));
+    let below = ["docs", "src", "crates", "tests", "benches", "examples"]
+        .iter()
+        .flat_map(|dir| files(dir, ".md"));
     let top = ["README.md", "CHANGELOG.md"].map(|name| root().join(name));
     below
         .chain(top)

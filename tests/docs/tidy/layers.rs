@@ -2,8 +2,7 @@
 
 use super::{Source, none, only, root, sources};
 
-const LAYERS: [&str; 9] =
-    ["raft", "host", "observe", "net", "telemetry", "member", "app", "tools", "bin"];
+const LAYERS: [&str; 8] = ["raft", "host", "observe", "net", "telemetry", "member", "app", "sim"];
 /// Files that are in no layer: the crate root and `internal`, which export them, and the manual.
 const OUTSIDE: [&str; 3] = ["lib", "internal", "guide"];
 /// Within a layer, the first of each pair does not import the second.
@@ -11,11 +10,10 @@ const WITHIN: [(&str, &str); 2] =
     [("member::driver", "member::elector"), ("app::", "app::service")];
 
 /// The offline checker must not share code, and so bugs, with what it verifies.
-const CHECKER: &str = "tools::trace";
+const CHECKER: &str = "crates/trace/src";
 /// The tables that it may import, except in the rules themselves and in the parsers of events.
-const TABLES: [&str; 2] = ["observe::conditions", "observe::reports"];
-const WITHOUT_TABLES: [&str; 3] =
-    ["tools::trace::check", "tools::trace::journal::", "tools::trace::span_reader"];
+const TABLES: [&str; 2] = ["internal::conditions", "internal::reports"];
+const WITHOUT_TABLES: [&str; 3] = ["check", "journal::", "span_reader"];
 
 #[test]
 fn each_layer_imports_only_earlier_ones() {
@@ -24,7 +22,7 @@ fn each_layer_imports_only_earlier_ones() {
 
 #[test]
 fn the_checker_imports_only_tables() {
-    none(sources("src").into_iter().flat_map(checker_imports));
+    none(sources(CHECKER).into_iter().flat_map(checker_imports));
 }
 
 #[test]
@@ -38,12 +36,11 @@ fn the_crate_page_and_the_architecture_list_the_layers_in_order() {
 
 fn wrong_imports(source: &Source) -> Vec<String> {
     let own = source.module_path();
-    // The CLI is a crate of its own, which sees only the library's public paths.
-    if folder(&own) == "bin" || OUTSIDE.contains(&folder(&own)) {
+    if OUTSIDE.contains(&folder(&own)) {
         return Vec::new();
     }
     let Some(own_layer) = layer(&own) else {
-        return vec![source.at(1, "is in no layer: move it into one of the nine folders")];
+        return vec![source.at(1, "is in no layer: move it into one of the eight folders")];
     };
 
     let judge = |(line, imported): (usize, String)| {
@@ -63,16 +60,12 @@ fn wrong_imports(source: &Source) -> Vec<String> {
 
 fn checker_imports(source: &Source) -> Vec<String> {
     let own = source.module_path();
-    if !own.starts_with(CHECKER) {
-        return Vec::new();
-    }
-
     let has_tables = !WITHOUT_TABLES.iter().any(|module| own.starts_with(module));
-    let is_allowed = |path: &str| {
-        path.starts_with(CHECKER) || (has_tables && TABLES.iter().any(|it| path.starts_with(it)))
-    };
-    let checked = source.imports().into_iter().filter(|(_, path)| !is_allowed(path));
-    checked.map(|(line, path)| source.at(line, &format!("the checker imports `{path}`"))).collect()
+    let is_allowed = |path: &str| has_tables && TABLES.iter().any(|it| path.starts_with(it));
+
+    let imports = source.paths_from(&["hustings::"]).into_iter();
+    let wrong = imports.filter(|(_, path)| !is_allowed(path));
+    wrong.map(|(line, path)| source.at(line, &format!("the checker imports `{path}`"))).collect()
 }
 
 fn folder(path: &str) -> &str {
@@ -117,10 +110,9 @@ fn wrong_imports_are_found() {
 #[test]
 fn imports_of_the_checker_are_found() {
     let found = |path, text| checker_imports(&Source::new(path, text)).len();
-    let votes = "src/tools/trace/votes.rs";
-    assert_eq!(found(votes, "use crate::raft::{event::Event, quorum};"), 2);
-    assert_eq!(found(votes, "use super::super::sim;"), 1);
-    assert_eq!(found(votes, "use super::Record; use crate::tools::trace::Fact;"), 0);
-    assert_eq!(found(votes, "use crate::observe::reports;"), 0);
-    assert_eq!(found("src/tools/trace/check.rs", "use crate::observe::reports;"), 1);
+    let votes = "crates/trace/src/votes.rs";
+    assert_eq!(found(votes, "use hustings::{event::Event, internal::quorum};"), 2);
+    assert_eq!(found(votes, "use super::Record; use crate::Fact;"), 0);
+    assert_eq!(found(votes, "use hustings::internal::reports;"), 0);
+    assert_eq!(found("crates/trace/src/check.rs", "use hustings::internal::reports;"), 1);
 }

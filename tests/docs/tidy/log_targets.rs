@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Source, none, only, root, sources};
+use super::{Source, none, only, published, root};
 
 const LIST: &str = "tests/docs/tidy/log_targets.txt";
 const MACROS: [&str; 7] =
@@ -14,7 +14,7 @@ const MACROS: [&str; 7] =
 #[test]
 fn released_log_targets_are_kept() {
     let constants = constants();
-    let calls = sources("src").into_iter().flat_map(|source| calls(source, &constants));
+    let calls = published().flat_map(|source| calls(source, &constants));
     let current: BTreeSet<String> = calls.flat_map(|call| call.entries()).collect();
 
     let text = std::fs::read_to_string(root().join(LIST)).expect(LIST);
@@ -33,7 +33,7 @@ fn released_log_targets_are_kept() {
 #[test]
 fn each_log_line_names_its_target() {
     let constants = constants();
-    none(sources("src").into_iter().flat_map(|source| default_targets(source, &constants)));
+    none(published().flat_map(|source| default_targets(source, &constants)));
 }
 
 /// A call of one of the [`MACROS`].
@@ -57,7 +57,7 @@ type Constants = BTreeMap<(String, String), String>;
 
 fn constants() -> Constants {
     let mut found = Constants::new();
-    for source in sources("src") {
+    for source in published() {
         for (_, rest) in source.raw.iter().filter_map(|line| line.split_once("const ")) {
             if let Some((name, value)) = rest.split_once(": &str = \"hustings") {
                 let value = format!("hustings{}", value.trim_end_matches("\";"));
@@ -89,7 +89,7 @@ fn calls(source: &Source, constants: &Constants) -> Vec<Call> {
         let target = argument("target: ").map(|target| resolve(source, target, constants));
         let name = argument("name: \"").map(|name| name.trim_end_matches('"').to_owned());
         let has_default_target = target.is_none();
-        let target = target.unwrap_or_else(|| module_path(&source.path));
+        let target = target.unwrap_or_else(|| format!("hustings::{}", source.module_path()));
         found.push(Call { line, target, has_default_target, name });
     }
     found
@@ -105,11 +105,6 @@ fn resolve(source: &Source, target: &str, constants: &Constants) -> String {
     let defined = constants.iter().filter(|((_, name), _)| name == wanted);
     let nearest = defined.max_by_key(|((module, _), _)| source.path.starts_with(module));
     nearest.unwrap_or_else(|| panic!("{}: no constant {target}", source.path)).1.clone()
-}
-
-fn module_path(path: &str) -> String {
-    let inner = path.trim_start_matches("src/").trim_end_matches(".rs");
-    format!("hustings::{}", inner.replace('/', "::"))
 }
 
 #[test]

@@ -1,7 +1,7 @@
 """Reads what a suspended task is doing.
 
 asyncio has no public interface for this, so all use of its internals is here. Where one is missing,
-these functions find less, and raise nothing. `.ci/clients pythons` tests them on several versions.
+these functions find less, and raise nothing. `.ci/scripts/clients pythons` tests them on several versions.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 //! `hustings check`: verifies the safety rules.
 //!
-//! `Input` reads the journals and traces, and the library's `tools/trace/check.rs` judges them.
+//! `Input` reads the journals and traces, and `crates/trace/src/check.rs` judges them.
 
 use std::io::{self, Write};
 

@@ -454,7 +454,7 @@ A scenario is a script for a simulated cluster, with one command per line:
 The output shows each command, then the nodes' events on lines that begin with `|`. If the file
 contains such lines, the run must reproduce them; --rewrite writes them for you. Faults include
 `crash a`, `restart a`, `pause a 500ms`, `cut a - b`, `delay a -> b 20ms` and `fail disk a`.
-All commands are listed in src/tools/sim/story.rs.",
+All commands are listed in src/sim/story.rs.",
         examples: &[
             ("sim run failover.txt", ""),
             ("sim run --quiet failover.txt partition.txt", ""),

@@ -3,11 +3,7 @@
 
 use std::process::{Command, ExitCode};
 
-use crate::support::process;
-
-#[path = "../../../../examples/node/main.rs"]
-#[expect(dead_code, reason = "its `main` would read the arguments of the test harness")]
-mod example;
+use crate::support::{node_example, process};
 
 /// The example's arguments, one on each line.
 const ARGUMENTS: &str = "HUSTINGS_TEST_NODE_ARGUMENTS";
@@ -25,7 +21,7 @@ fn the_example_keeps_its_released_flags() {
     if process::is_child() {
         let arguments = std::env::var(ARGUMENTS).expect("set by `command`");
         super::scraped::serve_as_member(&arguments);
-        let exit = example::main_with(arguments.lines().map(str::to_owned));
+        let exit = node_example::main_with(arguments.lines().map(str::to_owned));
         let code = (0..=u8::MAX).find(|code| ExitCode::from(*code) == exit);
         std::process::exit(code.expect("an exit code").into());
     }

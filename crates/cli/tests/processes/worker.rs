@@ -17,7 +17,7 @@ use crate::support::waiting::{poll, wait_for};
 
 const WORKER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/worker/worker.py");
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python/src");
-/// A Python with the example's requirements, which `.ci/install` puts on PATH.
+/// A Python with the example's requirements, which `.ci/scripts/install` puts on PATH.
 const PYTHON: &str = "worker-python";
 
 #[derive(Debug, Clone, PartialEq)]

@@ -2,7 +2,6 @@
 //!
 //! In that run, c was elected and killed, a succeeded it, c restarted, and a handed over to b.
 
-use std::path::Path;
 use std::time::Duration;
 
 use hustings_trace::agents::{Act, Kind, TaskStats, requests};

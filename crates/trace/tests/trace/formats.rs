@@ -37,10 +37,11 @@ fn every_line_of_each_journal_version_is_read() {
             let file = fixture(format).join(format!("{node}.journal"));
             let mut records = Vec::new();
             Reader::new().read_file(&file, &mut |read| records.push(read.expect("no flaw")));
-            let read =
-                BTreeSet::from_iter(records.iter().map(|it| {
-                    (it.source.line, it.local, it.sequence, it.term, it.who.node.as_str())
-                }));
+            let read = BTreeSet::from_iter(
+                records
+                    .iter()
+                    .map(|it| (it.source.line, it.local, it.sequence, it.term, &*it.who.node)),
+            );
 
             let text = std::fs::read_to_string(&file).expect("a fixture");
             assert!(text.lines().count() > 20, "{file:?}");

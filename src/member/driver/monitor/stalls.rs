@@ -1,5 +1,5 @@
 //! Logs why a lease was lost, and for a stall of this process the pause tolerance that covers it.
-//! `tools/trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
+//! `crates/trace/src/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
 //!
 //! A lease lapses either because this process stalled, or because no quorum answered. The first is
 //! logged at the lapse. The second is logged once there is a leader again, which gives its length.

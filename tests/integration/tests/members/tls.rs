@@ -17,7 +17,7 @@ use hustings::internal::Gauges;
 use hustings::internal::Order;
 use hustings::internal::grpc::{GrpcConfig, GrpcTransport, Security, status};
 use hustings::message::{CallError, Identity, Reason, Request, RequestBody, RequestId, Verdict};
-use hustings::observer::{ConditionKind, Notice, Observer};
+use hustings::observer::{Notice, Observer};
 use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::tls::Plaintext;
 use hustings::transport::{Transport, contract};

@@ -210,7 +210,7 @@ fn read_names(path: &Path, mentioned: &mut BTreeSet<String>) {
     }
 }
 
-/// `HUSTINGS_REWRITE=1 cargo test --all-features --test telemetry registry` writes the page.
+/// `HUSTINGS_REWRITE=1 cargo test -p hustings-integration --test telemetry registry` writes the page.
 #[test]
 fn the_registry_page_is_up_to_date() {
     let path = crate::support::root().join("src/telemetry/registry.md");

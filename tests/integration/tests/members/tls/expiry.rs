@@ -6,9 +6,9 @@ use hustings::elector::Elector;
 use hustings::observer::ConditionKind::CertificateExpiring;
 use hustings::transport::grpc::Tls;
 
-use super::{Attached, Places, alone, detail};
+use super::{Attached, Places, detail};
 use crate::support::authority::{Authority, Files, valid};
-use crate::support::waiting::{PATIENCE, patiently, until, until_told};
+use crate::support::waiting::{PATIENCE, patiently, until};
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;

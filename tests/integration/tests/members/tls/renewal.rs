@@ -1,7 +1,5 @@
 //! Certificate files that change under a running member.
 
-use std::fs;
-
 use hustings::internal::grpc::{Security, status};
 use hustings::observer::ConditionKind::CertificateRejected;
 use hustings::transport::grpc::Tls;

@@ -1,7 +1,6 @@
 //! Checks exported agent spans against the table of conventions.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use hustings::agent::{

@@ -1,7 +1,7 @@
 //! Measures how export delays heartbeats, for each collector behaviour. This is a benchmark:
 //!
 //! ```text
-//! cargo test --release --all-features --test telemetry export::measure -- --ignored --nocapture
+//! cargo test --release -p hustings-integration --test telemetry export::measure -- --ignored --nocapture
 //! ```
 
 use std::io::Write;
