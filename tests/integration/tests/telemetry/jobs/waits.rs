@@ -3,6 +3,9 @@
 
 use super::*;
 
+/// Due with the first daily run. Its period of ten minutes brings a retry after 30 s.
+const RETRIES_SOON: &str = "0,10 0 2 * *";
+
 #[tokio::test(start_paused = true)]
 pub(crate) async fn a_backoff_is_a_span_with_its_end() {
     let exported = Exported::default();
@@ -59,7 +62,7 @@ async fn an_ordered_run_holds_the_schedule_for_an_hour() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/backends runs it"]
 async fn a_last_attempt_waits_for_a_move() {
-    let list = [lasting("long", "@daily", 200), Job::scheduled("mail", "@daily", fail)];
+    let list = [lasting("long", "@daily", 200), Job::scheduled("mail", RETRIES_SOON, fail)];
     let cluster = start(members(), list).await;
     go_to(&cluster, "2026-01-02T00:00:00Z").await;
 
@@ -97,7 +100,7 @@ mod long {
         let list = [
             lasting("long", "@daily", 200),
             lasting("sync", "2s", 0),
-            Job::scheduled("mail", "@daily", fail),
+            Job::scheduled("mail", RETRIES_SOON, fail),
         ];
         let cluster = start(members().configure(|_, it| it.drain_limit(300 * SECOND)), list).await;
         go_to(&cluster, "2026-01-02T00:00:00Z").await;
