@@ -1,5 +1,6 @@
 //! HTTP requests to a trace backend (Jaeger or Tempo), with retries while it is overloaded.
 
+use std::cmp::Reverse;
 use std::error::Error;
 use std::fmt::Display;
 use std::io::Read;
@@ -156,10 +157,16 @@ impl Backend<'_> {
     fn without_secrets(self, text: &str) -> String {
         let sent =
             self.client.headers.iter().map(|(_, value)| value).chain(&self.address.authorization);
-        // The last word, because a scheme such as `Bearer` may come first.
-        let secrets = sent.filter_map(|value| value.split_whitespace().last());
-        let secrets = secrets.filter(|secret| secret.len() >= SECRET_LEN_MIN);
-        secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+
+        // A value may have several parts, as in `Bearer KEY` or `session=KEY; theme=dark`.
+        let parts = sent.flat_map(|value| value.split([' ', '\t', ';', ',', '=', '"']));
+        let is_secret =
+            |part: &&str| part.len() >= SECRET_LEN_MIN && !["Basic", "Bearer"].contains(part);
+        let mut secrets = Vec::from_iter(parts.filter(is_secret));
+
+        // A short part must not break up a longer one that contains it.
+        secrets.sort_by_key(|secret| Reverse(secret.len()));
+        secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
     }
 
     /// Sends one request, through a proxy if the environment names one.

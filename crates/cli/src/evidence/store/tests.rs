@@ -294,14 +294,16 @@ fn only_the_backends_own_origin_gets_headers_and_credentials() {
 
 #[test]
 fn an_error_does_not_repeat_the_secrets_that_were_sent() {
-    let server =
-        serve(|_| ("401 Unauthorized", "bad: Basic bWU6c2VjcmV0, hunter2, tenant 1".into()));
-    let headers = ["X-Api-Key: hunter2", "X-Scope-OrgID: 1"].map(str::to_owned);
+    let server = serve(|_| {
+        ("401 Unauthorized", "bad: Basic bWU6c2VjcmV0, hunter2, hunter2x, c00kie, tenant 1".into())
+    });
+    let headers = ["X-Api-Key: hunter2", "Cookie: a=hunter2x; b=c00kie; c=1", "X-Scope-OrgID: 1"]
+        .map(str::to_owned);
     let client = Client::new(&headers).expect("headers");
 
     let error = Store::tempo(&server.url.replace("//", "//me:secret@")).trace(&client, 1);
 
-    assert!(error.expect_err("no trace").ends_with("bad: Basic ***, ***, tenant 1"));
+    assert!(error.expect_err("no trace").ends_with("bad: Basic ***, ***, ***, ***, tenant 1"));
 }
 
 #[test]
