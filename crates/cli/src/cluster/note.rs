@@ -19,8 +19,6 @@ pub(crate) fn note(member: &MemberStatus, own: Option<&Status>) -> String {
         }
     }
 
-    // A word is not repeated if the text begins with it.
-    parts.retain(|word| !member.says.as_ref().is_some_and(|says| says.starts_with(word)));
     parts.extend(member.says.clone());
     if let Some(fault) = &member.fault {
         parts.extend([bracketed(&fault.kind), fault.detail.clone()]);
@@ -45,10 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_has_each_state_once_around_the_text() {
+    fn a_note_has_the_states_around_the_unread_text() {
         for (says, expected) in [
             ("warming up", "[drained] warming up [job_undeclared] job a [restart_quarantine]"),
-            ("[drained] up", "[drained] up [job_undeclared] job a [restart_quarantine]"),
+            ("[drained] up", "[drained] [drained] up [job_undeclared] job a [restart_quarantine]"),
         ] {
             let member = json!({
                 "node": "e", "voter": true, "disk": "good", "willingness": "drained", "says": says,
