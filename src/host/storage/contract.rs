@@ -20,10 +20,13 @@ use crate::raft::types::{
 /// contract.
 ///
 /// ```
-/// use hustings::storage::contract;
-/// use hustings::internal::VolatileStorage;
+/// use hustings::storage::{FileStorage, contract};
+/// use hustings::types::{ClusterId, NodeId};
 ///
-/// contract::check(VolatileStorage::new).expect("it keeps the contract");
+/// let (cluster, node) = (ClusterId::new("contract")?, NodeId::new("a")?);
+/// let directory = tempfile::tempdir()?;
+/// contract::check(|| FileStorage::open(directory.path(), &cluster, &node).expect("it opens"))?;
+/// # Ok::<(), hustings::BoxError>(())
 /// ```
 ///
 /// # Errors
