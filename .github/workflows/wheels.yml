@@ -27,7 +27,10 @@ jobs:
           args: --release --out dist
           manylinux: "2_28"
       - name: Add the fence's SQL
-        run: python3 clients/python/build_backend.py clients/python/dist/*.whl
+        run: |
+          python3 -m venv tools
+          tools/bin/pip install wheel
+          tools/bin/python clients/python/build_backend.py clients/python/dist/*.whl
       - name: Install the wheel
         run: |
           python3 -m venv venv

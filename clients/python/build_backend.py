@@ -1,21 +1,20 @@
 """Maturin's build backend, which also puts the fence's SQL into each wheel.
 
 Maturin packs no file from outside this folder, and Git for Windows checks out no symbolic link.
-To complete a wheel of `maturin build`, run `python build_backend.py WHEEL...`.
+To complete a wheel of `maturin build`, install `wheel` and run
+`python build_backend.py WHEEL...`.
 """
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import importlib
 import os
-import re
 import runpy
+import subprocess
 import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
-from zipfile import ZipFile
 
 MODULE = "hustings/_fence/statements.py"
 
@@ -35,20 +34,15 @@ def build_wheel(wheel_directory: str, *arguments: Any, **options: Any) -> str:
 def embed_statements(wheel: Path) -> None:
     """Replaces the module that reads the SQL with one that holds it."""
     statements = runpy.run_path(str(Path(__file__).parent / "src" / MODULE))["STATEMENTS"]
-    module = f"STATEMENTS: dict[str, str] = {statements!r}\n".encode()
-    digest = base64.urlsafe_b64encode(hashlib.sha256(module).digest()).rstrip(b"=").decode()
-    record = f"{MODULE},sha256={digest},{len(module)}"
 
-    with ZipFile(wheel) as archive:
-        files = [(entry, archive.read(entry)) for entry in archive.infolist()]
+    def run_wheel(*arguments: str | Path) -> None:
+        subprocess.run([sys.executable, "-m", "wheel", *map(str, arguments)], check=True)
 
-    with ZipFile(wheel, "w") as archive:
-        for entry, content in files:
-            if entry.filename == MODULE:
-                content = module
-            elif entry.filename.endswith(".dist-info/RECORD"):
-                content = re.sub(f"(?m)^{re.escape(MODULE)},.*", record, content.decode()).encode()
-            archive.writestr(entry, content)
+    with TemporaryDirectory() as scratch:
+        run_wheel("unpack", "--dest", scratch, wheel)
+        (tree,) = Path(scratch).iterdir()
+        (tree / MODULE).write_text(f"STATEMENTS: dict[str, str] = {statements!r}\n", "utf-8")
+        run_wheel("pack", "--dest-dir", wheel.parent, tree)
 
 
 if __name__ == "__main__":
