@@ -1,4 +1,4 @@
-//! The jobs of `worker.py` in an embedded member. This is a module of `tests/support/embedded.rs`.
+//! The jobs of `worker.py` in an embedded member. This is a module of `tests/integration/examples/embedded.rs`.
 
 use std::fs::{self, File};
 use std::io::Write;

@@ -1,5 +1,5 @@
 //! The reference workload of `service.py` under `Service`, with the same variables, fault files and
-//! log. This is a module of `tests/support/embedded.rs`.
+//! log. This is a module of `tests/integration/examples/embedded.rs`.
 
 use std::env;
 use std::fs::{self, File};
