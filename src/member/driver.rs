@@ -32,6 +32,7 @@ mod io;
 mod lease;
 mod mailbox;
 mod monitor;
+mod options;
 #[cfg(feature = "jobs")]
 mod order_box;
 mod peers;
@@ -48,7 +49,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
@@ -82,13 +82,14 @@ use mailbox::{Mail, MailSender};
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) use monitor::observers::queue::ObserverQueue;
 pub use monitor::view::{Cause, Events, View, ViewWatch};
+pub(crate) use options::Options;
+pub use options::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
 #[cfg(feature = "jobs")]
 pub(crate) use order_box::{OrderReply, OrderRequest};
 pub(crate) use policy::applicants::Applicant;
 pub use policy::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
-pub(crate) use policy::maintenance::Failback;
 #[cfg(feature = "service")]
 pub(crate) use policy::restart::RUNTIME_BLOCKED;
 pub(crate) use policy::spread;
@@ -116,29 +117,18 @@ use crate::raft::types::NodeId;
 pub(crate) struct Setup {
     /// One for each group, all for the same node.
     pub(crate) configs: Vec<Config>,
+    pub(crate) options: Arc<Options>,
     pub(crate) storage: Box<dyn Storage>,
     pub(crate) transport: Arc<dyn AnyTransport>,
     pub(crate) observers: Vec<Box<dyn Observer>>,
     pub(crate) propagator: Option<Box<dyn Propagator>>,
-    /// The time that work gets to end once leadership is given up.
-    pub(crate) drain_limit: Duration,
-    /// One in this many heartbeat rounds is sampled for the observers.
-    pub(crate) sample_every: u64,
-    /// The value that this node advertises while it leads.
-    pub(crate) advertised: Option<Arc<str>>,
     /// The configured addresses of the members.
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
     /// Derives the addresses of nodes that may join by themselves.
     pub(crate) rule: Option<AddressRule>,
-    pub(crate) is_witness: bool,
-    /// Campaign at the first evidence of the leader's crash, whatever work waits.
-    pub(crate) early_election: bool,
     /// The list names only this member, and nobody has said that one is intended.
     pub(crate) needs_record: bool,
-    pub(crate) failback: Option<Failback>,
     pub(crate) clock: Clock,
-    /// Run as a task of the caller's runtime, and not on a thread of its own.
-    pub(crate) on_current_runtime: bool,
 }
 
 /// The elector's handle to one group of a running driver.
@@ -232,7 +222,7 @@ impl fmt::Debug for Setup {
 pub(crate) async fn start(setup: Setup) -> Result<Vec<Handle>, StartError> {
     let (started, handles) = oneshot::channel::<Result<Started, StartError>>();
     let clock = setup.clock.clone();
-    let on_current_runtime = setup.on_current_runtime;
+    let on_current_runtime = setup.options.on_current_runtime;
 
     let driver = run::run(setup, started);
     if on_current_runtime {

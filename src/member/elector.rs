@@ -76,7 +76,6 @@ mod sessions;
 mod statefulset;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 #[cfg(feature = "service")]
 pub(crate) use crate::member::driver::ApplicationEvent;
@@ -87,12 +86,13 @@ pub use crate::member::driver::{
     RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,
     TransferError, View, ViewWatch,
 };
+pub use crate::member::driver::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
 #[doc(no_inline)]
 pub use crate::net::transport::{Health, HealthWatch, Unready};
 #[doc(no_inline)]
 pub use crate::raft::message::Willingness;
 pub use autopilot::REMOVE_AFTER;
-pub use builder::{DRAIN_LIMIT, ElectorBuilder, FORMER_LIFE_MAX, HEARTBEATS_PER_TRACE};
+pub use builder::{ElectorBuilder, FORMER_LIFE_MAX};
 pub use carrier::{Carrier, CarrierError};
 #[cfg(feature = "agent")]
 pub(crate) use current_work::fail_if_dropped;
@@ -116,7 +116,7 @@ pub use crate::telemetry::LinkOutcome;
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
-use crate::member::driver::{Command, Handle};
+use crate::member::driver::{Command, Handle, Options};
 use crate::net::transport::HandleError;
 #[cfg(feature = "service")]
 use crate::observe::journal;
@@ -161,19 +161,13 @@ struct Shared {
     recent: Recent,
     /// The telemetry status to report, unless a `Spans` observer provides one.
     telemetry: crate::observe::status::TelemetryStatus,
-    start_when: StartWhen,
-    /// The work's stall timeout, and the action on a stall.
-    work_timeout: Option<(Duration, OnStall)>,
+    options: Arc<Options>,
     clock: Clock,
     is_leaving: AtomicBool,
-    /// Whether `handle` accepts unauthenticated requests.
-    insecure: bool,
     #[cfg(feature = "grpc")]
     admin_addresses: Option<builder::admin_port::AdminAddresses>,
     /// Every group of this member, this one included.
     all_groups: Arc<[Handle]>,
-    is_witness: bool,
-    drain_limit: Duration,
     sessions: sessions::Sessions,
     /// Set once the application has made a `Requests` for this member.
     #[cfg(feature = "jobs")]
@@ -248,7 +242,7 @@ impl Elector {
         context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
-        if peer.is_none() && !self.shared.insecure {
+        if peer.is_none() && !self.shared.options.insecure {
             return Err(HandleError::Unauthenticated);
         }
         self.shared.handle.inbox.handle(request, context, peer).await

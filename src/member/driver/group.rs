@@ -7,7 +7,6 @@ mod outcomes;
 mod stall;
 mod work;
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -25,12 +24,13 @@ use super::monitor::members::MemberMonitor;
 use super::monitor::observers::{Observed, Observers};
 use super::monitor::stalls::Stalls;
 use super::monitor::view::{self, Cause, EventSender, View};
+use super::options::Options;
 use super::peers::Peers;
 use super::policy::advertisement::Advertisement;
 use super::policy::applicants::Applicants;
 use super::policy::commits::Commits;
 use super::policy::lifecycle::Lifecycle;
-use super::policy::maintenance::{Failback, Maintenance};
+use super::policy::maintenance::Maintenance;
 use super::policy::pace::Pace;
 use super::policy::restart::{FailedRuntime, Survey};
 use super::policy::willingness::WillingnessTracker;
@@ -78,23 +78,11 @@ pub(super) struct Steady {
     pub(super) round_trip_max: Duration,
 }
 
-/// The settings that all groups of a driver share.
-pub(super) struct GroupSetup {
-    pub(super) groups: usize,
-    pub(super) addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
-    pub(super) advertised: Option<Arc<str>>,
-    pub(super) is_witness: bool,
-    pub(super) early_election: bool,
-    pub(super) failback: Option<Failback>,
-    pub(super) sample_every: u64,
-    pub(super) drain_limit: Duration,
-    pub(super) clock: Clock,
-}
-
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) index: usize,
     pub(super) id: GroupId,
+    pub(super) options: Arc<Options>,
     pub(super) node: Node,
     pub(super) peers: Peers,
     /// Posts the outcomes of this group's requests to the loop's mailbox.
@@ -145,9 +133,6 @@ pub(super) struct Group {
     /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
-    /// See [`Group::wants_early_election`].
-    early_election: bool,
-    drain_limit: Duration,
     clock: Clock,
     /// A shutdown has begun.
     pub(super) is_leaving: bool,
@@ -168,9 +153,16 @@ pub(super) struct Switches {
 }
 
 impl Group {
-    /// `is_new`: the disk holds records of other groups, and none of this one.
-    pub(super) fn new(route: ReplyRoute, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
-        let heartbeats = HeartbeatSampler::new(route.gauges.clone(), setup.sample_every);
+    pub(super) fn new(
+        route: ReplyRoute,
+        node: Node,
+        peers: Peers,
+        mut diagnosis: Diagnosis,
+        options: Arc<Options>,
+        clock: Clock,
+    ) -> Group {
+        let sample_every = options.heartbeats_per_trace.into();
+        let heartbeats = HeartbeatSampler::new(route.gauges.clone(), sample_every);
         let published = Published {
             view: watch::Sender::new(view::of(&node, Cause::Started)),
             events: Arc::default(),
@@ -184,8 +176,7 @@ impl Group {
             None => node.config().members.clone(),
         };
 
-        let mut diagnosis = Diagnosis::new(setup.groups, is_new);
-        diagnosis.reports.record_settings(node.config(), setup.drain_limit);
+        diagnosis.reports.record_settings(node.config(), options.drain_limit);
 
         Group {
             index: route.group,
@@ -205,11 +196,11 @@ impl Group {
             switches: Switches::default(),
             handover: None,
             heartbeats,
-            peers: Peers::new(setup.addresses.clone()),
+            peers,
             diagnosis,
-            advertisement: Advertisement::new(setup.advertised.clone()),
+            advertisement: Advertisement::new(options.advertised.clone()),
             applicants: Applicants::default(),
-            maintenance: Maintenance::new(setup.is_witness, setup.failback),
+            maintenance: Maintenance::new(options.clone()),
             commits: Commits::default(),
             run_gate: Arc::default(),
             #[cfg(feature = "jobs")]
@@ -224,9 +215,8 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
-            early_election: setup.early_election,
-            drain_limit: setup.drain_limit,
-            clock: setup.clock.clone(),
+            options,
+            clock,
             is_leaving: false,
             shutdown_deadline: Time::NEVER,
             admission_wait_until: None,
@@ -272,7 +262,7 @@ impl Group {
 
         let Some(lease) = lease else { return };
         let timing = self.node.timing();
-        let limit = self.drain_limit;
+        let limit = self.options.drain_limit;
         let cell = self.lease.get_or_insert_with(|| {
             Arc::new(LeaseCell::new(term, timing, limit, self.clock.clone()))
         });
@@ -531,9 +521,10 @@ impl Group {
     pub(super) fn begin_shutdown(&mut self, now: Time, signalled_at: Time) {
         // A follower stays while the leader's work needs its lease grants (`raft/node/linger.rs`).
         let signalled_ago = now.since(signalled_at);
-        self.control(now, Control::Linger { signalled_ago, limit: self.drain_limit });
+        let drain_limit = self.options.drain_limit;
+        self.control(now, Control::Linger { signalled_ago, limit: drain_limit });
 
-        let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
+        let limit = drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
@@ -542,7 +533,7 @@ impl Group {
     /// stays without a vote, which may cost the quorum. Half the drain limit remains for the work.
     pub(super) fn shutdown_must_wait(&mut self, now: Time) -> bool {
         if self.node.is_admitting_disk() {
-            self.admission_wait_until.get_or_insert(now + self.drain_limit / 2);
+            self.admission_wait_until.get_or_insert(now + self.options.drain_limit / 2);
         }
         self.admission_wait_until.is_some()
     }

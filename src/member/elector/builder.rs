@@ -29,7 +29,7 @@ use super::autopilot::REMOVE_AFTER;
 use super::statefulset::StatefulSet;
 use crate::host::clock::Clock;
 use crate::host::storage::Storage;
-use crate::member::driver::{OnStall, StartWhen};
+use crate::member::driver::{Options, StartWhen};
 #[cfg(feature = "tls-no-provider")]
 use crate::net::transport::grpc::Tls;
 #[cfg(feature = "grpc")]
@@ -40,16 +40,12 @@ use crate::observe::observer::{Observer, Propagator, explain};
 use crate::raft::config::{TOLERANCE_RECOMMENDED, Timing};
 pub use storage::FORMER_LIFE_MAX;
 
-/// The default [`ElectorBuilder::drain_limit`]: how long work may take to stop.
-pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
-/// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
-/// traced, which is one every 25 seconds at the default tolerance.
-pub const HEARTBEATS_PER_TRACE: u32 = 100;
-
 /// A builder for an [`Elector`]. Create it with [`Elector::builder`], and finish with
 /// [`ElectorBuilder::start`].
 #[must_use]
 pub struct ElectorBuilder {
+    /// The options of the running member. The other fields are needed only to start it.
+    options: Options,
     cluster: Option<String>,
     group: Option<String>,
     node: Option<String>,
@@ -58,20 +54,16 @@ pub struct ElectorBuilder {
     statefulset: Option<StatefulSet>,
     first_ordinal: u32,
     expected_members: Option<usize>,
-    maintenance: maintenance::Options,
     admit_rule: Option<AddressRule>,
     remove_after: Duration,
     timing: Option<Timing>,
     tolerance: Option<Duration>,
-    early_election: bool,
     /// The tolerance that applies unless the user chooses a timing.
     default_tolerance: Option<Duration>,
     priority: u8,
     fastest_heartbeat: Option<Duration>,
-    advertised: Option<String>,
     trust_connection_refused: bool,
     join_existing: bool,
-    insecure: bool,
     #[cfg(feature = "grpc")]
     local_admin: bool,
     #[cfg(feature = "grpc")]
@@ -101,15 +93,10 @@ pub struct ElectorBuilder {
     metrics_page: Option<crate::telemetry::MetricsPage>,
     explain_capacity: usize,
     propagator: Option<Box<dyn Propagator>>,
-    drain_limit: Duration,
-    start_when: StartWhen,
-    work_timeout: Option<(Duration, OnStall)>,
     fence_floor: u64,
     clock: Clock,
     #[cfg(feature = "grpc")]
     net: Net,
-    on_current_runtime: bool,
-    sample_every: u32,
 }
 
 enum StorageKind {
@@ -133,6 +120,7 @@ impl fmt::Debug for ElectorBuilder {
 impl ElectorBuilder {
     pub(super) fn new() -> ElectorBuilder {
         ElectorBuilder {
+            options: Options::default(),
             cluster: None,
             group: None,
             node: None,
@@ -141,19 +129,15 @@ impl ElectorBuilder {
             statefulset: None,
             first_ordinal: 0,
             expected_members: None,
-            maintenance: maintenance::Options::default(),
             admit_rule: None,
             remove_after: REMOVE_AFTER,
             timing: None,
             tolerance: None,
-            early_election: false,
             default_tolerance: Some(TOLERANCE_RECOMMENDED),
             priority: 100,
             fastest_heartbeat: None,
-            advertised: None,
             trust_connection_refused: false,
             join_existing: false,
-            insecure: false,
             #[cfg(feature = "grpc")]
             local_admin: false,
             #[cfg(feature = "grpc")]
@@ -178,15 +162,10 @@ impl ElectorBuilder {
             metrics_page: None,
             explain_capacity: explain::recent::CAPACITY,
             propagator: None,
-            drain_limit: DRAIN_LIMIT,
-            start_when: StartWhen::default(),
-            work_timeout: None,
             fence_floor: 0,
             clock: Clock::default(),
             #[cfg(feature = "grpc")]
             net: Net::default(),
-            on_current_runtime: false,
-            sample_every: HEARTBEATS_PER_TRACE,
         }
     }
 
@@ -207,7 +186,7 @@ impl ElectorBuilder {
     /// Sets the condition on which [`Elector::campaign`] and [`Elector::while_leader`] start work.
     /// Default [`StartWhen::Exclusive`].
     pub fn start_when(mut self, when: StartWhen) -> Self {
-        self.start_when = when;
+        self.options.start_when = when;
         self
     }
 
@@ -217,7 +196,7 @@ impl ElectorBuilder {
     /// By default it has a thread of its own, since a task that blocks the shared runtime for
     /// longer than the lease ends the leadership.
     pub fn on_current_runtime(mut self) -> Self {
-        self.on_current_runtime = true;
+        self.options.on_current_runtime = true;
         self
     }
 

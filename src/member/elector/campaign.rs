@@ -34,9 +34,10 @@ impl Elector {
     /// # Cancel safety
     /// Cancel safe: a dropped call no longer waits for leadership, and holds none.
     pub async fn campaign(&self) -> Result<Leadership, LeadError> {
-        let when = self.shared.start_when;
+        let when = self.shared.options.start_when;
         let guard = self.await_valid_guard(when).await?;
-        let owner = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
+        let owner =
+            OwnedSession::of_handles(&self.shared.handle, guard, self.shared.options.work_timeout);
         self.shared.sessions.add(owner.session(), false);
         Ok(Leadership::owning(owner, when))
     }

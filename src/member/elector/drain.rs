@@ -127,7 +127,7 @@ impl Elector {
     /// Whether this member is a [witness](super::ElectorBuilder::witness), which only votes.
     #[must_use]
     pub fn is_witness(&self) -> bool {
-        self.shared.is_witness
+        self.shared.options.is_witness
     }
 
     pub(super) async fn drain_with(&self, force: bool) -> Result<DrainDone, DrainError> {
@@ -160,8 +160,9 @@ impl Elector {
     /// Waits until this member's work has ended, and then until other members lead. It may stay the
     /// leader of the groups `without_work`, which have no successor.
     async fn await_handovers(&self, without_work: &[GroupId]) -> Result<(), DrainError> {
-        let working =
-            self.wait_in_each_group(|state, _| !runs_work(state), self.shared.drain_limit).await;
+        let working = self
+            .wait_in_each_group(|state, _| !runs_work(state), self.shared.options.drain_limit)
+            .await;
         if let Some(state) = working.first() {
             return Err(DrainError::Unfinished { group: group(state) });
         }

@@ -87,7 +87,7 @@ impl Elector {
                 clock.date().into(),
             ),
             job_orders: orders.map(JobOrderStatus::new).collect(),
-            drain_limit_ms: Some(millis(self.shared.drain_limit)),
+            drain_limit_ms: Some(millis(self.shared.options.drain_limit)),
             log_lines_dropped: crate::host::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),

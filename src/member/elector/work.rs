@@ -99,12 +99,13 @@ impl Elector {
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
     {
-        let when = self.shared.start_when;
+        let when = self.shared.options.start_when;
         loop {
             // `owner` outlives the work even on a panic or cancellation: first the work ends, then
             // its leadership becomes invalid, then the node resigns.
             let guard = self.await_valid_guard(when).await?;
-            let owner = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
+            let owner =
+                OwnedSession::of_work(&self.shared.handle, guard, self.shared.options.work_timeout);
             let session = owner.session();
             self.shared.sessions.add(session, runner == Runner::Service);
             if runner == Runner::WhileLeaderUntil {

@@ -61,8 +61,9 @@ impl Group {
 
     fn stall_deadline(&self) -> Time {
         let StalledSince { disk, commits } = self.stalled_since;
-        let of_disk = disk.map_or(Time::NEVER, |since| since + self.drain_limit.max(DISK_WAIT_MIN));
-        let of_commits = commits.map_or(Time::NEVER, |since| since + self.drain_limit);
+        let drain_limit = self.options.drain_limit;
+        let of_disk = disk.map_or(Time::NEVER, |since| since + drain_limit.max(DISK_WAIT_MIN));
+        let of_commits = commits.map_or(Time::NEVER, |since| since + drain_limit);
         of_disk.min(of_commits)
     }
 }

@@ -147,7 +147,7 @@ impl Group {
         let starts_at_election = self.waiters.iter().any(|waiter| {
             matches!(waiter, Waiter::Lead { when: StartWhen::Elected, .. }) && !waiter.is_gone()
         });
-        self.early_election || (starts_at_election && self.maintenance.standby().is_none())
+        self.options.early_election || (starts_at_election && self.maintenance.standby().is_none())
     }
 
     /// Ends the work of `term`. Returns whether there was any, so that the core must be informed.

@@ -9,11 +9,13 @@
 //! hands over, preferably to that follower, which can reach the voter (`take_rotation`).
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::spread;
 use super::standby::Standby;
 use crate::member::driver::command::Transfer;
+use crate::member::driver::options::Options;
 use crate::member::driver::peers::{Peers, is_member, members};
 use crate::member::driver::run_gate::RunGate;
 use crate::observe::observer::HandoverReason;
@@ -31,15 +33,6 @@ const ROTATION_MAX: Duration = Duration::from_secs(30);
 /// After this long without such a handover, the wait is [`ROTATION_MIN`] again.
 const ROTATION_MEMORY: Duration = ROTATION_MAX.saturating_mul(10);
 
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Failback {
-    /// The stable period: how long the preferred member must have been healthy.
-    pub(crate) after: Duration,
-    /// Each member's priority includes an offset below the member count, which differs by group so
-    /// that the groups get different leaders (spread.rs).
-    pub(crate) is_spread: bool,
-}
-
 /// A transfer that waits for its target to report whether it can run the work.
 #[derive(Debug)]
 pub(crate) struct RequestedTransfer {
@@ -51,8 +44,8 @@ pub(crate) struct RequestedTransfer {
 
 #[derive(Debug, Default)]
 pub(crate) struct Maintenance {
+    options: Arc<Options>,
     pub(crate) requested: Option<Box<RequestedTransfer>>,
-    is_witness: bool,
     pub(crate) is_drained: bool,
     /// The term and the time at which this leader, on standby, last began a transfer.
     pub(crate) handed_over: Option<(Term, Time)>,
@@ -64,18 +57,17 @@ pub(crate) struct Maintenance {
     pub(crate) failure_seen_in: Option<Term>,
     /// Whether a leader has handed over on request, or to shut down.
     pub(crate) was_moved_by_user: bool,
-    failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
     last_failback: Option<(Time, Duration)>,
 }
 
 impl Maintenance {
-    pub(crate) fn new(is_witness: bool, failback: Option<Failback>) -> Maintenance {
-        Maintenance { is_witness, failback, ..Maintenance::default() }
+    pub(crate) fn new(options: Arc<Options>) -> Maintenance {
+        Maintenance { options, ..Maintenance::default() }
     }
 
     pub(crate) fn standby(&self) -> Option<Standby> {
-        if self.is_witness {
+        if self.options.is_witness {
             Some(Standby::Witness)
         } else if self.is_drained {
             Some(Standby::Drained)
@@ -112,7 +104,7 @@ impl Maintenance {
     }
 
     pub(crate) fn has_failback(&self) -> bool {
-        self.failback.is_some()
+        self.options.failback_after.is_some()
     }
 
     /// Returns the leader, if this follower is on standby and the input is another member's
@@ -152,12 +144,12 @@ impl Maintenance {
         peers: &Peers,
         runs: &RunGate,
     ) -> Option<NodeId> {
-        let failback = self.failback?;
+        let stable = self.options.failback_after?;
         let lease = node.lease()?;
 
         // The highest priority wins, and then the longest healthy streak. An offset that only
         // spreads the groups is no reason to fail back.
-        let spread = if failback.is_spread { spread::offset_max(node) } else { 0 };
+        let spread = if self.options.is_spread { spread::offset_max(node) } else { 0 };
         let own_priority = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)
             .filter_map(|(name, _)| Some((name, peers.streak(now, node, name)?)))
@@ -165,7 +157,7 @@ impl Maintenance {
             .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
             .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
 
-        let period = failback.after.max(node.timing().election_timeout_max);
+        let period = stable.max(node.timing().election_timeout_max);
         let (since, wait) = match self.last_failback {
             // The last one failed, or leadership came straight back.
             Some((at, waited)) if lease.committed_at.since(at) < waited => {

@@ -7,17 +7,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::Driver;
 use crate::member::driver::calls::{Calls, ReplyRoute};
 use crate::member::driver::error::StartError;
-use crate::member::driver::group::{Group, GroupSetup};
+use crate::member::driver::group::Group;
 use crate::member::driver::io::{Io, IoParts};
 use crate::member::driver::mailbox::Mailbox;
+use crate::member::driver::monitor::diagnosis::Diagnosis;
 use crate::member::driver::monitor::observers::Observers;
-use crate::member::driver::peers::judged_timeout;
+use crate::member::driver::peers::{Peers, judged_timeout};
 use crate::member::driver::policy::addresses::{AddressStore, Addresses};
 use crate::member::driver::policy::bootstrap::Bootstrap;
 use crate::member::driver::policy::reconnect::Reconnect;
 use crate::member::driver::policy::spread;
 use crate::member::driver::writer::Writer;
-use crate::member::driver::{Handle, Setup};
+use crate::member::driver::{Handle, Options, Setup};
 use crate::net::transport::{Arrivals, Inbox};
 use crate::observe::gauges::Gauges;
 use crate::raft::config::Config;
@@ -32,7 +33,7 @@ impl Driver {
         arrivals: Arrivals,
     ) -> Result<Driver, StartError> {
         let (mail, mailbox) = Mailbox::new(arrivals);
-        let Setup { configs, mut storage, transport, clock, .. } = setup;
+        let Setup { configs, options, mut storage, transport, clock, .. } = setup;
 
         let names = configs.iter().map(|config| config.group.clone());
         let gauges = inbox.driver_gauges();
@@ -78,26 +79,19 @@ impl Driver {
         };
         driver.io.restore_addresses();
 
-        let shared = GroupSetup {
-            groups,
-            addresses: Arc::new(driver.io.addresses.all()),
-            advertised: setup.advertised,
-            is_witness: setup.is_witness,
-            early_election: setup.early_election,
-            failback: setup.failback,
-            sample_every: setup.sample_every,
-            drain_limit: setup.drain_limit,
-            clock: driver.io.clock.clone(),
-        };
-
+        let addresses = Arc::new(driver.io.addresses.all());
         let places = spread::places(&configs);
 
         // A custom transport may deliver requests already. Do not check them against the groups
         // until all are registered.
         driver.io.inbox.admission().set_starting(true);
         for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
+            // The disk has records of other groups, and none of this one.
             let is_new = has_records && state.record.is_none();
-            driver.add_group(config, state, is_new, place, &shared);
+            let diagnosis = Diagnosis::new(groups, is_new);
+            let peers = Peers::new(addresses.clone());
+            let place = (groups > 1).then_some(place);
+            driver.add_group(config, state, place, peers, diagnosis, options.clone());
         }
         driver.io.inbox.admission().set_starting(false);
 
@@ -134,16 +128,17 @@ impl Driver {
         });
     }
 
-    /// Creates a group's core, and executes its first output. `is_new` means that the disk has
-    /// records of other groups, but none of this one. `place` is this member's turn in the group's
-    /// first election, which differs between groups to spread their leaders (`policy/spread.rs`).
+    /// Creates a group's core, and executes its first output. `place` is this member's turn in the
+    /// group's first election, which differs between several groups to spread their leaders
+    /// (`policy/spread.rs`).
     fn add_group(
         &mut self,
         config: Config,
         state: HardState,
-        is_new: bool,
-        place: usize,
-        setup: &GroupSetup,
+        place: Option<usize>,
+        peers: Peers,
+        diagnosis: Diagnosis,
+        options: Arc<Options>,
     ) {
         let index = self.groups.len();
         let io = &mut self.io;
@@ -152,7 +147,7 @@ impl Driver {
 
         // The core must not bootstrap a cluster until `policy/bootstrap.rs` consents.
         let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
-        if setup.groups > 1 {
+        if let Some(place) = place {
             node.step(now, Input::Control(Control::FirstPlace(place)), &mut io.out);
         }
 
@@ -166,7 +161,7 @@ impl Driver {
         io.inbox.admission().add_group(node.identity());
 
         let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
-        let mut group = Group::new(route, node, is_new, setup);
+        let mut group = Group::new(route, node, peers, diagnosis, options, io.clock.clone());
         group.heartbeats.gauges().watch_conditions(group.diagnosis.conditions());
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));

@@ -10,7 +10,9 @@ use tokio::time::Instant;
 use super::{TIMEOUT, config};
 use crate::host::clock::{BoxedTask, Clock, Simulated};
 use crate::host::storage::memory::VolatileStorage;
-use crate::member::driver::{self, Caller, Command, Guard, Handle, Setup, StartWhen, StopReason};
+use crate::member::driver::{
+    self, Caller, Command, Guard, Handle, Options, Setup, StartWhen, StopReason,
+};
 use crate::net::transport::memory::MemoryNetwork;
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Time};
@@ -55,23 +57,23 @@ async fn start(
     groups: &[String],
     members: &[&str],
 ) -> Vec<Handle> {
+    let options = Options {
+        early_election: true,
+        drain_limit: Duration::from_secs(1),
+        on_current_runtime: true,
+        ..Options::default()
+    };
     let setup = Setup {
         configs: groups.iter().map(|group| config(group, node, members)).collect(),
+        options: Arc::new(options),
         storage: Box::new(VolatileStorage::new()),
         transport: Arc::new(network.transport(&NodeId::new(node).expect("a name"))),
         observers: Vec::new(),
         propagator: None,
-        advertised: None,
         addresses: BTreeMap::new(),
         rule: None,
-        is_witness: false,
-        early_election: true,
         needs_record: false,
-        failback: None,
-        drain_limit: Duration::from_secs(1),
-        sample_every: 100,
         clock: clock.clone(),
-        on_current_runtime: true,
     };
     driver::start(setup).await.expect("it starts")
 }

@@ -88,14 +88,15 @@ impl ElectorBuilder {
     /// it with the leader's first heartbeat, and returns it from [`Elector::leader`]. The next
     /// leader advertises its own.
     pub fn advertise(mut self, text: impl Into<String>) -> Self {
-        self.advertised = Some(text.into());
+        let text: String = text.into();
+        self.options.advertised = (!text.is_empty()).then(|| text.into());
         self
     }
 
     /// Limits how long work may take to stop when asked, before it is dropped. Default 10 s: set it
     /// above your longest job, and the platform's grace period above that.
     pub fn drain_limit(mut self, limit: Duration) -> Self {
-        self.drain_limit = limit;
+        self.options.drain_limit = limit;
         self
     }
 
@@ -108,7 +109,7 @@ impl ElectorBuilder {
     /// several times the longest: a false alarm may cost a change of leader. The minimum is 10 ms.
     /// The time of [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) is added.
     pub fn work_timeout(mut self, limit: Duration, then: OnStall) -> Self {
-        self.work_timeout = Some((limit.max(Duration::from_millis(10)), then));
+        self.options.work_timeout = Some((limit.max(Duration::from_millis(10)), then));
         self
     }
 }

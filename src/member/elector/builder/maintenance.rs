@@ -3,43 +3,8 @@
 use std::time::Duration;
 
 use super::ElectorBuilder;
-use crate::member::driver::Failback;
 use crate::member::elector::groups::balancer;
 use crate::raft::config::Config;
-
-#[derive(Debug, Default)]
-pub(super) struct Options {
-    pub(super) is_witness: bool,
-    failback_after: Option<Duration>,
-    rebalance_after: Option<Duration>,
-    /// Whether `start_groups` has varied the priorities to spread the groups over the members.
-    pub(super) is_spread: bool,
-}
-
-impl Options {
-    pub(super) fn failback(&self) -> Option<Failback> {
-        self.failback_after.map(|after| Failback { after, is_spread: self.is_spread })
-    }
-
-    /// Returns the policy for balancing these groups. Warns if `rebalance_after` has no effect.
-    pub(super) fn balancing(&self, configs: &[Config]) -> balancer::Policy {
-        if self.rebalance_after.is_some()
-            && let [config] = configs
-        {
-            tracing::warn!(
-                target: "hustings::election", node = %config.node,
-                "rebalance_after has no effect, because this member has only one group: start all groups with one \
-                 call of start_groups, or remove the option. To return leadership to a preferred member, use failback_after"
-            );
-        }
-
-        let shortest = configs[0].timing.election_timeout_max;
-        balancer::Policy {
-            rebalance_after: self.rebalance_after.map(|stable| stable.max(shortest)),
-            has_failback: self.failback_after.is_some(),
-        }
-    }
-}
 
 impl ElectorBuilder {
     /// Makes this member a witness, which votes but never runs work: for example, a small third
@@ -49,7 +14,7 @@ impl ElectorBuilder {
     /// A witness needs a data directory like any voter. It can win an election, and must if it
     /// alone has the newest membership record. It hands over once another member has the record.
     pub fn witness(mut self) -> Self {
-        self.maintenance.is_witness = true;
+        self.options.is_witness = true;
         self
     }
 
@@ -63,7 +28,7 @@ impl ElectorBuilder {
     /// With [`start_groups`](ElectorBuilder::start_groups), which varies priorities per group, set
     /// the preferred member's priority higher than the others' by at least twice the member count.
     pub fn failback_after(mut self, stable: Duration) -> Self {
-        self.maintenance.failback_after = Some(stable);
+        self.options.failback_after = Some(stable);
         self
     }
 
@@ -83,7 +48,26 @@ impl ElectorBuilder {
     /// Priorities that differ by less than twice the number of members may count as equal. A member
     /// without this setting keeps its groups, and delays the others' moves by up to 15 s.
     pub fn rebalance_after(mut self, stable: Duration) -> Self {
-        self.maintenance.rebalance_after = Some(stable);
+        self.options.rebalance_after = Some(stable);
         self
+    }
+
+    /// Returns the policy for balancing these groups. Warns if `rebalance_after` has no effect.
+    pub(super) fn balancing(&self, configs: &[Config]) -> balancer::Policy {
+        if self.options.rebalance_after.is_some()
+            && let [config] = configs
+        {
+            tracing::warn!(
+                target: "hustings::election", node = %config.node,
+                "rebalance_after has no effect, because this member has only one group: start all groups with one \
+                 call of start_groups, or remove the option. To return leadership to a preferred member, use failback_after"
+            );
+        }
+
+        let shortest = configs[0].timing.election_timeout_max;
+        balancer::Policy {
+            rebalance_after: self.options.rebalance_after.map(|stable| stable.max(shortest)),
+            has_failback: self.options.failback_after.is_some(),
+        }
     }
 }

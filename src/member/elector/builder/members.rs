@@ -180,7 +180,7 @@ impl ElectorBuilder {
             highest_first: self.admit_rule.is_none(),
             remove_after: self.plus_tolerance(self.remove_after),
             admits_unauthenticated: !has_certificates
-                && (self.insecure || self.admit_rule.is_some()),
+                && (self.options.insecure || self.admit_rule.is_some()),
             addresses,
         })
     }

@@ -88,7 +88,7 @@ impl ElectorBuilder {
     /// are always sampled. The default is
     /// [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE).
     pub fn heartbeats_per_trace(mut self, rounds: u32) -> Self {
-        self.sample_every = rounds.max(1);
+        self.options.heartbeats_per_trace = rounds.max(1);
         self
     }
 

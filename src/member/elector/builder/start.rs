@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 
 use super::{ElectorBuilder, StartError, members, required, warnings};
-use crate::host::storage::Storage;
 use crate::host::sync::Arc;
-use crate::member::driver::{self, Setup};
+use crate::member::driver::{self, Options, Setup};
 use crate::member::elector::admin::AdminHandler;
 use crate::member::elector::{Elector, Shared, groups};
-use crate::net::transport::AnyTransport;
 use crate::raft::config::Config;
 use crate::raft::message::ADVERTISED_LEN_MAX;
 use crate::raft::types::{ClusterId, GroupId, NameError, NodeId};
@@ -97,7 +95,7 @@ impl ElectorBuilder {
         }
 
         groups::spread_priorities(&mut configs);
-        self.maintenance.is_spread = true;
+        self.options.is_spread = true;
         self.apply_timing(&mut configs)?;
         groups::limit_repeats(&mut configs);
         groups::widen_succession_slots(&mut configs);
@@ -112,7 +110,7 @@ impl ElectorBuilder {
         self.check_member_count(&configs[0])?;
         #[cfg(feature = "grpc")]
         let admin_addresses = self.checked_admin_addresses(&configs[0])?;
-        let advertised = self.take_advertised()?;
+        let options = self.checked_options()?;
 
         let storage = self.open_storage(&configs[0]).await?;
         let is_volatile = storage.is_volatile();
@@ -132,13 +130,23 @@ impl ElectorBuilder {
 
         let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
         warnings::risky_settings(&configs[0]);
-        warnings::time_to_stop(self.drain_limit, self.tolerance());
+        warnings::time_to_stop(options.drain_limit, self.tolerance());
 
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();
-        let work_timeout = self.tolerant_work_timeout();
-        let balancing = self.maintenance.balancing(&configs);
-        let setup = self.driver_setup(configs, storage, transport, advertised);
+        let balancing = self.balancing(&configs);
+        let setup = Setup {
+            needs_record: self.may_be_one_of_many(&configs[0]),
+            configs,
+            options: options.clone(),
+            storage,
+            transport,
+            observers: std::mem::take(&mut self.observers),
+            propagator: self.propagator.take(),
+            addresses: self.addresses(),
+            rule: self.address_rule(),
+            clock: clock.clone(),
+        };
         let handles = driver::start(setup).await?;
 
         groups::balancer::spawn(balancing, &handles, &clock);
@@ -153,16 +161,12 @@ impl ElectorBuilder {
                 group,
                 recent: recent.clone(),
                 telemetry: telemetry.clone(),
-                start_when: self.start_when,
-                work_timeout,
+                options: options.clone(),
                 clock: clock.clone(),
                 is_leaving: AtomicBool::new(false),
-                insecure: self.insecure,
                 #[cfg(feature = "grpc")]
                 admin_addresses: admin_addresses.clone(),
                 all_groups: all_groups.clone(),
-                is_witness: self.maintenance.is_witness,
-                drain_limit: self.drain_limit,
                 sessions: Default::default(),
                 #[cfg(feature = "jobs")]
                 request_gate: Default::default(),
@@ -182,33 +186,6 @@ impl ElectorBuilder {
         Ok(electors)
     }
 
-    fn driver_setup(
-        &mut self,
-        configs: Vec<Config>,
-        storage: Box<dyn Storage>,
-        transport: Arc<dyn AnyTransport>,
-        advertised: Option<String>,
-    ) -> Setup {
-        Setup {
-            early_election: self.elects_early(),
-            needs_record: self.may_be_one_of_many(&configs[0]),
-            configs,
-            storage,
-            transport,
-            observers: std::mem::take(&mut self.observers),
-            propagator: self.propagator.take(),
-            advertised: advertised.map(Into::into),
-            addresses: self.addresses(),
-            rule: self.address_rule(),
-            is_witness: self.maintenance.is_witness,
-            failback: self.maintenance.failback(),
-            drain_limit: self.drain_limit,
-            clock: self.clock.clone(),
-            on_current_runtime: self.on_current_runtime,
-            sample_every: self.sample_every.into(),
-        }
-    }
-
     fn check_can_join(&self, is_volatile: bool) -> Result<(), StartError> {
         if is_volatile && self.is_joining_pod() {
             let advice = "this pod is not a bootstrap member, and a volatile cluster cannot add members: keep votes with .data_dir(\"/var/lib/planner\")";
@@ -217,14 +194,19 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    fn take_advertised(&mut self) -> Result<Option<String>, StartError> {
-        let advertised = self.advertised.take().filter(|text| !text.is_empty());
-        let len = advertised.as_ref().map_or(0, String::len);
+    /// Checks the options, and completes those that depend on other settings.
+    fn checked_options(&self) -> Result<Arc<Options>, StartError> {
+        let len = self.options.advertised.as_deref().map_or(0, str::len);
         if len > ADVERTISED_LEN_MAX {
             let what = "the advertised value";
             return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
         }
-        Ok(advertised)
+
+        Ok(Arc::new(Options {
+            early_election: self.elects_early(),
+            work_timeout: self.tolerant_work_timeout(),
+            ..self.options.clone()
+        }))
     }
 
     /// Builds the whole configuration of a member with one group.

@@ -55,12 +55,12 @@ impl ElectorBuilder {
     /// [`trust_connection_refused`](Self::trust_connection_refused), and while work waits on it that
     /// [starts at election](Self::start_when).
     pub fn early_election(mut self) -> Self {
-        self.early_election = true;
+        self.options.early_election = true;
         self
     }
 
     pub(crate) fn elects_early(&self) -> bool {
-        self.early_election || self.trust_connection_refused || self.tolerance().is_none()
+        self.options.early_election || self.trust_connection_refused || self.tolerance().is_none()
     }
 
     /// Chooses the fast timing with adaptive heartbeats, for `tolerate_pauses = "off"`.
@@ -110,7 +110,7 @@ impl ElectorBuilder {
 
     /// Returns the work timeout plus the pause tolerance: paused work cannot report progress.
     pub(super) fn tolerant_work_timeout(&self) -> Option<(Duration, OnStall)> {
-        self.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
+        self.options.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
     }
 
     pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {

@@ -34,7 +34,7 @@ impl ElectorBuilder {
     /// Allows plaintext beyond loopback, and unauthenticated requests in [`Elector::handle`] or a
     /// custom transport: anyone who reaches the address can vote.
     pub fn insecure(mut self) -> Self {
-        self.insecure = true;
+        self.options.insecure = true;
         self
     }
 
@@ -96,7 +96,7 @@ impl ElectorBuilder {
         }
 
         let setup = Arc::new(CustomSetup {
-            needs_authentication: !self.insecure,
+            needs_authentication: !self.options.insecure,
             listed: self.addresses(),
             rule: self.address_rule(),
         });
@@ -161,7 +161,7 @@ impl ElectorBuilder {
 
         // Only TLS needs the configuration.
         let _ = config;
-        match (self.insecure, self.local_admin) {
+        match (self.options.insecure, self.local_admin) {
             (true, true) => Security::InsecureLocalAdmin,
             (true, false) => Security::Insecure,
             (false, true) => Security::LoopbackLocalAdmin,
