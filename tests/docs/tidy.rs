@@ -1,6 +1,7 @@
 //! Lints for the source tree: layering, purity, links and log targets. Each has a test that makes it fail.
 
 mod cancel_safety;
+mod circles;
 #[cfg(feature = "cli")]
 mod cli;
 mod documents;

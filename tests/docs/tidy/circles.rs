@@ -1,0 +1,149 @@
+//! No files import each other in a circle, except a module and its own descendants.
+//!
+//! To break a circle, move the part that its files share into a file below them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Source, none, only, paths, sources};
+
+const CRATES: [&str; 3] = ["src", "crates/cli/src", "crates/trace/src"];
+
+/// The circles that are the clearest form: all files of each, and the reason.
+const ALLOWED: &[(&[&str], &str)] = &[];
+
+#[test]
+fn no_files_import_each_other_in_a_circle() {
+    let found = CRATES.into_iter().flat_map(|root| circles(root, &sources(root)));
+    none(faults(&Vec::from_iter(found), ALLOWED));
+}
+
+/// The files of a circle, each with the paths that it imports from the others.
+type Circle = BTreeMap<String, Vec<String>>;
+
+/// A module or an item, as the names that lead to it from the crate's root.
+type Names = Vec<String>;
+
+fn faults(found: &[Circle], allowed: &[(&[&str], &str)]) -> Vec<String> {
+    let is_same = |circle: &Circle, files: &[&str]| {
+        circle.len() == files.len() && files.iter().all(|file| circle.contains_key(*file))
+    };
+    let new = found.iter().filter(|it| !allowed.iter().any(|(files, _)| is_same(it, files)));
+    let stale = allowed.iter().filter(|(files, _)| !found.iter().any(|it| is_same(it, files)));
+
+    let line = |(file, used): (&String, &Vec<String>)| format!("\n  {file}: {}", used.join(", "));
+    new.map(|circle| format!("a circle of imports:{}", String::from_iter(circle.iter().map(line))))
+        .chain(stale.map(|(files, _)| format!("{files:?} is no circle: remove it from ALLOWED")))
+        .collect()
+}
+
+/// Finds the largest sets of files in which each file reaches every other.
+fn circles(root: &str, files: &[&Source]) -> BTreeSet<Circle> {
+    let modules = BTreeMap::from_iter(files.iter().map(|file| (module(root, file), *file)));
+    let named = BTreeMap::from_iter(modules.iter().map(|(own, file)| (own, named(own, file))));
+
+    let mut imports: BTreeMap<&Names, BTreeSet<(&Names, String)>> = BTreeMap::new();
+    for (own, paths) in &named {
+        let homes = paths.iter().map(|(path, _)| (home(path, &named), path.join("::")));
+        let others = homes.filter(|(home, _)| !home.starts_with(own) && !own.starts_with(home));
+        imports.insert(own, others.collect());
+    }
+
+    let reach = BTreeMap::from_iter(imports.keys().map(|start| {
+        let (mut seen, mut open) = (BTreeSet::new(), vec![*start]);
+        while let Some(next) = open.pop() {
+            open.extend(imports[next].iter().map(|(to, _)| *to).filter(|to| seen.insert(*to)));
+        }
+        (*start, seen)
+    }));
+
+    let circle_of = |start: &Names| {
+        let is_within =
+            |other: &Names| reach[start].contains(other) && reach[other].contains(start);
+        Circle::from_iter(modules.iter().filter(|(own, _)| is_within(own)).map(|(own, file)| {
+            let used = imports[own].iter().filter(|(to, _)| is_within(to));
+            (file.path.clone(), used.map(|(_, path)| path.clone()).collect())
+        }))
+    };
+    modules.keys().filter(|own| reach[own].contains(own)).map(circle_of).collect()
+}
+
+fn module(root: &str, file: &Source) -> Names {
+    match file.path[root.len() + 1..].trim_end_matches(".rs") {
+        "lib" | "main" => Names::new(),
+        path => path.split('/').map(str::to_owned).collect(),
+    }
+}
+
+/// The paths in a file's production code that begin in its crate, each with whether it is in a
+/// `use`. Imports for rustdoc and a macro's `$crate::` are left out.
+fn named(own: &Names, file: &Source) -> Vec<(Names, bool)> {
+    let code: String = file.production().map(|(_, code)| format!("{code}\n")).collect();
+    let is_within_path = |c: char| c.is_alphanumeric() || "_:$".contains(c);
+
+    let mut found = Vec::new();
+    for statement in code.split(';').filter(|text| !text.contains("#[cfg(doc)]")) {
+        let words = statement.match_indices(is_within_path).map(|(at, _)| statement.split_at(at));
+        for (before, text) in words.filter(|(before, _)| !before.ends_with(is_within_path)) {
+            // Any `use` may begin with a child module. That of another crate resolves to this file.
+            let is_use = before.split_whitespace().next_back() == Some("use");
+            if is_use || ["crate::", "super::", "self::"].iter().any(|it| text.starts_with(it)) {
+                found.extend(paths(text).iter().map(|path| (absolute(own, path), is_use)));
+            }
+        }
+    }
+    found
+}
+
+fn absolute(own: &Names, path: &str) -> Names {
+    let mut names = own.clone();
+    for name in path.split("::") {
+        match name {
+            "crate" => names.clear(),
+            "super" => drop(names.pop()),
+            "self" => {}
+            name => names.push(name.to_owned()),
+        }
+    }
+    names
+}
+
+/// The module whose file defines `path`. Follows re-exports, unless they rename or use `*`.
+fn home<'a>(path: &[String], named: &BTreeMap<&'a Names, Vec<(Names, bool)>>) -> &'a Names {
+    let mut prefixes = (0..=path.len()).rev().map(|len| path[..len].to_vec());
+    let (module, uses) = prefixes.find_map(|it| named.get_key_value(&it)).expect("a crate root");
+    let Some((name, rest)) = path[module.len()..].split_first() else { return module };
+
+    let is_export = |(used, is_use): &&(Names, bool)| {
+        *is_use && used.last() == Some(name) && !used.starts_with(&path[..=module.len()])
+    };
+    match uses.iter().find(is_export) {
+        Some((used, _)) => home(&[used, rest].concat(), named),
+        None => module,
+    }
+}
+
+#[test]
+fn circles_and_stale_entries_are_found() {
+    let found = |last: &str| {
+        let files = [
+            Source::new("src/lib.rs", "mod a;\npub use b::{Other, Second};"),
+            Source::new("src/a.rs", "use self::child::Child;\nuse crate::Second;"),
+            Source::new("src/a/child.rs", "use super::First;"),
+            Source::new("src/b.rs", "fn f() { super::c::g() }"),
+            Source::new("src/c.rs", last),
+        ];
+        Vec::from_iter(circles("src", &Vec::from_iter(&files)))
+    };
+    let allowed: &[(&[&str], &str)] = &[(&["src/a.rs", "src/b.rs", "src/c.rs"], "a reason")];
+
+    let circle = found("use crate::{a::First, Other as _};");
+    assert_eq!(
+        only(faults(&circle, &[])),
+        "a circle of imports:\n  src/a.rs: Second\n  src/b.rs: c::g\n  src/c.rs: a::First, Other"
+    );
+    none(faults(&circle, allowed));
+
+    let no_circle =
+        found("#[cfg(doc)]\nuse crate::a;\n#[cfg(test)]\nmod tests {\nuse crate::a;\n}");
+    assert!(only(faults(&no_circle, allowed)).ends_with("remove it from ALLOWED"));
+}
