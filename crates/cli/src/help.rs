@@ -30,6 +30,11 @@ Examples:
 
 `hustings run --help` shows all flags, the command's variables and the exit codes.";
 
+// The exit codes that `table.rs` and `jobs.rs` share.
+const INVALID_OR_TLS: (u8, &str) = (2, "invalid arguments or unusable --tls files");
+const NOT_DONE: (u8, &str) =
+    (1, "refused, not delivered, or the outcome is unknown; the error says which");
+
 struct Entry {
     /// The command's path without `hustings`, such as `sim run`. A subcommand follows its parent.
     name: &'static str,

@@ -13,6 +13,7 @@
 //! ```
 
 mod ancestry;
+mod awards;
 mod cascades;
 mod collector;
 mod conventions;

@@ -256,7 +256,7 @@ impl Trial<'_> {
     fn lacks_spare(&self, group: &Group) -> bool {
         let mut others = group.statuses.values().filter(|it| Some(&it.node) != self.node.as_ref());
         group.partial.is_none()
-            && !group.statuses.values().all(gate::is_new_group)
+            && !group.statuses.values().all(evidence::is_new_group)
             && !others.any(|it| !it.drained && !it.witness && gate::application(it) == "ready")
     }
 

@@ -1,7 +1,6 @@
 //! The notes, examples and exit codes of `hustings job`, in the form of `table.rs`.
 
-use super::Entry;
-use super::table::{INVALID_OR_TLS, NOT_DONE};
+use super::{Entry, INVALID_OR_TLS, NOT_DONE};
 
 const COMMITTED: (u8, &str) = (0, "the order was committed");
 const RUN_EXITS: &[(u8, &str)] = &[

@@ -3,8 +3,8 @@
 //! `help.rs` defines `Entry`, and adds these texts to clap's `--help`. A subcommand has no
 //! `summary`, because its parent lists it.
 
-use super::Entry;
 use super::jobs::JOBS;
+use super::{Entry, INVALID_OR_TLS, NOT_DONE};
 
 pub(super) const GROUPS: &[(&str, &[Entry])] = &[
     ("Run", RUN),
@@ -19,9 +19,6 @@ pub(super) const GROUPS: &[(&str, &[Entry])] = &[
 ];
 
 const INVALID: (u8, &str) = (2, "invalid arguments");
-pub(super) const INVALID_OR_TLS: (u8, &str) = (2, "invalid arguments or unusable --tls files");
-pub(super) const NOT_DONE: (u8, &str) =
-    (1, "refused, not delivered, or the outcome is unknown; the error says which");
 const PRINTED: (u8, &str) = (0, "the report was printed");
 const NO_EVENTS: (u8, &str) = (2, "invalid arguments, unreadable input, or no matching events");
 const NO_SPANS: (u8, &str) = (2, "invalid arguments, unreadable input, or no matching agent spans");

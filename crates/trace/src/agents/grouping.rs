@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
 
-use super::lost_steps::lost_awards;
+use super::awards::lost_awards;
 use super::{Act, DEPTH_MAX, Kind};
 use crate::Name;
 

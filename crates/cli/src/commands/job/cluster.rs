@@ -11,7 +11,7 @@ use hustings::internal::Order;
 use hustings::internal::grpc::Security;
 use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
-use hustings::status::{JobOrder, JobOrderStatus, Status};
+use hustings::status::{JobOrder, JobOrderStatus, OrderedRunStatus, Status};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
@@ -159,7 +159,7 @@ impl<'a> Cluster<'a> {
                     let ended = run.attempt.saturating_sub(u32::from(run.running_since.is_some()));
                     if ended > shown_attempt && run.error.is_some() {
                         shown_attempt = ended;
-                        warn(&super::list::ordered_run(run));
+                        warn(&ordered_run(run));
                     }
                 }
             }
@@ -254,4 +254,13 @@ impl<'a> Cluster<'a> {
     fn lease(&self) -> Duration {
         Duration::from_millis(self.status.promise_ms.unwrap_or(0))
     }
+}
+
+pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
+    let Some(outcome) = &run.outcome else { return format!("ordered: waiting (due {})", run.due) };
+
+    let mut text = format!("ordered: {outcome} (due {}, attempt {})", run.due, run.attempt);
+    text.extend(run.retry_at.iter().map(|at| format!(", retry at {at}")));
+    text.extend(run.error.iter().map(|error| format!(", last error: {error}")));
+    text
 }

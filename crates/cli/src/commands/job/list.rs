@@ -2,10 +2,10 @@
 
 use std::io::{self, Write};
 
-use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, OrderedRunStatus, Status};
+use hustings::status::{JobLossStatus, JobOrderStatus, JobStatus, Status};
 use serde_json::json;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, ordered_run};
 use super::{Failure, warn};
 use crate::cluster::admin::Target;
 use crate::cluster::survey::{Group, format_age};
@@ -137,15 +137,6 @@ fn wait(job: &JobStatus) -> Option<String> {
         }
         _ => text,
     })
-}
-
-pub(super) fn ordered_run(run: &OrderedRunStatus) -> String {
-    let Some(outcome) = &run.outcome else { return format!("ordered: waiting (due {})", run.due) };
-
-    let mut text = format!("ordered: {outcome} (due {}, attempt {})", run.due, run.attempt);
-    text.extend(run.retry_at.iter().map(|at| format!(", retry at {at}")));
-    text.extend(run.error.iter().map(|error| format!(", last error: {error}")));
-    text
 }
 
 /// Describes the job's last attempt. `None` if its run succeeded, even by an operator's retry.

@@ -9,7 +9,6 @@ mod client;
 mod completion;
 mod connection;
 mod endpoint;
-mod holder;
 mod jobs;
 mod lease_record;
 mod process;
@@ -36,7 +35,7 @@ use tracing::{error, info, warn};
 use self::client::{Client, LeaderSlot};
 pub(super) use self::completion::Completion;
 use self::connection::Connection;
-use self::endpoint::{Endpoint, PRIVATE_MODE};
+use self::endpoint::Endpoint;
 use self::lease_record::LeaseRecord;
 use self::protocol::Response;
 pub(super) use self::sparing::Victims;
@@ -50,6 +49,8 @@ pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
 pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// Work that hangs or has lost its lease gets this long to end, if the drain limit is longer.
 const HANG_LIMIT: Duration = Duration::from_secs(10);
+/// The permissions of the socket by default, and of the files that record its leases.
+const PRIVATE_MODE: u32 = 0o600;
 const CLIENTS_MAX: usize = 128;
 /// The most warnings about jobs that are logged. Clients still get the others.
 const WARNINGS_MAX: usize = 512;

@@ -64,7 +64,12 @@ pub(super) fn blocking(status: &Status) -> impl Iterator<Item = &ConditionStatus
 /// Describes the condition `work_absent`, unless the group waits for the rest of the rollout.
 pub(super) fn absence(status: &Status) -> Option<String> {
     let condition = blocking(status).find(|it| it.kind == "work_absent")?;
-    (!super::gate::is_new_group(status)).then(|| describe(condition))
+    (!is_new_group(status)).then(|| describe(condition))
+}
+
+/// Whether the release adds this group, which starts only when all members run it.
+pub(super) fn is_new_group(status: &Status) -> bool {
+    status.ready && status.term == 0
 }
 
 /// Whether a condition concerns the application. A drain is no remedy for any other.

@@ -7,7 +7,7 @@ use hustings::message::CallError;
 use hustings::status::Status;
 use tokio::time::Instant;
 
-use super::evidence::{blocking, describe, exit_since};
+use super::evidence::{blocking, describe, exit_since, is_new_group};
 use super::{Arguments, Step, Stop};
 use crate::cluster::admin::handover::leads;
 
@@ -140,9 +140,4 @@ impl<'a> Gate<'a> {
 
 pub(super) fn application(status: &Status) -> &str {
     status.work.as_ref().and_then(|work| work.application.as_deref()).unwrap_or("absent")
-}
-
-/// Whether the release adds this group, which starts only when all members run it.
-pub(super) fn is_new_group(status: &Status) -> bool {
-    status.ready && status.term == 0
 }

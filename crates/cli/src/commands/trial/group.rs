@@ -47,7 +47,7 @@ pub(super) struct GroupTrial {
 
 /// Returns a trial for each group, after checking that every job of `--run` can be ordered.
 pub(super) fn plan(statuses: Vec<Status>, runs: &[String]) -> Result<Vec<GroupTrial>, Stop> {
-    let (new, running): (Vec<_>, Vec<_>) = statuses.into_iter().partition(gate::is_new_group);
+    let (new, running): (Vec<_>, Vec<_>) = statuses.into_iter().partition(evidence::is_new_group);
     let known: Vec<&str> = running.iter().flat_map(scheduled_jobs).collect();
     if let Some(unknown) = runs.iter().find(|name| !known.contains(&name.as_str())) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::selection::JUST_NOW;
 use crate::Fact;
 use crate::explain::timeline::{Era, History, Incident, IncidentKind, JobOutcome, Reason};
 
+/// Whoever asks this soon after a fault was probably alerted to it.
+pub(crate) const JUST_NOW: Duration = Duration::from_secs(15 * 60);
 /// The time within which two incidents count as related.
 pub(crate) const NEAR: Duration = Duration::from_secs(60);
 

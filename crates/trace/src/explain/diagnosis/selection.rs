@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::episode::{Episode, OUTAGE_MIN};
-use super::ranking::{NEAR, Severity};
+use super::ranking::{JUST_NOW, NEAR, Severity};
 use super::verdict::Verdict;
 use super::work_causes::PASSING;
 use crate::Name;
 use crate::explain::timeline::{History, Moment, STREAK_WITHIN};
 
-/// Whoever asks this soon after a fault was probably alerted to it.
-pub(crate) const JUST_NOW: Duration = Duration::from_secs(15 * 60);
 /// A job may find its database gone this long before a health check that hangs has failed.
 const CHECK_DELAY: Duration = Duration::from_secs(5);
 

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::lines::Line;
-use super::remedies::table_advice;
+use super::remedies::{LET_RUNS_FINISH, table_advice};
 use super::words::{grouped, short_list};
 use crate::explain::diagnosis::{Failure, JobProblems, NEAR};
 use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
@@ -16,8 +16,6 @@ const LINES_MAX: usize = 8;
 /// The most errors of jobs that the short form quotes. It counts the jobs with others.
 const ERRORS_MAX: usize = 3;
 const AFTER_OVERRUN: &str = " After an `overrun`, make the job faster or its period longer.";
-pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
-    and the platform's grace period above that, and signal only the member's own process.";
 
 impl JobProblems {
     pub(crate) fn to_json(&self, conditions: &Value) -> Value {

@@ -3,7 +3,6 @@
 //! Each `Cause` has general advice. The diagnosis sets a `Remedy` other than `General` if the
 //! evidence supports something more specific, which then replaces it.
 
-use super::jobs::LET_RUNS_FINISH;
 use std::time::Duration;
 
 use super::words::list;
@@ -17,6 +16,8 @@ use hustings::internal::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JO
 /// The upper limit of the setting `tolerate_pauses`.
 const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 
+pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
+    and the platform's grace period above that, and signal only the member's own process.";
 const ADD_VOTER: &str = "add a third voter, which can be a witness: with two, stopping either \
     stops the work.";
 const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `/ready/work` \

@@ -1,6 +1,8 @@
 //! Serves one client of the socket: answers it while it is idle, and campaigns for it in its turn.
 //!
-//! A client may declare jobs, and then sends `lead`. While it leads, `holder.rs` serves it.
+//! A client may declare jobs, and then sends `lead`. While it leads, `client/holder.rs` serves it.
+
+mod holder;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +21,7 @@ use tracing::{info, warn};
 use super::connection::Connection;
 use super::process::Process;
 use super::protocol::{self, Declaration, Request, Response};
-use super::{HANG_LIMIT, Policy, holder, sparing};
+use super::{HANG_LIMIT, Policy, sparing};
 use crate::commands::run::deadline::Timestamp;
 
 const LOG_TARGET: &str = "hustings::run::socket::client";
@@ -29,13 +31,13 @@ const EXIT_DELAY_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Client {
-    pub(super) connection: Connection,
-    pub(super) process: Arc<Process>,
+    connection: Connection,
+    process: Arc<Process>,
     /// The jobs that the client has declared.
-    pub(super) plan: Plan,
+    plan: Plan,
     /// The task that kills or reports the process unless it releases. The kill outlives the
     /// connection, since closing that does not end the work.
-    pub(super) release_watch: Option<AbortHandle>,
+    release_watch: Option<AbortHandle>,
     /// Closes when the client has disconnected.
     connected: watch::Sender<()>,
 }
@@ -320,7 +322,7 @@ async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
     let _ = timeout(drain_limit, ended_early).await;
 }
 
-pub(super) fn cancel_watch(release_watch: &mut Option<AbortHandle>) {
+fn cancel_watch(release_watch: &mut Option<AbortHandle>) {
     if let Some(task) = release_watch.take() {
         task.abort();
     }

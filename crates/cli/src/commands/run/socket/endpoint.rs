@@ -17,8 +17,6 @@ use super::lease_record::{self, LeaseRecord};
 
 const LOG_TARGET: &str = "hustings::run::socket::endpoint";
 
-pub(super) const PRIVATE_MODE: u32 = 0o600;
-
 /// The listening socket, whose file is removed on drop.
 #[derive(Debug)]
 pub(super) struct Endpoint {

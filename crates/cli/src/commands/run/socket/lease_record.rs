@@ -15,7 +15,7 @@ use std::time::Duration;
 use rustix::fs::OFlags;
 use tracing::warn;
 
-use super::endpoint::PRIVATE_MODE;
+use super::PRIVATE_MODE;
 use crate::commands::run::deadline::Timestamp;
 
 const LOG_TARGET: &str = "hustings::run::socket::lease_record";

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Line, Row, Table, when};
+use crate::explain::diagnosis::ranking::JUST_NOW;
 use crate::explain::diagnosis::ranking::NEAR;
-use crate::explain::diagnosis::selection::JUST_NOW;
 use crate::explain::report::signs::describe_handover;
 use crate::explain::report::words::{grouped, list, short_list};
 use crate::explain::timeline::codes::Reason;

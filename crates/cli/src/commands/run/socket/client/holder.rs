@@ -20,15 +20,17 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::client::{Client, cancel_watch};
-use super::connection::Connection;
-use super::jobs::RemoteJobs;
-use super::process::Process;
-use super::protocol::{FEATURES, Grant, Renewal, Request, Response, Sleep, millis};
-use super::sparing::Sparing;
-use super::{HANG_LIMIT, Policy, RENEWAL_TIMEOUT_DEFAULT};
+use super::{Client, cancel_watch};
 use crate::commands::run::deadline::{Deadline, TICK, Timestamp};
 use crate::commands::run::signals::SIGNAL_SKEW;
+use crate::commands::run::socket::connection::Connection;
+use crate::commands::run::socket::jobs::RemoteJobs;
+use crate::commands::run::socket::process::Process;
+use crate::commands::run::socket::protocol::{
+    FEATURES, Grant, Renewal, Request, Response, Sleep, millis,
+};
+use crate::commands::run::socket::sparing::Sparing;
+use crate::commands::run::socket::{HANG_LIMIT, Policy, RENEWAL_TIMEOUT_DEFAULT};
 
 const LOG_TARGET: &str = "hustings::run::socket::holder";
 
@@ -69,7 +71,7 @@ enum Respond {
 }
 
 /// The state of one client's leadership.
-pub(super) struct Holder<'a> {
+struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
     connection: &'a mut Connection,
