@@ -63,8 +63,9 @@ pub mod reports {
 /// The built-in transport, and the clients of a member's port.
 #[cfg(feature = "grpc")]
 pub mod grpc {
+    pub use crate::net::transport::grpc::config::GrpcConfig;
     pub use crate::net::transport::grpc::security::Security;
-    pub use crate::net::transport::grpc::transport::{GrpcConfig, GrpcTransport};
+    pub use crate::net::transport::grpc::transport::GrpcTransport;
 
     pub mod status {
         pub use crate::net::transport::grpc::status::*;

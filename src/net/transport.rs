@@ -24,13 +24,13 @@ mod readiness;
 
 pub(crate) use addresses::AddressRule;
 pub use byte_transport::{ByteTransport, ReceiveError, Recipient};
-pub(crate) use custom::{CustomSetup, CustomTransport, RuntimeWatch};
+pub(crate) use custom::{CustomTransport, RuntimeWatch};
 pub use health::{Health, HealthWatch};
 pub(crate) use health::{HealthCell, StuckProbes};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
 pub use inbox::Inbox;
-pub(crate) use inbox::{Arrivals, InboundRequest, Responder};
+pub(crate) use inbox::{Arrivals, CustomSetup, InboundRequest, Responder};
 pub use readiness::Unready;
 
 /// Carries requests between members. One transport serves every election group of a process.

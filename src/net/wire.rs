@@ -230,3 +230,11 @@ fn check(bytes: &[u8], message: limits::Message) -> Result<(), WireError> {
     }
     limits::check(bytes, message)
 }
+
+fn node(name: &str, field: &str) -> Result<NodeId, WireError> {
+    NodeId::new(name).map_err(|reason| name_error(field, reason))
+}
+
+fn name_error(field: &str, reason: NameError) -> WireError {
+    WireError::Name { field: field.to_owned(), reason }
+}

@@ -63,9 +63,7 @@ use crate::raft::record::HardState;
 use crate::raft::types::{Term, Time};
 
 pub use crate::raft::promise::Lease;
-pub use bootstrap::Consent;
-pub use controls::Control;
-pub use io::{Input, Output, Persist};
+pub use io::{Consent, Control, Input, Output, Persist};
 pub use refused::{MembershipRefused, TransferRefused};
 
 use bootstrap::Bootstrap;
@@ -183,7 +181,7 @@ impl Node {
             .min(storage.stalls_at(self.common.config.storage_stall))
             .min(self.common.handover_deadline())
             .min(self.common.newer_start_deadline())
-            .min(self.linger_deadline())
+            .min(self.common.linger_deadline(matches!(self.role, Role::Follower(_))))
     }
 }
 

@@ -2,13 +2,12 @@
 
 mod runtime_watch;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use runtime_watch::RuntimeWatch;
 
-use super::{AddressRule, AnyTransport, Boxed, Inbox, PendingHeartbeat, TransportError};
+use super::{AnyTransport, Boxed, CustomSetup, Inbox, PendingHeartbeat, TransportError};
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -20,23 +19,6 @@ pub(crate) struct CustomTransport {
     /// It stands in for the built-in transport, as in a test cluster.
     pub(crate) is_simulated: bool,
     pub(crate) watch: Option<RuntimeWatch>,
-}
-
-/// The builder's settings that a custom transport finds in its inbox.
-#[derive(Debug, Default)]
-pub(crate) struct CustomSetup {
-    /// Whether the transport must authenticate senders.
-    pub(crate) needs_authentication: bool,
-    /// The configured addresses. `rule` gives those of other nodes.
-    pub(crate) listed: BTreeMap<NodeId, Arc<str>>,
-    pub(crate) rule: Option<AddressRule>,
-}
-
-impl CustomSetup {
-    pub(super) fn address_of(&self, node: &NodeId) -> Option<String> {
-        let listed = self.listed.get(node).map(ToString::to_string);
-        listed.or_else(|| self.rule.as_ref()?.address_of(node))
-    }
 }
 
 impl AnyTransport for CustomTransport {

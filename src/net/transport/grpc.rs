@@ -29,6 +29,7 @@ mod activity;
 pub(crate) mod address;
 mod backoff;
 pub(crate) mod codec;
+pub(crate) mod config;
 pub(crate) mod download;
 mod error;
 mod frame_client;
@@ -56,11 +57,12 @@ mod tasks;
 pub mod tls;
 pub(crate) mod transport;
 
+pub(crate) use config::GrpcConfig;
 pub(crate) use security::Security;
 #[cfg(feature = "tls-no-provider")]
 #[doc(no_inline)]
 pub use tls::Tls;
-pub(crate) use transport::{GrpcConfig, GrpcTransport};
+pub(crate) use transport::GrpcTransport;
 
 const TRACEPARENT: &str = "traceparent";
 /// The metadata key of the addresses of members that were added or moved.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::{mpsc, watch};
 
-use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
+use super::{AddressRule, AdminService, HandleError, Health, HealthCell, HealthWatch};
 use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
@@ -328,6 +328,23 @@ impl Inbox {
     /// Reports a connection event without waiting. Drops it if the lane is full.
     pub(crate) fn report(&self, connection: Input) {
         let _ = self.connections.try_send(connection);
+    }
+}
+
+/// The builder's settings that a custom transport finds in its inbox.
+#[derive(Debug, Default)]
+pub(crate) struct CustomSetup {
+    /// Whether the transport must authenticate senders.
+    pub(crate) needs_authentication: bool,
+    /// The configured addresses. `rule` gives those of other nodes.
+    pub(crate) listed: BTreeMap<NodeId, Arc<str>>,
+    pub(crate) rule: Option<AddressRule>,
+}
+
+impl CustomSetup {
+    pub(super) fn address_of(&self, node: &NodeId) -> Option<String> {
+        let listed = self.listed.get(node).map(ToString::to_string);
+        listed.or_else(|| self.rule.as_ref()?.address_of(node))
     }
 }
 

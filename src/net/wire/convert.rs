@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::proto::{self, reply, request};
-use super::{UnknownRequest, WireError, health, parse_addresses};
+use super::{UnknownRequest, WireError, health, name_error, node, parse_addresses};
 use crate::raft::config::Timing;
 use crate::raft::message::{
     HandoverNote, Identity, Instance, LeaderHint, NewerStart, Reason, Reply, ReplyBody, Request,
@@ -15,8 +15,7 @@ use crate::raft::message::{
 };
 use crate::raft::record::{Member, Record, RecordId};
 use crate::raft::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NameError, NodeId, StartId, Term,
-    TraceContext, nanos,
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, StartId, Term, TraceContext, nanos,
 };
 
 pub(super) fn whole_request(request: &Request, context: &TraceContext) -> proto::Request {
@@ -510,14 +509,6 @@ fn verdict_from_wire(verdict: i32) -> Verdict {
 
 fn required<T>(value: Option<T>, field: &str) -> Result<T, WireError> {
     value.ok_or_else(|| WireError::Missing { field: field.to_owned() })
-}
-
-pub(super) fn node(name: &str, field: &str) -> Result<NodeId, WireError> {
-    NodeId::new(name).map_err(|reason| name_error(field, reason))
-}
-
-fn name_error(field: &str, reason: NameError) -> WireError {
-    WireError::Name { field: field.to_owned(), reason }
 }
 
 fn to_u8(value: u32, field: &str) -> Result<u8, WireError> {

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::convert::node;
-use super::{WireError, proto};
+use super::{WireError, node, proto};
 use crate::raft::message::{Ability, Fault, FaultKind, MemberHealth, Standing, Unreached};
 use crate::raft::types::Term;
 

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
+use super::io::Consent;
 use crate::raft::event::{Alarm, EventKind, PersistCause};
 use crate::raft::message::{Identity, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict};
 use crate::raft::record::{Member, Record, RecordId};
@@ -27,23 +28,6 @@ use crate::raft::types::{ClusterHash, DiskId, NodeId, Term, Time};
 
 /// The number of probe rounds whose replies are accepted: two round timeouts.
 const ROUNDS_KEPT: usize = 8;
-
-/// Whether a node without a record takes part in a bootstrap.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Consent {
-    /// The node only probes for an existing cluster: its configured members, and these nodes, whose
-    /// addresses are configured elsewhere.
-    Withheld(Vec<NodeId>),
-    /// The node bootstraps with the configured members, unless `join_existing` is set.
-    Given {
-        /// Keep the restart quarantine: unlisted nodes may have joined a former cluster, whose
-        /// leader may still rely on lease grants from disks that are now lost.
-        keeps_quarantine: bool,
-    },
-    /// The node bootstraps with these members instead, even if `join_existing` is set.
-    With(Vec<NodeId>),
-}
 
 /// The probing state of a node without a record.
 #[derive(Debug)]

@@ -9,9 +9,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::Node;
 use super::common::Common;
-use super::role::Role;
 use crate::raft::message::{LeaderHint, Reply, ReplyBody};
 use crate::raft::types::Time;
 
@@ -22,26 +20,6 @@ pub(super) struct ReceivedHint {
     received: Time,
     /// The length of the peer's lease grant, which may exceed this node's own.
     granted_for: Duration,
-}
-
-impl Node {
-    /// The hint to send to peers. Its age counts from the last *direct* contact with the leader, so
-    /// that forwarding does not refresh it.
-    pub(super) fn known_leader(&self) -> Option<LeaderHint> {
-        let common = &self.common;
-        let direct = |leader, age| Some(LeaderHint { leader, term: common.hard.term, age });
-
-        if let Role::Leader(_) = &self.role {
-            return direct(common.config.node.clone(), Duration::ZERO);
-        }
-        if let Role::Follower(follower) = &self.role
-            && let Some(leader) = follower.leader()
-        {
-            return direct(leader.instance.node.clone(), common.now.since(leader.contact));
-        }
-
-        common.leader_hint()
-    }
 }
 
 impl Common {

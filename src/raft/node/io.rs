@@ -1,12 +1,14 @@
 //! The inputs and outputs of a node.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::Control;
 use crate::raft::event::{CallId, Event, Revocation, WriteId};
-use crate::raft::message::{CallError, HandoverReason, Reply, Request, RequestId, Willingness};
+use crate::raft::message::{
+    CallError, HandoverReason, MemberHealth, Reply, Request, RequestId, Standing, Willingness,
+};
 use crate::raft::record::HardState;
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -98,6 +100,69 @@ pub enum Input {
     Pace(Duration),
     /// Set what only the driver knows. This step has no output: the next acts on the change.
     Control(Control),
+}
+
+/// A change that has no effect of its own, for [`Input::Control`]. A node
+/// elects and leads without any of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Control {
+    /// Whether a node without a record may bootstrap. The next tick, due at once, acts on it.
+    Consent(Consent),
+    /// This node's place in the order of a new cluster's first campaigns; 0 is first.
+    FirstPlace(usize),
+    /// Whether this node campaigns as soon as it has evidence, which is the default. Otherwise it
+    /// waits for as long as the leader's work could go on. This also applies to a wait that has begun.
+    EarlyElection(bool),
+    /// The member to which this leader hands over if its work fails and that member is ready;
+    /// otherwise it resigns. If the member is the leader itself, it resigns and campaigns at once.
+    /// It lasts for the current leadership.
+    SuccessorAfterFailure(Option<NodeId>),
+    /// Makes this leader step down without waiting for its last record, and campaign last.
+    AbandonCommit,
+    /// Whether a leader stays although it should yield for a stall.
+    DeferStallResignation(bool),
+    /// Whether the storage hangs in a call other than a write. That counts as a stalled write.
+    StorageBlocked(bool),
+    /// Lets a shutdown complete although the present work is stuck. That releases no lease grant.
+    AbandonWork,
+    /// Makes a later shutdown wait for the leader's work.
+    Linger {
+        /// The time since the member was told to stop.
+        signalled_ago: Duration,
+        /// The longest wait, from now.
+        limit: Duration,
+    },
+    /// Makes a lingering follower leave within this time, because its process is about to exit.
+    LimitLinger(Duration),
+    /// Whether the work is only a scheduler that runs no job. Events do not report that as running.
+    WorkIsIdle(bool),
+    /// Whether replies give the priority 0. The leader then prefers other successors, but can still
+    /// choose this node.
+    AvoidSuccession(bool),
+    /// The application's status text, for the leader. An empty one removes the last.
+    Status(Arc<str>),
+    /// This member's problems, for the leader.
+    Health(Arc<MemberHealth>),
+    /// The answer for a member that [asks for it](crate::message::Request::asks_standing).
+    Standing(Standing),
+}
+
+/// Whether a node without a record takes part in a bootstrap.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Consent {
+    /// The node only probes for an existing cluster: its configured members, and these nodes, whose
+    /// addresses are configured elsewhere.
+    Withheld(Vec<NodeId>),
+    /// The node bootstraps with the configured members, unless `join_existing` is set.
+    Given {
+        /// Keep the restart quarantine: unlisted nodes may have joined a former cluster, whose
+        /// leader may still rely on lease grants from disks that are now lost.
+        keeps_quarantine: bool,
+    },
+    /// The node bootstraps with these members instead, even if `join_existing` is set.
+    With(Vec<NodeId>),
 }
 
 /// The effects of a step, for the driver to carry out.

@@ -22,9 +22,7 @@
 
 use std::time::Duration;
 
-use super::Node;
 use super::common::Common;
-use super::role::Role;
 use crate::raft::message::{Reason, Reply, RequestBody, RequestId, Verdict};
 use crate::raft::types::{Term, Time};
 
@@ -53,22 +51,18 @@ pub(super) struct Linger {
     deciding_question: Option<RequestId>,
 }
 
-impl Node {
+impl Common {
     /// When a lingering follower next asks or leaves.
-    pub(super) fn linger_deadline(&self) -> Time {
-        let Some(linger) = &self.common.linger else { return Time::NEVER };
-        let follows = matches!(self.role, Role::Follower(_)) && self.common.leader.is_some();
-        let is_needed = follows && self.common.is_member(&self.common.config.node);
+    pub(super) fn linger_deadline(&self, is_follower: bool) -> Time {
+        let Some(linger) = &self.linger else { return Time::NEVER };
+        let follows = is_follower && self.leader.is_some();
+        let is_needed = follows && self.is_member(&self.config.node);
         match linger.leave_at {
-            Some(leave_at) if is_needed && self.common.now < leave_at => {
-                leave_at.min(linger.ask_at)
-            }
+            Some(leave_at) if is_needed && self.now < leave_at => leave_at.min(linger.ask_at),
             _ => Time::NEVER,
         }
     }
-}
 
-impl Common {
     /// Returns whether this stopping follower must stay for now, and asks its leader if that is due.
     pub(super) fn keep_lingering(&mut self) -> bool {
         // No quorum needs a removed member, and the leader would not answer it.

@@ -1,9 +1,10 @@
-//! The details of a received request that its reply needs.
+//! The details of a received request that its verdict and its reply need.
 
 use std::sync::Arc;
 
 use crate::raft::event::CallId;
 use crate::raft::message::{Identity, Instance, Request, RequestId, RequestKind};
+use crate::raft::record::RecordId;
 use crate::raft::types::{Term, Time};
 
 /// A request that has not been answered yet. It may be held until a disk write has finished.
@@ -22,6 +23,18 @@ pub(super) struct PendingRequest {
     /// The sender is a member, so the reply may reveal this node's full identity and term.
     pub(super) from_member: bool,
     pub(super) asks_standing: bool,
+}
+
+/// A candidate's request for a vote or a pre-vote.
+pub(super) struct Candidacy<'a> {
+    pub(super) candidate: &'a Instance,
+    /// The candidate's disk is new, and no committed record lists it yet.
+    pub(super) amnesiac: bool,
+    pub(super) term: Term,
+    /// The candidate's newest record: the paper's `lastLogTerm` and `lastLogIndex`.
+    pub(super) last: Option<RecordId>,
+    /// The leader that has handed over to the candidate, and that leader's term.
+    pub(super) transfer: Option<&'a (Instance, Term)>,
 }
 
 impl PendingRequest {

@@ -5,24 +5,12 @@ use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
-use super::request::PendingRequest;
+use super::request::{Candidacy, PendingRequest};
 use super::role::Role;
 use crate::raft::event::PersistCause;
-use crate::raft::message::{Instance, Reason, ReplyBody, Verdict};
+use crate::raft::message::{Instance, LeaderHint, Reason, ReplyBody, Verdict};
 use crate::raft::record::RecordId;
 use crate::raft::types::{Term, Time};
-
-/// A candidate's request for a vote or a pre-vote.
-pub(super) struct Candidacy<'a> {
-    pub(super) candidate: &'a Instance,
-    /// The candidate's disk is new, and no committed record lists it yet.
-    pub(super) amnesiac: bool,
-    pub(super) term: Term,
-    /// The candidate's newest record: the paper's `lastLogTerm` and `lastLogIndex`.
-    pub(super) last: Option<RecordId>,
-    /// The leader that has handed over to the candidate, and that leader's term.
-    pub(super) transfer: Option<&'a (Instance, Term)>,
-}
 
 pub(super) struct Refusal {
     pub(super) reason: Reason,
@@ -276,5 +264,23 @@ impl Node {
         let remainder = refusal.remaining.unwrap_or_default();
         let body = ReplyBody::Vote { remainder, record, leader_hint, voted_for };
         self.common.answer(request, Verdict::Refused(refusal.reason), body);
+    }
+
+    /// The hint to send to peers. Its age counts from the last *direct* contact with the leader, so
+    /// that forwarding does not refresh it.
+    fn known_leader(&self) -> Option<LeaderHint> {
+        let common = &self.common;
+        let direct = |leader, age| Some(LeaderHint { leader, term: common.hard.term, age });
+
+        if let Role::Leader(_) = &self.role {
+            return direct(common.config.node.clone(), Duration::ZERO);
+        }
+        if let Role::Follower(follower) = &self.role
+            && let Some(leader) = follower.leader()
+        {
+            return direct(leader.instance.node.clone(), common.now.since(leader.contact));
+        }
+
+        common.leader_hint()
     }
 }

@@ -5,9 +5,8 @@
 //! a password. The client packages have the same rules, and `tests/support/passwords.json` has the
 //! cases for all three languages. Only this crate also masks PEM (`pem.rs`).
 
-use super::pem::without_keys;
+use super::pem::{MASK, without_keys};
 
-pub(super) const MASK: &str = "***";
 /// These separate two strings in JSON, or in a list that is printed without spaces.
 const STRING_GAPS: [&str; 3] = ["\",\"", "\":\"", "','"];
 /// The quotes and punctuation that may follow a URL.

@@ -3,7 +3,8 @@
 //! A key gets into an error if it is pasted where a path belongs. Its line breaks may then be
 //! escaped, replaced or gone, and the error may have cut it.
 
-use super::passwords::MASK;
+/// The text that replaces a secret.
+pub(super) const MASK: &str = "***";
 
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";

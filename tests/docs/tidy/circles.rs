@@ -9,7 +9,26 @@ use super::{Source, none, only, paths, sources};
 const CRATES: [&str; 3] = ["src", "crates/cli/src", "crates/trace/src"];
 
 /// The circles that are the clearest form: all files of each, and the reason.
-const ALLOWED: &[(&[&str], &str)] = &[];
+const ALLOWED: &[(&[&str], &str)] = &[
+    (
+        &[
+            "src/raft/node/common.rs",
+            "src/raft/node/hint.rs",
+            "src/raft/node/linger.rs",
+            "src/raft/node/slow_vote.rs",
+            "src/raft/node/succession.rs",
+        ],
+        "`Common` holds each topic's state, whose fields are private to the file with its rules",
+    ),
+    (
+        &[
+            "crates/trace/src/clocks/exchanges.rs",
+            "crates/trace/src/clocks/hints.rs",
+            "crates/trace/src/clocks/process.rs",
+        ],
+        "a `Process` holds each kind of evidence, which one file both collects and compares",
+    ),
+];
 
 #[test]
 fn no_files_import_each_other_in_a_circle() {

@@ -3,16 +3,15 @@
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use super::directory::sync_directory;
+use super::directory::{ADDRESSES, sync_directory};
 use super::errors::io_error;
 use crate::host::private_files;
 use crate::host::storage::StorageError;
 
-pub(super) const NAME: &str = "addresses.json";
 const STAGED: &str = "addresses.json.new";
 
 pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
-    let path = directory.join(NAME);
+    let path = directory.join(ADDRESSES);
     match std::fs::read(&path) {
         Ok(bytes) => {
             Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()))
@@ -23,7 +22,7 @@ pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
 }
 
 pub(super) fn save(directory: &Path, text: &str) -> Result<(), StorageError> {
-    let (staged, path) = (directory.join(STAGED), directory.join(NAME));
+    let (staged, path) = (directory.join(STAGED), directory.join(ADDRESSES));
     let write = || {
         let mut file = private_files::create(&staged)?;
         file.write_all(text.as_bytes())?;

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use super::errors::io_error;
-use super::{addresses, drained};
 use crate::host::private_files;
 use crate::host::storage::StorageError;
 use crate::host::sync::{Mutex, MutexGuard};
@@ -202,6 +201,8 @@ impl Drop for Claim {
     }
 }
 
+pub(super) const ADDRESSES: &str = "addresses.json";
+pub(super) const DRAINED: &str = "drained";
 const LOCK: &str = "lock";
 
 impl OsDirectory {
@@ -246,7 +247,7 @@ fn restrict_files(directory: &Path) {
         let name = entry.file_name();
         let name = name.to_str().unwrap_or_default();
         let is_state = name.starts_with("group") && name.ends_with(".state");
-        if is_state || [LOCK, addresses::NAME, drained::NAME].contains(&name) {
+        if is_state || [LOCK, ADDRESSES, DRAINED].contains(&name) {
             private_files::restrict(&entry.path());
         }
     }

@@ -3,15 +3,13 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::directory::sync_directory;
+use super::directory::{DRAINED, sync_directory};
 use super::errors::io_error;
 use crate::host::private_files;
 use crate::host::storage::StorageError;
 
-pub(super) const NAME: &str = "drained";
-
 pub(super) fn load(directory: &Path) -> Result<bool, StorageError> {
-    let path = directory.join(NAME);
+    let path = directory.join(DRAINED);
     match path.symlink_metadata() {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
@@ -20,7 +18,7 @@ pub(super) fn load(directory: &Path) -> Result<bool, StorageError> {
 }
 
 pub(super) fn save(directory: &Path, drained: bool) -> Result<(), StorageError> {
-    let path = directory.join(NAME);
+    let path = directory.join(DRAINED);
     match (load(directory)?, drained) {
         (false, true) => private_files::create(&path)
             .and_then(|file| file.sync_all())

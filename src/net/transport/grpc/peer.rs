@@ -44,16 +44,35 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::Security;
 use super::activity::Activity;
 use super::backoff::{PAUSE_MIN, Pacing};
 use super::error::{first_connect_error, lookup_error};
 use super::link::{Connection, Protocol, Target};
-use super::peers::PeerContext;
+use super::net::Net;
 use super::resolver::{Resolver, resolve_once};
 use crate::host::sync::{Arc, Mutex};
-use crate::net::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
+use crate::net::transport::{
+    AddressRule, Inbox, LOOKUP_TIME_MAX, PendingHeartbeat, TransportError,
+};
 use crate::raft::message::{CallError, Reply, Request, RequestBody};
 use crate::raft::types::{NodeId, TraceContext};
+
+/// The settings and handles from which each [`Peer`] is made.
+#[derive(Debug)]
+pub(super) struct PeerContext {
+    pub(super) node: NodeId,
+    pub(super) security: Security,
+    /// The longest pause between two connection attempts, unless `pacing` allows more
+    /// (`backoff.rs`).
+    pub(super) backoff_max: Duration,
+    pub(super) pacing: Option<Pacing>,
+    /// False if a custom transport carries the elections. The server then refuses their requests.
+    pub(super) carries_elections: bool,
+    pub(super) rule: Option<AddressRule>,
+    pub(super) net: Net,
+    pub(super) inbox: Inbox,
+}
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -105,6 +124,24 @@ impl State {
             State::Up(connection) | State::Silent(connection) => Ok(connection),
             State::Down(error) => Err(error.clone()),
         }
+    }
+}
+
+impl PeerContext {
+    pub(super) fn peer(
+        &self,
+        node: &NodeId,
+        text: &str,
+        resolver: Option<Arc<Resolver>>,
+    ) -> Result<Arc<Peer>, TransportError> {
+        let address = self.security.parse_address(text)?;
+        let node = node.clone();
+        let net = self.net.clone();
+        let security = self.security.clone();
+        let resolver =
+            resolver.unwrap_or_else(|| Arc::new(Resolver::new(address.clone(), net.clone())));
+        let to = Target { node, address, net, security };
+        Ok(Arc::new(Peer::new(to, resolver, self)))
     }
 }
 

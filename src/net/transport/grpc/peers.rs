@@ -8,35 +8,16 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::Security;
-use super::backoff::Pacing;
-use super::link::Target;
-use super::net::Net;
-use super::peer::Peer;
+use super::peer::{Peer, PeerContext};
 use super::resolver::Resolver;
 use super::security::Caller;
 use crate::host::sync::{Arc, Mutex};
-use crate::net::transport::{AddressRule, Inbox, TransportError};
+use crate::net::transport::TransportError;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::NodeId;
 
 /// The number of removed peers whose lookups are kept.
 const FORMER_MAX: usize = 16;
-
-/// The settings and handles from which each [`Peer`] is made.
-#[derive(Debug)]
-pub(super) struct PeerContext {
-    pub(super) node: NodeId,
-    pub(super) security: Security,
-    /// The longest pause between two connection attempts, unless `pacing` allows more
-    /// (`backoff.rs`).
-    pub(super) backoff_max: Duration,
-    pub(super) pacing: Option<Pacing>,
-    /// False if a custom transport carries the elections. The server then refuses their requests.
-    pub(super) carries_elections: bool,
-    pub(super) rule: Option<AddressRule>,
-    pub(super) net: Net,
-    pub(super) inbox: Inbox,
-}
 
 #[derive(Debug)]
 pub(super) struct Peers {
@@ -192,27 +173,11 @@ impl PeerTable {
     }
 }
 
-impl PeerContext {
-    fn peer(
-        &self,
-        node: &NodeId,
-        text: &str,
-        resolver: Option<Arc<Resolver>>,
-    ) -> Result<Arc<Peer>, TransportError> {
-        let address = self.security.parse_address(text)?;
-        let node = node.clone();
-        let net = self.net.clone();
-        let security = self.security.clone();
-        let resolver =
-            resolver.unwrap_or_else(|| Arc::new(Resolver::new(address.clone(), net.clone())));
-        let to = Target { node, address, net, security };
-        Ok(Arc::new(Peer::new(to, resolver, self)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::transport::Inbox;
+    use crate::net::transport::grpc::net::Net;
 
     fn name(name: &str) -> NodeId {
         NodeId::new(name).expect("a name")

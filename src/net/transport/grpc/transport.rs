@@ -1,4 +1,4 @@
-//! The built-in transport: its configuration, its start and its calls.
+//! The built-in transport: its start and its calls.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,35 +7,15 @@ use tokio::task::JoinSet;
 
 use super::backoff::Pacing;
 use super::net::{Listener, Net};
-use super::peers::{PeerContext, Peers};
-use super::{Security, loopback, server};
+use super::peer::PeerContext;
+use super::peers::Peers;
+use super::{GrpcConfig, Security, loopback, server};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::raft::config::Config;
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::{NodeId, TraceContext};
-
-/// The configuration of a [`GrpcTransport`].
-#[derive(Debug, Clone)]
-pub struct GrpcConfig {
-    /// This node's name. Its own entry in `peers` is ignored.
-    pub node: NodeId,
-    /// The listen address, `host:port`. Port 0 picks a free port: see
-    /// [`GrpcTransport::local_addr`].
-    pub listen: String,
-    /// The members' addresses: `host:port`, with or without `http://`. A name is resolved again
-    /// while its member is unreachable, and its addresses are tried concurrently.
-    pub peers: Vec<(NodeId, String)>,
-    /// The encryption and authentication of connections.
-    pub security: Security,
-    /// The maximum delay between connection attempts. Keep it below half an election timeout, so
-    /// that a restarted peer gets a heartbeat before it campaigns.
-    ///
-    /// It applies however long a peer is down. The transport that an `ElectorBuilder` creates by
-    /// itself knows the member's timing, and backs off further when that is safe.
-    pub backoff_max: Duration,
-}
 
 /// A [`Transport`] over gRPC.
 ///
