@@ -21,8 +21,6 @@ pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
 pub use crate::observe::observer::explain::recent::Recent;
 pub use crate::observe::observer::log::Log;
 pub use crate::observe::observer::sample::{HeartbeatSample, SampleKind};
-pub use crate::observe::reports::member::{JobAttempt, ReportKind, SignOfLife};
-pub use crate::observe::reports::progress::Progress;
 pub use crate::observe::status::order::Order;
 pub use crate::raft::{promise, quorum};
 #[cfg(feature = "telemetry")]
@@ -55,7 +53,7 @@ pub mod conditions {
     pub use crate::observe::conditions::table::*;
 }
 
-/// The reports as journals and spans record them, for `hustings-trace`.
+/// The reports of a member, as observers receive them and as journals and spans record them.
 pub mod reports {
     pub use crate::observe::reports::*;
 }

@@ -47,8 +47,8 @@
 //! | `peers` | each with a round trip in microseconds, `ok`, or why it is lost, and with `non_voter`; the name alone if nothing is known. A leader that is in contact is left out | |
 //! | `conditions` | the codes of the conditions that hold | none |
 //!
-//! An idle member writes at most 0.3 MB an hour, with up to 60 groups. See
-//! [`SignOfLife`](super::SignOfLife) for the interval.
+//! An idle member writes at most 0.3 MB an hour, with up to 60 groups: it lengthens the interval
+//! between its signs of life, up to five minutes, to stay within that.
 //!
 //! # Limits
 //!
@@ -85,7 +85,7 @@ use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use crate::observe::observer::{Notice, Observer, RoutineEvents};
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::reports::{MemberReport, Report};
 use crate::raft::event::Event;
 
 pub use crate::observe::observer::repeats::Repeated;
@@ -416,7 +416,7 @@ pub(crate) enum Milestone {
 impl Entry {
     fn milestone(&self) -> Milestone {
         match self {
-            Entry::Report(report) if matches!(report.kind, ReportKind::Stopping { .. }) => {
+            Entry::Report(report) if matches!(report.content, Report::Stopping(_)) => {
                 Milestone::StopReason
             }
             _ => Milestone::Start,

@@ -1,5 +1,8 @@
-//! Declares each report of a member as journals and spans record it. Both writers, both readers,
-//! thinning and the telemetry registry work from this table.
+//! Declares each report of a member: its liveness, its contact with peers, its conditions and the
+//! outcomes of its work. With them, a reader can distinguish an idle member from a dead one.
+//!
+//! The member builds these structs. The writers and readers of journals and spans, thinning and the
+//! telemetry registry all work from their declarations:
 //!
 //! ```text
 //! /// when the member reports it
@@ -14,23 +17,29 @@
 //! by another report, or in the registry's table, which has those of groups, events and metrics,
 //! and those with a closed set of values.
 //!
-//! Older records lack a new field, so it must be an `Option`, a list, or a `Sparse` flag.
+//! Older records lack a new field, so it must be an `Option`, a list, or a `Sparse` flag. A
+//! journal has durations in whole milliseconds, so round them to those: a span must agree with it.
 
 #![allow(missing_docs, reason = "public only for `hustings-trace`, through `internal`")]
 
 mod declaration;
-pub(crate) mod member;
 pub(crate) mod progress;
 
-pub(crate) use member::{MemberReport, PeerContact, ReportKind};
-
+use std::sync::Arc;
 use std::time::Duration;
 
 use self::declaration::Form::{Item, Nested, OrNull, Plain, Seconds, Sparse};
 pub use self::declaration::{Declaration, Field, Form, Kind, Source, Value, Values};
 use self::declaration::{FieldType, fields, report, reports};
+use crate::raft::event::Role;
+use crate::raft::message::Identity;
+use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
 /// The default interval between signs of life.
+///
+/// A member lengthens it so that they add at most 0.3 MB an hour to a journal. That happens with
+/// long names, more than five members, or several groups in one process: three groups report every
+/// 15 s each. The longest interval is five minutes, reached at 60 groups.
 pub const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 // The journal's keys for the term. Stored journals have each of them, so a kind keeps its key.
@@ -41,13 +50,32 @@ pub const AT_TERM: &str = "at_term";
 /// The key in a line that may also summarize commits of the job table.
 pub const JOBS_TERM: &str = "jobs_term";
 
+/// A report as observers receive it, with the member's Raft state at that moment.
+#[derive(Debug, Clone)]
+pub struct MemberReport {
+    /// The time of the report, on the member's clock.
+    pub at: Time,
+    pub who: Arc<Identity>,
+    pub term: Term,
+    pub role: Role,
+    pub leader: Option<NodeId>,
+    pub voted_for: Option<NodeId>,
+    /// The span that caused the report, such as that of an order's sender. Usually invalid.
+    pub trigger: TraceContext,
+    pub content: Report,
+}
+
 fields! {
+    /// The time since a run of the work first and last showed progress, and since a socket's holder
+    /// got or last renewed its lease.
+    #[derive(Copy, Default)]
     Progress {
         first_ago: Option<Duration> = "ago_ms" "raft.work.first_progress.age" Item(0);
         last_ago: Option<Duration> = "ago_ms" "raft.work.last_progress.age" Item(1);
         renewed_ago: Option<Duration> = "ago_ms" "raft.work.renewal.age" Item(2);
     }
 
+    /// The way in which work or a command failed.
     Failure {
         code: Option<String> = "failure" "raft.work.failure" Plain;
         exit_status: Option<i32> = "exit_status" "raft.work.exit_status" Plain;

@@ -1,7 +1,7 @@
 //! The typed events of the Raft state machine.
 //!
 //! Spans, metrics, logs, the journal and `explain` are derived from them. Spans and the journal
-//! also record member reports (`observer::MemberReport`), which are not events.
+//! also record member reports (`observe/reports.rs`), which are not events.
 //!
 //! Every event carries the complete state *after* the change. An event that announces a message is
 //! emitted before the message is sent; one that reports a granted vote or another commitment is

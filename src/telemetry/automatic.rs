@@ -8,7 +8,7 @@ use super::spans::{Reservations, Spans, SpansBuilder};
 use super::{Metrics, last_event};
 use crate::host::sync::{Arc, Mutex, MutexGuard};
 use crate::observe::observer::{Notice, Observer, Propagator, Reservation, Reserver};
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::event::Event;
 use crate::raft::message::{Identity, RequestId};
 use crate::raft::types::{GroupId, Time, TraceContext};
@@ -125,7 +125,7 @@ impl Observer for Automatic {
     fn notice(&mut self, notice: &Notice) {
         // No event follows a failed start.
         if let Notice::Report(report) = notice
-            && matches!(report.kind, ReportKind::StartFailed { .. })
+            && matches!(report.content, Report::StartFailed(_))
         {
             self.state().start(&report.who, true);
         }

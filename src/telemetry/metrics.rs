@@ -9,7 +9,7 @@ use opentelemetry::metrics::MeterProvider;
 use crate::host::sync::{Arc, Mutex, OnceLock};
 use crate::observe::gauges::{DriverGauges, Gauges};
 use crate::observe::observer::{Notice, Observer};
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::event::Event;
 use crate::raft::types::GroupId;
 
@@ -119,8 +119,8 @@ impl Metrics {
                 self.measure(&sample.who.group, |fold, to| fold.sample(sample, to));
             }
             Notice::Report(report) => {
-                if let ReportKind::Handover { reason } = report.kind {
-                    self.measure(&report.who.group, |fold, to| fold.handover(reason, to));
+                if let Report::Handover(handover) = &report.content {
+                    self.measure(&report.who.group, |fold, to| fold.handover(&handover.reason, to));
                 }
             }
             _ => {}

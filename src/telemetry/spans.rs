@@ -16,7 +16,7 @@ use crate::observe::observer::log::Log;
 use crate::observe::observer::{
     Notice, Observer, Propagator, Reservation, Reserver, UnlistedAddresses,
 };
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::event::{Event, EventKind};
 use crate::raft::message::RequestId;
 use crate::raft::types::{GroupId, NodeId, Time, TraceContext};
@@ -320,7 +320,7 @@ impl Observer for Spans {
             Notice::Collective(state) => {
                 self.with_group(&state.who.group, |group| group.record_state(state));
             }
-            Notice::Report(report) if matches!(report.kind, ReportKind::StartFailed { .. }) => {
+            Notice::Report(report) if matches!(report.content, Report::StartFailed(_)) => {
                 self.shared.group(&report.who.group).record_failed_start(report);
             }
             Notice::Report(report) => {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{ConditionKind, DrainError, OnStall, WorkFailure, WorkState};
 use hustings::event::Event;
-use hustings::internal::ReportKind;
+use hustings::internal::reports::Report;
 use hustings::observer::{Notice, Observer};
 use hustings::testing::TestCluster;
 use hustings::{BoxError, ElectorBuilder, Leadership, NodeId, TransferError};
@@ -44,10 +44,10 @@ impl Observer for Reports {
 
     fn notice(&mut self, notice: &Notice) {
         let Notice::Report(report) = notice else { return };
-        let what = match &report.kind {
-            ReportKind::Handover { reason, .. } => reason.code().to_owned(),
-            ReportKind::WorkOutcome { failure: Some(failure), .. } => {
-                format!("failed: {}", failure.code())
+        let what = match &report.content {
+            Report::Handover(handover) => handover.reason.clone(),
+            Report::WorkFailed(failed) => {
+                format!("failed: {}", failed.failure.code.as_deref().expect("a code"))
             }
             _ => return,
         };

@@ -1,4 +1,4 @@
-//! Writes the log lines of jobs. They are deferred, so that a blocked log delays no run.
+//! Writes the log lines and the reports of jobs. Lines are deferred, so that a blocked log delays no run.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,10 @@ use super::machine::{Report, short_error};
 use super::plan::Plan;
 use crate::member::driver::{Command, Session};
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
-use crate::observe::reports::ReportKind;
-use crate::observe::reports::member::JobAttempt;
+use crate::observe::reports::{JobAttempt, JobDeclared, JobLost, JobOrdered};
 use crate::observe::status::{JobLossStatus, JobOrderStatus};
 use crate::raft::types::error_text::one_line;
-use crate::raft::types::{Millis, TraceContext};
+use crate::raft::types::{Millis, TraceContext, whole_millis};
 
 pub(super) fn warn(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
@@ -36,22 +35,21 @@ pub(super) fn describe(job: &str, due: Option<WallTime>, attempt: u32) -> String
 
 /// Reports the end of an attempt to the observers.
 pub(super) fn attempt(session: &Session, report: &Report) {
-    let attempt = JobAttempt {
+    session.report(JobAttempt {
         job: report.job.clone(),
-        due: report.due.map(Into::into),
-        attempt: report.attempt,
-        outcome: report.outcome.code(),
+        due: report.due.map(|due| due.to_string()),
+        attempt: report.attempt.into(),
+        outcome: report.outcome.code().into(),
+        ran: report.duration.map(whole_millis),
         error: report.error.as_deref().map(short_error),
         gave_up: report.gave_up,
-        missed: report.missed,
-        ran: report.duration,
-        reason: report.reason.code(),
+        missed: (report.missed > 0).then_some(report.missed),
+        reason: Some(report.reason.code().into()),
         late: report.is_late,
         order: report.order.clone(),
-        has_died: report.has_died,
-        silent_for: report.silent_for,
-    };
-    session.send(Command::Report(ReportKind::JobAttempt(Box::new(attempt))));
+        has_died: report.error.is_some().then_some(report.has_died),
+        silent_for: report.silent_for.map(whole_millis),
+    });
 }
 
 /// Reports due times that did not succeed.
@@ -70,8 +68,8 @@ pub(super) fn loss(session: &Session, job: &str, loss: &Loss) {
         _ => warn(session, text),
     }
 
-    let loss = Box::new(JobLossStatus::new(loss));
-    session.send(Command::Report(ReportKind::JobLost { job: job.to_owned(), loss }));
+    let JobLossStatus { first, due, count, reason, uncertain, error } = JobLossStatus::new(loss);
+    session.report(JobLost { job: job.to_owned(), first, due, count, reason, uncertain, error });
 }
 
 /// Reports a committed order. `context` is the span in which it was given.
@@ -80,8 +78,9 @@ pub(super) fn order(session: &Session, order: &OrderRecord, context: TraceContex
     let due = order.due.map(|due| format!(", due {due}")).unwrap_or_default();
     info(session, format!("order {id} by {by:?}: {} job {job}{due}", action.code()));
 
-    let order = Box::new(JobOrderStatus::new(order));
-    session.send(Command::Report(ReportKind::JobOrdered { order, context }));
+    let JobOrderStatus { id, job, action, by, at, due, result, error } = JobOrderStatus::new(order);
+    let report = JobOrdered { id, job, action, by, at: Some(at), due, result, error };
+    session.send(Command::Report { content: Box::new(report.into()), trigger: context });
 }
 
 /// Logs how an attempt ended.
@@ -138,9 +137,7 @@ pub(super) fn changed_schedules(session: &Session, table: &Table, plan: &Plan) {
     let declared = table.jobs.iter().filter(|(_, entry)| entry.undeclared.is_none());
     let mut former: BTreeMap<_, _> =
         declared.map(|(name, entry)| (name.clone(), text(entry.schedule.as_ref()))).collect();
-    let report = |job, schedule, before| {
-        session.send(Command::Report(ReportKind::JobDeclared { job, schedule, before }));
-    };
+    let report = |job, schedule, before| session.report(JobDeclared { job, schedule, before });
 
     for spec in plan.jobs.iter().filter(|_| !table.jobs.is_empty()) {
         let schedule = Some(text(spec.schedule.as_ref().map(|schedule| &schedule.text)));

@@ -18,7 +18,7 @@ use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
 use crate::observe::gauges::WorkFailure;
 use crate::observe::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX};
-use crate::observe::reports::progress::Progress;
+use crate::observe::reports::{Progress, Report};
 use crate::raft::event::Change;
 use crate::raft::types::{NodeId, Term, Time, TraceContext};
 
@@ -183,8 +183,11 @@ pub(crate) enum Command {
     WorkEnded {
         term: Term,
     },
-    /// Report stalled or dropped work to the observers.
-    Report(crate::observe::reports::ReportKind),
+    /// Give a report of the work to the observers. `trigger` is the span that caused it, if any.
+    Report {
+        content: Box<Report>,
+        trigger: TraceContext,
+    },
     WorkPanicked,
     /// The work of a `Service` never starts again in this process.
     ServiceGaveUp,

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(super) use admission::Admission;
-pub(super) use reach::ROUND_TRIPS_MAX;
+pub(super) use reach::{ContactChange, ROUND_TRIPS_MAX};
 pub(crate) use state::PeerHistory;
 
 use crate::observe::gauges::PeerGauges;

@@ -1,7 +1,7 @@
 //! The reasons for which a member stops.
 
 use crate::observe::gauges::WorkFailure;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Stopping;
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::error_text;
 use crate::raft::types::passwords::without_passwords;
@@ -29,7 +29,7 @@ pub enum StopReason {
 }
 
 impl StopReason {
-    pub(super) fn into_report(self) -> ReportKind {
+    pub(super) fn into_report(self) -> Stopping {
         let (reason, detail) = match self {
             StopReason::Signal(signal) => ("signal", Some(WorkFailure::Signal(signal).to_string())),
             StopReason::Shutdown => ("shutdown", None),
@@ -42,6 +42,6 @@ impl StopReason {
         };
         let detail =
             detail.map(|text| error_text::shortened(&without_passwords(&text), STATUS_LEN_MAX));
-        ReportKind::Stopping { reason, detail }
+        Stopping { reason: reason.into(), detail }
     }
 }

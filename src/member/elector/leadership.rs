@@ -12,7 +12,7 @@ use crate::member::driver::{
 };
 use crate::observe::gauges::WorkFailure;
 use crate::observe::observer::HandoverReason;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::WorkDropped;
 use crate::raft::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks the application's work to end. Clones share it.
@@ -396,7 +396,8 @@ impl Leadership {
         let max = crate::observe::observer::STATUS_LEN_MAX;
         let task = crate::raft::types::truncated(task, max).to_owned();
         let step = crate::raft::types::truncated(step, max).to_owned();
-        self.session.send(Command::Report(ReportKind::StepLost { task, step, attempt, gave_up }));
+        let attempt = attempt.into();
+        self.session.report(crate::observe::reports::StepLost { step, task, attempt, gave_up });
     }
 
     /// Reports news of work in another process. For `hustings run`; not part of the API.
@@ -477,9 +478,8 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
         return loss;
     }
 
-    let work_term = session.lease.term;
     let drain_limit = whole_millis(session.lease.drain_limit());
-    session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
+    session.report(WorkDropped { cause: cause.into(), term: session.lease.term.0, drain_limit });
     loss
 }
 

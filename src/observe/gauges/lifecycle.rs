@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::observe::reports::Failure;
 use crate::raft::codes::codes;
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::error_text;
@@ -120,6 +121,17 @@ impl WorkFailure {
         }
     }
 
+    /// Returns the failure as reports have it.
+    pub(crate) fn report(&self) -> Failure {
+        Failure {
+            code: Some(self.code().into()),
+            exit_status: self.exit_status(),
+            signal: self.signal(),
+            text: self.to_string(),
+            has_died: Some(self.is_death()),
+        }
+    }
+
     /// Whether a process died, as opposed to reporting an error.
     pub(crate) fn is_death(&self) -> bool {
         matches!(self, WorkFailure::Signal(_) | WorkFailure::HolderDied)
@@ -184,6 +196,19 @@ mod tests {
                 assert!(!failure.to_string().contains(":h"), "{failure}");
             }
         }
+    }
+
+    #[test]
+    fn a_report_has_the_code_and_says_whether_a_process_died() {
+        let reported = |failure: WorkFailure| {
+            let Failure { code, exit_status, signal, has_died, .. } = failure.report();
+            (code.expect("a code"), exit_status, signal, has_died.expect("a flag"))
+        };
+
+        assert_eq!(reported(WorkFailure::Exit(-3)), ("exit".into(), Some(-3), None, false));
+        assert_eq!(reported(WorkFailure::Signal(9)), ("signal".into(), None, Some(9), true));
+        assert_eq!(reported(WorkFailure::HolderDied), ("error".into(), None, None, true));
+        assert_eq!(reported(WorkFailure::of_error("signal")), ("error".into(), None, None, false));
     }
 
     #[test]

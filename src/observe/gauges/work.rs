@@ -15,7 +15,8 @@ use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::conditions::table::REQUESTS_JOB;
 use crate::observe::observer::STATUS_LEN_MAX;
-use crate::observe::reports::progress::{Progress, ProgressTimes};
+use crate::observe::reports::Progress;
+use crate::observe::reports::progress::ProgressTimes;
 use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Each call of `while_leader`

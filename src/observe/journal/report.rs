@@ -16,9 +16,7 @@ use super::reader::Run;
 use super::status::Status;
 use super::summary::Summary;
 use crate::host::clock::Anchor;
-use crate::observe::reports::MemberReport;
-use crate::observe::reports::member::Target;
-use crate::observe::reports::{Field, Form, Report, Value, Values};
+use crate::observe::reports::{ALIVE_INTERVAL, Field, Form, MemberReport, Report, Value, Values};
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
 use crate::raft::types::{Time, millis};
@@ -82,21 +80,22 @@ impl SummaryLine<'_> {
 
 impl Serialize for ReportLine<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let MemberReport { at, who, term, role, leader, voted_for, .. } = self.0;
+        let MemberReport { at, who, term, role, leader, voted_for, content, .. } = self.0;
         let mut line = serializer.serialize_map(None)?;
         line.serialize_entry("v", &JOURNAL_VERSION)?;
         line.serialize_entry("run", &RunWithStartId::new(who, *at, self.1))?;
 
         // The tag names the kind of report. A sign of life puts the role there: `"alive":"leader"`.
-        let report = self.0.recorded(Target::Journal);
-        let declaration = report.declaration();
-        let is_alive = matches!(report, Report::Alive(_));
+        let declaration = content.declaration();
+        let is_alive = matches!(content, Report::Alive(_));
         if let Some(value) = declaration.tag_value.or(is_alive.then_some(role.code())) {
             line.serialize_entry(declaration.tag, value)?;
         }
 
-        let (array_items, fields): (Values, Values) =
-            report.values().into_iter().partition(|(field, _)| matches!(field.form, Form::Item(_)));
+        let (array_items, fields): (Values, Values) = Fields::of(self.0)
+            .0
+            .into_iter()
+            .partition(|(field, _)| matches!(field.form, Form::Item(_)));
         if fields.iter().any(|(field, _)| field.form == Form::Nested) {
             line.serialize_entry(declaration.tag, &Fields(fields))?;
         } else {
@@ -122,6 +121,34 @@ impl Serialize for ReportLine<'_> {
             line.serialize_entry("vote", voted_for)?;
         }
         line.end()
+    }
+}
+
+impl Fields {
+    /// Omits the values that a reader assumes, because reports are all that an idle member writes.
+    /// Spans record every value.
+    pub(super) fn of(report: &MemberReport) -> Fields {
+        let mut content = report.content.clone();
+        match &mut content {
+            Report::Alive(sign) => {
+                // A leader is exclusive and working by default, and no other member is.
+                let follows = report.role != Role::Leader;
+                sign.is_exclusive.take_if(|is_exclusive| follows || *is_exclusive);
+                sign.is_working.take_if(|is_working| follows || *is_working);
+                sign.interval.take_if(|interval| *interval == ALIVE_INTERVAL);
+
+                // The line names the leader anyway, so its entry goes if it says only `ok`.
+                let first = sign.peers.first().and_then(|word| word.strip_suffix("=ok"));
+                if report.leader.as_ref().is_some_and(|leader| first == Some(leader.as_str())) {
+                    sign.peers.remove(0);
+                }
+            }
+            Report::JobAttempt(attempt) => {
+                attempt.reason.take_if(|reason| *reason == attempt.outcome);
+            }
+            _ => {}
+        }
+        Fields(content.values())
     }
 }
 

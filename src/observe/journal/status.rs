@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::observe::observer::Notice;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Time};
 
@@ -42,7 +42,7 @@ impl Statuses {
             }
 
             // The periodic sign of life serves as the timer for repeats.
-            Notice::Report(report) if matches!(report.kind, ReportKind::Alive(_)) => {
+            Notice::Report(report) if matches!(report.content, Report::Alive(_)) => {
                 let last = self.0.get_mut(&report.who.group)?;
                 if last.text.is_empty() || report.at.since(last.at) < REPEAT_EVERY {
                     return None;

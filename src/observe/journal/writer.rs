@@ -20,9 +20,7 @@ use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::host::clock::Anchor;
 use crate::observe::job_table::Outcome;
 use crate::observe::observer::repeats::{Output, RepeatFilter, Repeated};
-use crate::observe::reports::member::JobAttempt;
-use crate::observe::reports::member::Target;
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::reports::{JobAttempt, MemberReport, Report};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::Identity;
 use crate::raft::types::{Term, Time, nanos};
@@ -261,7 +259,7 @@ impl<S: Sink> Writer<S> {
 
     fn push_report(&mut self, report: &MemberReport) {
         self.push_summary_if(&report.who, |summary| summary.attempt.is_some());
-        if let ReportKind::JobAttempt(attempt) = &report.kind {
+        if let Report::JobAttempt(attempt) = &report.content {
             return self.push_attempt(report, attempt);
         }
 
@@ -282,7 +280,7 @@ impl<S: Sink> Writer<S> {
     fn push_attempt(&mut self, report: &MemberReport, attempt: &JobAttempt) {
         let summary = self.summary(&report.who, report.at, report.term);
         summary.at = report.at;
-        summary.attempt = Some(Fields(report.recorded(Target::Journal).values()));
+        summary.attempt = Some(Fields::of(report));
 
         // A success waits for the member's next line, which is usually that of its commit.
         self.push_summary_if(&report.who, |_| attempt.outcome != Outcome::Succeeded.code());

@@ -1,7 +1,7 @@
 //! The lines that `Service` and `hustings run` log by default: the start, and each new leader.
 
-use super::{ElectionTrace, HandoverReason, Notice, Observer};
-use crate::observe::reports::ReportKind;
+use super::{ElectionTrace, Notice, Observer};
+use crate::observe::reports::{Handover, HandoverReceived, Report};
 use crate::raft::event::{Event, EventKind, LostLeader};
 use crate::raft::types::Term;
 
@@ -18,7 +18,7 @@ pub(crate) struct LeaderLog {
     /// The term of the leader that was logged last.
     logged_term: Option<Term>,
     /// The reason that this leader gave for handing over, if it gave one.
-    handover: Option<HandoverReason>,
+    handover: Option<String>,
     trace: Option<ElectionTrace>,
 }
 
@@ -38,12 +38,12 @@ impl LeaderLog {
     }
 
     /// Returns the code of the handover, or else of the way in which the last leader was lost.
-    fn take_reason(&mut self, lost: Option<&LostLeader>) -> &'static str {
+    fn take_reason(&mut self, lost: Option<&LostLeader>) -> String {
         match (self.handover.take(), lost) {
-            (Some(handover), _) => handover.code(),
-            (None, Some(lost)) => lost.cause.code(),
-            (None, None) if self.logged_term.is_none() => "start",
-            (None, None) => "unknown",
+            (Some(handover), _) => handover,
+            (None, Some(lost)) => lost.cause.code().into(),
+            (None, None) if self.logged_term.is_none() => "start".into(),
+            (None, None) => "unknown".into(),
         }
     }
 }
@@ -88,10 +88,10 @@ impl Observer for LeaderLog {
         if let Notice::ElectionTrace(trace) = notice {
             self.trace = Some(trace.clone());
         } else if let Notice::Report(report) = notice
-            && let ReportKind::Handover { reason } | ReportKind::HandoverReceived { reason, .. } =
-                report.kind
+            && let Report::Handover(Handover { reason })
+            | Report::HandoverReceived(HandoverReceived { reason, .. }) = &report.content
         {
-            self.handover = Some(reason);
+            self.handover = Some(reason.clone());
         }
     }
 }

@@ -193,10 +193,11 @@ impl FieldType for Vec<String> {
 ///
 /// After the fields, `..progress: Progress;` includes those of the struct `Progress`.
 macro_rules! fields {
-    ($($name:ident {
+    ($($(#[$meta:meta])* $name:ident {
         $($(#[doc = $meaning:literal])* $field:ident: $type:ty = $key:literal $attribute:literal $form:expr;)*
         $(..$group:ident: $group_type:ident;)*
     })*) => {$(
+        $(#[$meta])*
         #[derive(Debug, Clone)]
         pub struct $name {
             $(pub $field: $type,)*
@@ -249,7 +250,13 @@ macro_rules! reports {
             };
         })*
 
-        /// A report as it is recorded.
+        $(impl From<$name> for Report {
+            fn from(report: $name) -> Report {
+                Report::$name(report)
+            }
+        })*
+
+        /// The content of a report.
         #[derive(Debug, Clone)]
         pub enum Report { $($name($name),)* }
 

@@ -1,19 +1,9 @@
 //! Remembers when a run of the leader's work reported progress, for journals and spans.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use crate::observe::reports;
+use super::Progress;
 use crate::raft::types::{Time, whole_millis};
-
-/// The whole milliseconds since a run first and last showed progress. Not part of the API.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Progress {
-    pub(crate) first_ago: Option<Duration>,
-    pub(crate) last_ago: Option<Duration>,
-    /// The time since the holder, a client of the member's socket, got or last renewed its lease.
-    pub(crate) renewed_ago: Option<Duration>,
-}
 
 /// The `Time`s from which `Progress` is computed. Recording one takes no lock, and wakes no thread.
 #[derive(Debug)]
@@ -33,11 +23,6 @@ impl Progress {
             last_ago: self.last_ago.into_iter().chain(other.last_ago).min(),
             renewed_ago: self.renewed_ago.or(other.renewed_ago),
         }
-    }
-
-    pub(crate) fn recorded(self) -> reports::Progress {
-        let Progress { first_ago, last_ago, renewed_ago } = self;
-        reports::Progress { first_ago, last_ago, renewed_ago }
     }
 }
 

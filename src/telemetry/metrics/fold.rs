@@ -91,8 +91,8 @@ impl Fold {
         }
     }
 
-    pub(super) fn handover(&self, reason: HandoverReason, to: &Instruments) {
-        to.handovers.add(1, &self.with([keys::code("raft.handover.reason", reason.code())]));
+    pub(super) fn handover(&self, reason: &str, to: &Instruments) {
+        to.handovers.add(1, &self.with([KeyValue::new("raft.handover.reason", reason.to_owned())]));
     }
 
     /// Records the time without a leader, without an exclusive lease and without work.

@@ -27,7 +27,7 @@ use super::writes::Writes;
 use crate::observe::observer::{
     CollectiveState, HeartbeatSample, LateRequest, UserCommand, UserCommandKind,
 };
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::reports::{MemberReport, Report};
 use crate::raft::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::raft::message::{RequestId, RequestKind};
 use crate::raft::types::{Time, TraceContext};
@@ -413,7 +413,7 @@ impl Group {
     /// because the process may be killed before the next event.
     pub(super) fn record_report(&mut self, report: &MemberReport) {
         if self.trace.is_of(&report.who) && !self.trace.tree.stays_dormant() {
-            if let ReportKind::Alive(sign) = &report.kind {
+            if let Report::Alive(sign) = &report.content {
                 self.leaderless.election_timeout = sign.election_timeout;
             }
             self.export_open(report.at);

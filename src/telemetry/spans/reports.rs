@@ -4,40 +4,35 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::trace::Trace;
-use crate::observe::reports::member::Target;
-use crate::observe::reports::{Field, Report, Value};
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::reports::{Field, MemberReport, Report, Value};
 use crate::telemetry::keys::{self, link};
 
 /// Exports `report` as the only span of a new trace.
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     // Each attempt already has the span `raft.job`, which is enough if nothing went wrong. A
     // failure gets a second span, because that one may be unsampled, or lost with its process.
-    if let ReportKind::JobAttempt(attempt) = &report.kind
-        && matches!(attempt.outcome, "succeeded" | "stopped")
+    if let Report::JobAttempt(attempt) = &report.content
+        && matches!(&*attempt.outcome, "succeeded" | "stopped")
         && !attempt.gave_up
     {
         return;
     }
 
-    let recorded = report.recorded(Target::Span);
-    let declaration = recorded.declaration();
+    let declaration = report.content.declaration();
     let mut plan = trace.plan_at(&report.who, report.at, declaration.span, SpanKind::Internal);
     plan.attributes.extend(keys::in_term(&report.who, report.term));
     plan.attributes.push(keys::code("raft.role", report.role.code()));
     plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
-    plan.attributes.extend(recorded.values().into_iter().filter_map(attribute));
-    if let ReportKind::JobOrdered { context, .. } = report.kind
-        && context.is_valid()
-    {
-        plan.links.push((link::TRIGGERED_BY, context));
+    plan.attributes.extend(report.content.values().into_iter().filter_map(attribute));
+    if report.trigger.is_valid() {
+        plan.links.push((link::TRIGGERED_BY, report.trigger));
     }
 
     let key = trace.tree.root(plan);
     if let Some(error_type) = declaration.error_type {
-        let message = match recorded {
+        let message = match &report.content {
             Report::WorkDropped(dropped) => format!("work dropped: {}", dropped.cause),
-            Report::WorkFailed(failed) => failed.failure.text,
+            Report::WorkFailed(failed) => failed.failure.text.clone(),
             _ => error_type.to_owned(),
         };
         trace.tree.fail(key, error_type, message);
@@ -55,6 +50,3 @@ fn attribute((field, value): (&Field, Option<Value>)) -> Option<KeyValue> {
         Value::Text(text) => KeyValue::new(key, text),
     })
 }
-
-#[cfg(any())]
-mod tests;

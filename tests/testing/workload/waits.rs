@@ -3,7 +3,7 @@
 //! `conditions` returns each condition's kind, its severity, whether it blocks a rollout, and its
 //! jobs. The workload and its helpers are in `../workload.rs`.
 
-use hustings::internal::ReportKind;
+use hustings::internal::reports::Report;
 use hustings::observer::{Notice, Observer};
 use hustings::status::JobOrder;
 
@@ -12,16 +12,16 @@ use super::*;
 
 /// Keeps the codes of the waits that the members report.
 #[derive(Clone, Default)]
-struct ReportedWaits(Arc<Mutex<Vec<&'static str>>>);
+struct ReportedWaits(Arc<Mutex<Vec<String>>>);
 
 impl Observer for ReportedWaits {
     fn observe(&mut self, _: &hustings::event::Event) {}
 
     fn notice(&mut self, notice: &Notice) {
         if let Notice::Report(report) = notice
-            && let ReportKind::JobWaiting { waits_for, .. } = report.kind
+            && let Report::JobWaiting(waiting) = &report.content
         {
-            self.0.lock().unwrap().push(waits_for);
+            self.0.lock().unwrap().push(waiting.waits_for.clone());
         }
     }
 }

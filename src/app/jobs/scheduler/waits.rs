@@ -2,10 +2,9 @@
 
 use super::{CLOCK_CHECK_INTERVAL, Scheduler};
 use crate::app::jobs::machine::Now;
-use crate::member::driver::Command;
 use crate::observe::gauges::job_wait::{JobWait, WaitCode};
 use crate::observe::job_table::WallTime;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::JobWaiting;
 use crate::raft::types::Time;
 
 #[derive(Debug, Clone, Default)]
@@ -35,10 +34,9 @@ impl Scheduler<'_> {
             }
 
             if !tracked.is_reported && tracked.take_report(now.monotonic) {
-                let waits_for = wait.map_or("nothing", |wait| wait.code.code());
-                let until = wait.and_then(|wait| wait.until).map(Into::into);
-                let report = ReportKind::JobWaiting { job: spec.name.clone(), waits_for, until };
-                session.send(Command::Report(report));
+                let waits_for = wait.map_or("nothing", |wait| wait.code.code()).into();
+                let until = wait.and_then(|wait| wait.until).map(|until| until.to_string());
+                session.report(JobWaiting { job: spec.name.clone(), waits_for, until });
             }
         }
     }

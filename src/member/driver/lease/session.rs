@@ -37,8 +37,9 @@ use crate::member::driver::command::{Command, EndedRun, OnStall, WorkEnd};
 use crate::member::driver::error::LossCause;
 use crate::observe::gauges::{Liveness, RunningWork, WorkFailure};
 use crate::observe::observer::HandoverReason;
+use crate::observe::reports::Report;
 use crate::raft::message::Identity;
-use crate::raft::types::{Millis, Time, whole_millis};
+use crate::raft::types::{Millis, Time, TraceContext, whole_millis};
 
 /// Work that delays the end of a leadership for this long is logged.
 const SLOW_DRAIN_LOG_AFTER: Duration = Duration::from_secs(1);
@@ -441,6 +442,12 @@ impl Session {
     /// Whether this session belongs to the group and the driver of `handle`.
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
         self.handle.group == handle.group && self.handle.mail.is_same(&handle.mail)
+    }
+
+    /// Gives a report to the member's observers.
+    pub(crate) fn report(&self, content: impl Into<Report>) {
+        let content = Box::new(content.into());
+        self.send(Command::Report { content, trigger: TraceContext::NONE });
     }
 
     pub(crate) fn send(&self, command: Command) -> bool {

@@ -33,7 +33,7 @@ use crate::observe::conditions::{
 };
 use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork, WorkFailure};
 use crate::observe::observer::ClockOffset;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::event::EventKind;
 use crate::raft::message::{Reason, Reply, Verdict, Willingness};
 use crate::raft::node::{Input, Node, Output};
@@ -378,9 +378,9 @@ impl Diagnosis {
     pub(crate) fn report_changes(
         &mut self,
         now: Time,
-        changes: Vec<ReportKind>,
+        changes: Vec<Report>,
         updates: &[ConditionNews],
-    ) -> Vec<ReportKind> {
+    ) -> Vec<Report> {
         self.reports.add_conditions(now, changes, updates, &self.conditions.active())
     }
 }

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::member::driver::peers::is_member;
+use crate::member::driver::peers::{ContactChange, is_member};
 use crate::observe::conditions::PeerCause;
-use crate::observe::reports::ReportKind;
 use crate::raft::event::Role;
 use crate::raft::node::Node;
 use crate::raft::types::NodeId;
@@ -15,12 +14,12 @@ use crate::raft::types::error_text::one_line;
 pub(crate) struct LostFollowers(BTreeMap<NodeId, BTreeSet<usize>>);
 
 impl LostFollowers {
-    /// Takes a group's new reports, and returns a closure that logs those that are news.
+    /// Takes a group's changes of contact, and returns a closure that logs those that are news.
     pub(crate) fn record(
         &mut self,
         group: usize,
         node: &Node,
-        reports: &[ReportKind],
+        changes: &[ContactChange],
     ) -> Option<impl FnOnce() + Send + use<>> {
         // Only a leader would learn of the return, and only of a member's.
         let leads = node.role() == Role::Leader;
@@ -34,7 +33,7 @@ impl LostFollowers {
             return None;
         }
 
-        let lines = Vec::from_iter(reports.iter().filter_map(|it| self.record_report(group, it)));
+        let lines = Vec::from_iter(changes.iter().filter_map(|it| self.record_change(group, it)));
         if lines.is_empty() {
             return None;
         }
@@ -48,21 +47,21 @@ impl LostFollowers {
         })
     }
 
-    fn record_report(&mut self, group: usize, report: &ReportKind) -> Option<(NodeId, String)> {
-        match report {
+    fn record_change(&mut self, group: usize, change: &ContactChange) -> Option<(NodeId, String)> {
+        let peer = &change.peer;
+        match &change.lost {
             // That peer runs, and only lacks this group.
-            ReportKind::PeerLost { cause: PeerCause::NoSuchGroup, .. } => None,
-            ReportKind::PeerLost { peer, cause, .. } => {
+            Some(PeerCause::NoSuchGroup) => None,
+            Some(cause) => {
                 let is_new = !self.0.contains_key(peer);
                 self.0.entry(peer.clone()).or_default().insert(group);
                 let text = format!("lost contact with the follower {peer}: {cause}");
                 is_new.then(|| (peer.clone(), one_line(&text)))
             }
-            ReportKind::PeerRegained { peer } => {
+            None => {
                 self.0.remove(peer)?;
                 Some((peer.clone(), format!("the follower {peer} is back")))
             }
-            _ => None,
         }
     }
 }

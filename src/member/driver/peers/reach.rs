@@ -4,12 +4,12 @@
 //! Only members have a `Reach` in the peer table. The `record_*` methods collect outcomes, and
 //! `review` turns them into reports.
 
+use std::fmt::Write;
 use std::time::Duration;
 
 use super::{Peer, Peers, is_member, members};
 use crate::observe::conditions::PeerCause;
-use crate::observe::reports::ALIVE_INTERVAL;
-use crate::observe::reports::{PeerContact, ReportKind};
+use crate::observe::reports::{ALIVE_INTERVAL, PeerLost, PeerRegained, Report};
 use crate::raft::event::Role;
 use crate::raft::message::{Reply, Request, RequestId};
 use crate::raft::node::Node;
@@ -47,6 +47,15 @@ enum ReportedLoss {
     Current(&'static str),
     /// This node has followed a leader since, so the next loss is reported whatever its cause.
     Outdated,
+}
+
+/// A peer that was lost or regained.
+#[derive(Debug)]
+pub(crate) struct ContactChange {
+    pub(crate) peer: NodeId,
+    /// The cause of the loss; `None` if the peer was regained.
+    pub(crate) lost: Option<PeerCause>,
+    pub(crate) report: Report,
 }
 
 impl Peers {
@@ -148,10 +157,10 @@ impl Peers {
         self.needs_review
     }
 
-    /// Returns a report for each peer that was lost or regained since the last review.
-    pub(crate) fn review(&mut self, now: Time, node: &Node) -> Vec<ReportKind> {
+    /// Returns each peer that was lost or regained since the last review.
+    pub(crate) fn review(&mut self, now: Time, node: &Node) -> Vec<ContactChange> {
         self.needs_review = false;
-        let mut reports = Vec::new();
+        let mut changes = Vec::new();
         for peer in &mut self.rows {
             if let (Some(leader), Some(reach)) = (&self.leader, &mut peer.reach) {
                 // A follower does not call its peers, so it cannot lose them. But it reports a
@@ -171,16 +180,17 @@ impl Peers {
             let loss = peer.loss(now, silence_max(node));
             let Some(reach) = &mut peer.reach else { continue };
             reach.lost = loss.or(reach.lost.take());
-            reports.extend(reach.report_change(now, &peer.node));
+            changes.extend(reach.report_change(now, &peer.node));
         }
-        reports
+        changes
     }
 
     /// Returns the peers for a sign of life, the leader first, and clears their round trips.
-    pub(crate) fn take_contacts(&mut self, now: Time, node: &Node) -> Vec<PeerContact> {
+    pub(crate) fn take_contacts(&mut self, now: Time, node: &Node) -> Vec<String> {
         let leads = node.role() == Role::Leader;
         let limit = silence_max(node);
 
+        let mut lists_leader = false;
         let mut contacts = Vec::with_capacity(self.rows.len());
         for Peer { node: name, reach, .. } in &mut self.rows {
             let is_leader = self.leader.as_ref() == Some(name);
@@ -208,18 +218,16 @@ impl Peers {
             let is_called = self.leader.is_none() && cause != PeerCause::Untried;
             let round_trip = if is_called { median } else { None };
 
-            let contact = PeerContact { node: name.clone(), votes: reach.votes, cause, round_trip };
             let at = if is_leader { 0 } else { contacts.len() };
-            contacts.insert(at, contact);
+            contacts.insert(at, contact_word(name, reach.votes, &cause, round_trip));
+            lists_leader |= is_leader;
         }
 
         // This node's record may be too old to list the leader.
         if let Some(leader) = &self.leader
-            && !contacts.iter().any(|contact| contact.node == *leader)
+            && !lists_leader
         {
-            let node = leader.clone();
-            let cause = PeerCause::Answers;
-            contacts.insert(0, PeerContact { node, votes: true, cause, round_trip: None });
+            contacts.insert(0, contact_word(leader, true, &PeerCause::Answers, None));
         }
         contacts
     }
@@ -251,14 +259,15 @@ impl Peer {
 
 impl Reach {
     /// Returns a report if the peer was regained, or lost for a new cause within the rate limit.
-    fn report_change(&mut self, now: Time, name: &NodeId) -> Option<ReportKind> {
+    fn report_change(&mut self, now: Time, name: &NodeId) -> Option<ContactChange> {
         let Some(cause) = &self.lost else {
             // Following a leader also clears a loss. Only contact counts as regaining the peer.
             if self.reported.is_none() || self.last_contact != Some(now) {
                 return None;
             }
             self.reported = None;
-            return Some(ReportKind::PeerRegained { peer: name.clone() });
+            let report = PeerRegained { peer: name.to_string() }.into();
+            return Some(ContactChange { peer: name.clone(), lost: None, report });
         };
 
         let is_known = match self.reported {
@@ -272,8 +281,13 @@ impl Reach {
 
         self.reported = Some(ReportedLoss::Current(cause.code()));
         self.refilled_at = self.refilled_at.max(now) + LOSSES_EVERY;
-        let silent_for = self.last_contact.map(|at| whole_millis(now.since(at)));
-        Some(ReportKind::PeerLost { peer: name.clone(), cause: cause.clone(), silent_for })
+        let report = PeerLost {
+            peer: name.to_string(),
+            cause: cause.code().into(),
+            silent_for: self.last_contact.map(|at| whole_millis(now.since(at))),
+            error: cause.has_details().then(|| cause.to_string()),
+        };
+        Some(ContactChange { peer: name.clone(), lost: Some(cause.clone()), report: report.into() })
     }
 
     pub(super) fn add_round_trip(&mut self, round_trip: Duration) {
@@ -291,6 +305,28 @@ impl Reach {
     }
 }
 
+/// Formats `b=140`, `c=silent`, `d=non_voter,ok` or `e`. Names contain no space, `=` or `,`.
+fn contact_word(
+    node: &NodeId,
+    votes: bool,
+    cause: &PeerCause,
+    round_trip: Option<Duration>,
+) -> String {
+    let contact = match cause {
+        PeerCause::Untried => None,
+        PeerCause::Answers => round_trip.is_none().then_some("ok"),
+        cause => Some(cause.code()),
+    };
+    let micros = round_trip.map(|round_trip| round_trip.as_micros().to_string());
+    let parts = [(!votes).then_some("non_voter"), contact, micros.as_deref()];
+
+    let mut word = node.to_string();
+    for (at, part) in parts.into_iter().flatten().enumerate() {
+        let _ = write!(word, "{}{part}", if at == 0 { '=' } else { ',' });
+    }
+    word
+}
+
 /// Returns a peer's longest tolerated silence: the election timeout, but not one that adaptive
 /// heartbeats have shortened, which a busy machine exceeds without harm.
 fn silence_max(node: &Node) -> Duration {
@@ -302,4 +338,20 @@ fn silence_max(node: &Node) -> Duration {
 fn is_equivalent(one: &str, other: &str) -> bool {
     let is_vague = |code| matches!(code, "silent" | "connection_closed" | "unreachable");
     one == other || (is_vague(one) && is_vague(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_contact_is_one_word() {
+        let b = NodeId::new("b").expect("a name");
+        let round_trip = Some(Duration::from_millis(2));
+
+        assert_eq!(contact_word(&b, true, &PeerCause::Answers, None), "b=ok");
+        assert_eq!(contact_word(&b, true, &PeerCause::Answers, round_trip), "b=2000");
+        assert_eq!(contact_word(&b, false, &PeerCause::Silent, None), "b=non_voter,silent");
+        assert_eq!(contact_word(&b, true, &PeerCause::Untried, None), "b");
+    }
 }

@@ -18,8 +18,7 @@ use crate::net::transport::Unready;
 use crate::observe::gauges::{
     ApplicationFault, FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary,
 };
-use crate::observe::reports::ReportKind;
-use crate::observe::reports::progress::Progress;
+use crate::observe::reports::{Progress, Report};
 use crate::raft::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.
@@ -102,7 +101,7 @@ impl Lifecycle {
         now: Time,
         term: Term,
         event: ApplicationEvent,
-    ) -> Option<ReportKind> {
+    ) -> Option<Report> {
         let report = self.application.record(now, term, event);
         self.summary.command = self.application.command().map(Box::new);
         self.published.publish(self.summary.clone());

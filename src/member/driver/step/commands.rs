@@ -46,7 +46,7 @@ impl GroupMut<'_> {
             Command::Shutdown(reason) => self.shut_down(reason),
             Command::RunEnded(run) => self.end_run(run),
             Command::WorkEnded { term } => self.end_work(term),
-            Command::Report(kind) => self.report_work(kind),
+            Command::Report { content, trigger } => self.report_work(*content, trigger),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();

@@ -228,8 +228,9 @@ impl GroupMut<'_> {
             if let Some(log) = io.lost_followers.record(*index, node, &of_peers) {
                 io.observers.log(log);
             }
-            for kind in diagnosis.report_changes(now, of_peers, &updates) {
-                io.observers.push_report(report(now, node, kind));
+            let of_peers = of_peers.into_iter().map(|change| change.report).collect();
+            for content in diagnosis.report_changes(now, of_peers, &updates) {
+                io.observers.push_report(report(now, node, content));
             }
         }
 

@@ -22,11 +22,13 @@ use crate::member::driver::peers::other_members;
 use crate::member::driver::policy::backoff::RETRY_MAX;
 use crate::observe::gauges::WorkFailure;
 use crate::observe::observer::HandoverReason;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::{
+    Handover, HandoverReceived, MemberReport, Report, WorkFailed, WorkFinished,
+};
 use crate::raft::event::{Event, EventKind, Revocation};
 use crate::raft::message::{HandoverNote, Request, Willingness};
 use crate::raft::node::{Control, Input};
-use crate::raft::types::{Millis, NodeId, Term, Time};
+use crate::raft::types::{Millis, NodeId, Term, Time, TraceContext};
 
 impl GroupMut<'_> {
     /// Stores the outcome of one run, and reports it if it is a failure. Other runs may still hold
@@ -49,15 +51,15 @@ impl GroupMut<'_> {
                 failure.mask();
                 self.log_failure(run.term, Millis(run.ran), failure.clone());
                 failure.shorten();
-                Some(failure.clone())
+                Some(failure.report())
             }
             _ => None,
         };
-        let EndedRun { term: work_term, ran, progress, .. } = run;
+        let EndedRun { term, ran, progress, .. } = run;
         self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
 
         let Some(failure) = failure else { return Ok(()) };
-        self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), progress });
+        self.report(WorkFailed { term: term.0, ran, failure, progress });
         self.drive_willingness()
     }
 
@@ -177,7 +179,7 @@ impl GroupMut<'_> {
 
     fn report_finished(&mut self, term: Term, ran: Duration) {
         let progress = self.group.lifecycle.progress_in(term);
-        self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None, progress });
+        self.report(WorkFinished { term: term.0, ran, progress });
     }
 
     /// Revokes the lease of that term, if this member still holds it. The next step resigns.
@@ -227,9 +229,14 @@ impl GroupMut<'_> {
         self.drive_work()
     }
 
-    /// Reports stalled or dropped work, and tells the core if the lease has lapsed.
-    pub(super) fn report_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
-        self.report(kind);
+    /// Passes on a report of the work, and tells the core if the lease has lapsed.
+    pub(super) fn report_work(
+        &mut self,
+        content: Report,
+        trigger: TraceContext,
+    ) -> Result<(), HasLeft> {
+        let report = diagnosis::report(self.io.clock.now(), &self.group.node, content);
+        self.io.observers.push_report(MemberReport { trigger, ..report });
         self.receive(Input::Tick)
     }
 
@@ -240,7 +247,7 @@ impl GroupMut<'_> {
             _ => None,
         });
         let Some((term, cause, reason)) = begun else { return };
-        self.report(ReportKind::Handover { reason });
+        self.report(Handover { reason: reason.code().into() });
         self.log_handover(reason);
 
         let has_stalled = match (reason, self.group.lifecycle.end_in(term)) {
@@ -302,7 +309,12 @@ impl GroupMut<'_> {
             if reason == HandoverReason::Failure {
                 self.group.peers.record_failed_work(self.io.clock.now(), leader);
             }
-            self.report(ReportKind::HandoverReceived { from: leader.clone(), reason, has_stalled });
+            self.report(HandoverReceived {
+                from: leader.to_string(),
+                reason: reason.code().into(),
+                has_stalled: Some(has_stalled),
+                failure: has_stalled.then(|| WorkFailure::Stalled.code().into()),
+            });
         }
     }
 
@@ -313,8 +325,8 @@ impl GroupMut<'_> {
         }
     }
 
-    fn report(&mut self, kind: ReportKind) {
+    fn report(&mut self, content: impl Into<Report>) {
         let now = self.io.clock.now();
-        self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
+        self.io.observers.push_report(diagnosis::report(now, &self.group.node, content.into()));
     }
 }

@@ -13,15 +13,15 @@ use crate::host::storage::StorageError;
 use crate::host::storage::file::{LockedFile, lock_if_used, recovery};
 use crate::member::driver;
 use crate::net::transport::TransportError;
-use crate::observe::journal::{self};
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::journal;
+use crate::observe::reports::{MemberReport, StartFailed};
 use crate::raft::config::Config;
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
 use crate::raft::record::HardState;
 use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
-    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, error_text,
+    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext, error_text,
 };
 
 const ERROR_LEN_MAX: usize = 1024;
@@ -80,7 +80,8 @@ impl ElectorBuilder {
             role: Role::Stopped,
             leader: None,
             voted_for: None,
-            kind: ReportKind::StartFailed { reason, error: error.clone() },
+            trigger: TraceContext::NONE,
+            content: StartFailed { reason: reason.into(), error: error.clone() }.into(),
         });
         let reports = reports.collect();
         driver::report_without_driver(self.observers, reports, &clock).await;

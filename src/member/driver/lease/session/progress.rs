@@ -11,8 +11,7 @@ use crate::member::driver::error::LossCause;
 use crate::member::driver::lease::lease_cell::OnHandover;
 use crate::observe::gauges::WorkFailure;
 use crate::observe::observer::HandoverReason;
-use crate::observe::reports::ReportKind;
-use crate::observe::reports::progress::Progress;
+use crate::observe::reports::{Progress, WorkResumed, WorkStalled};
 use crate::raft::types::Time;
 
 impl Session {
@@ -120,12 +119,12 @@ impl Session {
 
     /// Reports that a stall of the work has begun or ended.
     pub(super) fn report_silence(&self, now: Time, silent_for: Duration, is_stalled: bool) {
-        self.send(Command::Report(ReportKind::WorkStalled {
-            work_term: self.lease.term,
-            silent_for,
-            holds: is_stalled,
-            progress: self.progress(now),
-        }));
+        let (term, progress) = (self.lease.term.0, self.progress(now));
+        if is_stalled {
+            self.report(WorkStalled { term, silent_for, progress });
+        } else {
+            self.report(WorkResumed { term, silent_for, progress });
+        }
     }
 
     /// Returns the session that progress is reported for: an attempt's parent, or else `self`.

@@ -1,9 +1,8 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
 use super::Session;
-use crate::member::driver::command::Command;
 use crate::observe::gauges::requests::{RequestsCode, RequestsLog};
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Requests;
 
 /// Whether a leader with a [`Requests`](crate::jobs::Requests) admits requests, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,13 +22,13 @@ impl Session {
     /// Called by the attempt that serves requests, at its start and at each change.
     pub(crate) fn report_requests(&self, state: &RequestsState) {
         if let Some(report) = self.record_requests(state) {
-            self.send(Command::Report(report));
+            self.report(report);
             self.log_requests(state);
         }
     }
 
     /// Publishes the state, and returns its report unless the check flaps.
-    fn record_requests(&self, state: &RequestsState) -> Option<ReportKind> {
+    fn record_requests(&self, state: &RequestsState) -> Option<Requests> {
         let (code, error) = match state {
             RequestsState::Admitted => (RequestsCode::Admitted, None),
             RequestsState::Starting => (RequestsCode::Starting, None),
@@ -47,7 +46,7 @@ impl Session {
         // The attempt of an earlier term may end late.
         let is_news = log.term == work_term && log.record(now, code, error);
         let (state, error) = log.reported(now);
-        is_news.then(|| ReportKind::Requests { work_term, state: state.code(), error })
+        is_news.then(|| Requests { state: state.code().into(), term: work_term.0, error })
     }
 
     fn log_requests(&self, state: &RequestsState) {

@@ -5,18 +5,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::member::driver::peers::ROUND_TRIPS_MAX;
-use crate::observe::conditions::{Condition, ConditionKind, ConditionNews, ConditionStage};
+use crate::observe::conditions::{
+    Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState,
+};
 use crate::observe::gauges::RunningWork;
-use crate::observe::journal::{self};
-use crate::observe::reports::ALIVE_INTERVAL;
-use crate::observe::reports::member::SignOfLife;
-use crate::observe::reports::progress::Progress;
-use crate::observe::reports::{MemberReport, PeerContact, ReportKind};
+use crate::observe::journal;
+use crate::observe::reports::{self, ALIVE_INTERVAL, Alive, MemberReport, Progress, Report};
 use crate::raft::config::Config;
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Request, Willingness};
 use crate::raft::node::Node;
-use crate::raft::types::{Time, whole_millis};
+use crate::raft::types::{Time, TraceContext, whole_millis};
 
 /// The delay between a change and the sign of life that shows the resulting state.
 const SETTLE_DELAY: Duration = Duration::from_secs(1);
@@ -88,42 +87,46 @@ impl Reports {
         self.stall = self.stall.max(lag);
     }
 
-    /// Appends reports of conditions to `kinds`, which holds those of lost and regained peers. They
+    /// Appends reports of conditions to `reports`, which holds those of lost and regained peers. They
     /// cover the `updates` that begin or end a condition and, if a sign of life is due, the
     /// `active` conditions that differ from their last report.
     pub(super) fn add_conditions(
         &mut self,
         now: Time,
-        mut kinds: Vec<ReportKind>,
+        mut reports: Vec<Report>,
         updates: &[ConditionNews],
         active: &[Condition],
-    ) -> Vec<ReportKind> {
-        if !kinds.is_empty() {
+    ) -> Vec<Report> {
+        if !reports.is_empty() {
             self.alive_at = self.alive_at.min(now + SETTLE_DELAY);
         }
 
         for update in updates.iter().filter(|update| update.stage != ConditionStage::Lasts) {
-            kinds.push(self.condition(&update.condition, update.stage == ConditionStage::Began));
+            reports.push(self.condition(
+                now,
+                &update.condition,
+                update.stage == ConditionStage::Began,
+            ));
         }
 
         if now >= self.alive_at {
             for condition in active {
                 if !self.conditions.iter().any(|reported| is_same(reported, condition)) {
-                    kinds.push(self.condition(condition, true));
+                    reports.push(self.condition(now, condition, true));
                 }
             }
         }
-        kinds
+        reports
     }
 
     /// Returns the report that a condition holds or has ended, and remembers it as reported.
-    fn condition(&mut self, condition: &Condition, holds: bool) -> ReportKind {
+    fn condition(&mut self, now: Time, condition: &Condition, holds: bool) -> Report {
         self.conditions.retain(|reported| reported.kind != condition.kind);
         if holds {
             self.conditions.push(condition.clone());
         }
         self.conditions.shrink_to_fit();
-        ReportKind::Condition { condition: condition.clone(), holds }
+        condition_report(now, condition, holds).into()
     }
 
     /// Returns a sign of life, and schedules the next one within [`BYTES_PER_HOUR`].
@@ -131,51 +134,60 @@ impl Reports {
         &mut self,
         now: Time,
         node: &Node,
-        peers: Vec<PeerContact>,
+        peers: Vec<String>,
         work: &RunningWork,
         has_custom_transport: bool,
     ) -> MemberReport {
         let is_working = node.role() == Role::Leader && node.working() == Some(node.term());
         let led = (node.role() == Role::Leader).then_some((node.term(), now));
         let requests = led.and_then(|_| work.requests_in(led)).map(|log| log.reported(now));
-        let has_check_error = matches!(requests, Some((_, Some(_))));
+        let (requests, check_error) = requests.unzip();
+        let check_error = check_error.flatten();
 
-        let mut sign = SignOfLife {
-            interval: self.interval(),
-            is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
-            is_working,
-            // Work of an earlier term may still be ending.
-            progress: if is_working { work.progress(now) } else { Progress::default() },
-            continuous_jobs: if is_working { work.continuous_count() } else { 0 },
-            requests: requests.map(|(state, error)| (state.code(), error)),
+        // Work of an earlier term may still be ending.
+        let progress = if is_working { work.progress(now) } else { Progress::default() };
+        let continuous_jobs = if is_working { work.continuous_count() } else { 0 };
+
+        let is_outage = node.leader().is_none() || check_error.is_some();
+        let mut interval = self.interval();
+        let mut sign = Alive {
+            is_exclusive: Some(node.lease().is_some_and(|lease| lease.is_exclusive(now))),
+            is_working: Some(is_working),
             idle: match node.willingness() {
-                standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
-                _ => self.has_finished.then_some("finished"),
+                standby @ (Willingness::Drained | Willingness::Witness) => {
+                    Some(standby.code().into())
+                }
+                _ => self.has_finished.then(|| "finished".into()),
             },
-            peers,
-            has_custom_transport,
-            settings: Vec::new(),
+            interval: Some(interval),
             election_timeout: whole_millis(node.timing().election_timeout_min),
             stall: whole_millis(std::mem::take(&mut self.stall)),
-            conditions: self.conditions.iter().map(|condition| condition.kind).collect(),
-            minor_conditions: self.conditions.iter().filter_map(kind_if_minor).collect(),
+            peers,
+            conditions: self.conditions.iter().map(|it| it.kind.code().into()).collect(),
+            minor_conditions: self.conditions.iter().filter_map(code_if_minor).collect(),
+            has_custom_transport: has_custom_transport.then_some(true),
+            settings: Vec::new(),
+            continuous_jobs: (continuous_jobs > 0).then_some(continuous_jobs as u64),
+            requests: requests.map(|state| state.code().into()),
+            check_error,
+            progress,
         };
 
         // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
-        let is_outage = node.leader().is_none() || has_check_error;
         loop {
-            let usual = report(now, node, ReportKind::Alive(sign.clone()));
+            let usual = report(now, node, sign.clone().into());
             let bytes = journal::line_len(&usual) as u64 * u64::from(self.groups);
             let needed = Duration::from_secs((bytes * 3600).div_ceil(BYTES_PER_HOUR));
-            if needed.min(INTERVAL_MAX) <= sign.interval || is_outage {
-                self.alive_at = now + sign.interval;
+            if needed.min(INTERVAL_MAX) <= interval || is_outage {
+                self.alive_at = now + interval;
                 self.next_sample_at = now;
                 sign.settings = std::mem::take(&mut self.settings);
-                return report(now, node, ReportKind::Alive(sign));
+                return report(now, node, sign.into());
             }
 
             // The line includes the interval, and may grow by a digit, so measure it again.
-            sign.interval = needed.min(INTERVAL_MAX);
+            interval = needed.min(INTERVAL_MAX);
+            sign.interval = Some(interval);
         }
     }
 
@@ -185,7 +197,7 @@ impl Reports {
     }
 }
 
-pub(crate) fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
+pub(crate) fn report(at: Time, node: &Node, content: Report) -> MemberReport {
     MemberReport {
         at,
         who: node.identity().clone(),
@@ -193,14 +205,44 @@ pub(crate) fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
         role: node.role(),
         leader: node.leader().cloned(),
         voted_for: node.hard_state().voted_for.clone(),
-        kind,
+        trigger: TraceContext::NONE,
+        content,
     }
 }
 
-/// Returns the condition's kind if this member rates it lower than that kind's default.
-fn kind_if_minor(condition: &Condition) -> Option<ConditionKind> {
+fn condition_report(now: Time, condition: &Condition, holds: bool) -> reports::Condition {
+    reports::Condition {
+        kind: condition.kind.code().into(),
+        holds,
+        peers: condition.peers.iter().map(cause_word).collect(),
+        text: condition.to_string(),
+        severity: Some(condition.severity.code().into()),
+        blocks_rollout: condition.blocks_rollout,
+        lasted: Some(whole_millis(now.since(condition.since))),
+        cause: condition.cause.map(Into::into),
+        jobs: condition.jobs.clone(),
+        blocked_jobs: condition.blocked_jobs.clone(),
+        clocks_ahead_ms: condition.peers.iter().filter_map(clock_word).collect(),
+    }
+}
+
+/// Formats a peer of a condition: `b=connection_refused`.
+fn cause_word(peer: &PeerState) -> String {
+    format!("{}={}", peer.node, peer.cause.code())
+}
+
+/// Formats the milliseconds by which a peer's clock is ahead: `b=-90`.
+fn clock_word(peer: &PeerState) -> Option<String> {
+    let PeerCause::Clock(offset) = peer.cause else { return None };
+    let sign = if offset.as_secs_f64() < 0.0 { "-" } else { "" };
+    Some(format!("{}={sign}{}", peer.node, offset.size().as_millis()))
+}
+
+/// Returns the condition's code if this member rates it lower than its kind's default.
+fn code_if_minor(condition: &Condition) -> Option<String> {
     let Condition { kind, severity, blocks_rollout, .. } = *condition;
-    ((severity, blocks_rollout) != (kind.severity(), kind.blocks_rollout())).then_some(kind)
+    ((severity, blocks_rollout) != (kind.severity(), kind.blocks_rollout()))
+        .then(|| kind.code().into())
 }
 
 fn changes_state(event: &Event) -> bool {
@@ -226,4 +268,37 @@ fn is_same(one: &Condition, other: &Condition) -> bool {
         && (&one.jobs, &one.blocked_jobs) == (&other.jobs, &other.blocked_jobs)
         && causes(one) == causes(other)
         && (is_measured || one.detail == other.detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::conditions::Severity;
+    use crate::observe::observer::ClockOffset;
+    use crate::raft::types::NodeId;
+
+    #[test]
+    fn the_report_of_a_condition_has_its_peers_and_their_clocks_as_words() {
+        let ms = Duration::from_millis;
+        let cause = PeerCause::Clock(ClockOffset::between(ms(900), ms(100)));
+        let node = NodeId::new("b").expect("a name");
+        let condition = Condition {
+            kind: ConditionKind::ClocksDiffer,
+            links: Vec::new(),
+            since: Time::ZERO,
+            peers: vec![PeerState { node, address: None, cause }],
+            detail: String::new(),
+            severity: Severity::Page,
+            blocks_rollout: true,
+            jobs: Vec::new(),
+            blocked_jobs: Vec::new(),
+            cause: None,
+        };
+
+        let report = condition_report(Time(7_654_321), &condition, true);
+        assert_eq!(report.peers, ["b=clock_offset"]);
+        assert_eq!(report.clocks_ahead_ms, ["b=-800"]);
+        assert_eq!(report.lasted, Some(ms(7)));
+        assert!(report.text.ends_with(": b: its clock is 800ms behind"), "{}", report.text);
+    }
 }

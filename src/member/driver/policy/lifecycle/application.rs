@@ -17,7 +17,7 @@ use crate::member::driver::command::ApplicationEvent;
 use crate::net::transport::Unready;
 use crate::observe::conditions::ConditionKind;
 use crate::observe::gauges::{ApplicationFault, CommandSummary, FailedRun, WorkFailure};
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::{CommandExited, CommandStarted, Report};
 use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};
 use crate::raft::types::{Term, Time, truncated, whole_millis};
 
@@ -144,7 +144,7 @@ impl Application {
         now: Time,
         term: Term,
         event: ApplicationEvent,
-    ) -> Option<ReportKind> {
+    ) -> Option<Report> {
         match event {
             ApplicationEvent::ServiceStarted => self.is_service = true,
             ApplicationEvent::SocketOpened => {
@@ -163,7 +163,7 @@ impl Application {
             ApplicationEvent::CommandStarted => {
                 self.command.get_or_insert_default().is_running = true;
                 self.started_at = now;
-                return Some(ReportKind::CommandStarted);
+                return Some(CommandStarted {}.into());
             }
             ApplicationEvent::CommandExited(mut exit) => {
                 exit.mask();
@@ -227,7 +227,7 @@ impl Application {
     }
 
     /// Records an exit of the command, and how long its next run must last to count as healthy.
-    fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> ReportKind {
+    fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> Report {
         // Clients that end with the command count as its exit, and not as crashes of their own.
         self.client_crash = None;
 
@@ -251,7 +251,7 @@ impl Application {
             CommandHealth::ExitedOnce { must_last: RECONNECT_TIME }
         };
 
-        ReportKind::CommandExited { ran: whole_millis(ran), exit }
+        CommandExited { ran: Some(whole_millis(ran)), exit: exit.report() }.into()
     }
 
     pub(super) fn command(&self) -> Option<CommandSummary> {

@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use hustings::elector::{Elector, Leadership};
 use hustings::event::Event;
+use hustings::internal::reports::Report;
 use hustings::internal::{ApplicationEvent, WorkEvent};
-use hustings::internal::{ElectorInternals, LeadershipInternals, ReportKind};
+use hustings::internal::{ElectorInternals, LeadershipInternals};
 use hustings::message::{FaultKind, Willingness};
 use hustings::observer::{MemberState, Notice, Observer};
 use hustings::types::{NodeId, Time};
@@ -96,9 +97,11 @@ impl Observer for Victims {
 
     fn notice(&mut self, notice: &Notice) {
         if let Notice::Report(report) = notice
-            && let ReportKind::HandoverReceived { from, has_stalled: true, .. } = &report.kind
+            && let Report::HandoverReceived(handover) = &report.content
+            && handover.has_stalled == Some(true)
+            && let Ok(from) = NodeId::new(&handover.from)
         {
-            self.lock().insert(from.clone());
+            self.lock().insert(from);
         }
     }
 }
