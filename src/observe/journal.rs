@@ -14,11 +14,11 @@
 //! the wall-clock time beside it. The clocks are read again after an hour, and when the wall clock
 //! was set by 100 ms or more. Every line but `dropped` names its node and its wall-clock time, so
 //! that any slice of a journal can be read alone: a rotated file, the output of `tail` or `grep`.
+//! `hustings_trace::Reader` reads journals.
 //!
 //! # Reports
 //!
-//! A member's report is a `run` with further fields. [`Reader`] gives it as [`Line::Run`];
-//! `hustings_trace::Reader` reads all of it.
+//! A member's report is a `run` with further fields.
 //!
 //! ```text
 //! {"v":2,"run":{...,"start":"fa245a6eba009d64"},"alive":"leader","timeout_ms":150,"stall_ms":1,"peers":"n1=140 n2=silent","term":4}
@@ -93,25 +93,25 @@ pub use crate::observe::observer::repeats::Repeated;
 mod archive;
 mod files;
 mod in_data_dir;
-mod reader;
 mod report;
+mod run;
 mod sink;
 mod snapshot;
 mod space;
 mod status;
 mod summary;
 mod thinning;
-mod version_1;
 mod writer;
 
-pub use reader::{Line, Reader, Run, read, read_from};
 pub(crate) use report::{line_len, takes_failed_start};
+pub use run::Run;
 #[cfg(feature = "grpc")]
 pub(crate) use snapshot::Snapshot;
 pub(crate) use snapshot::Source;
 pub(crate) use space::Space;
 
-/// The format version of the journal lines that are written. Version 1 can still be read.
+/// The format version of the journal lines that are written. `hustings-trace` also reads
+/// version 1.
 pub(crate) const JOURNAL_VERSION: u64 = 2;
 /// The default number of events that may wait to be written to a journal, not counting the batch
 /// being written. The queue fills only while the disk stalls, and then takes a few megabytes.
@@ -123,7 +123,7 @@ pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The longest that dropping a journal waits for its disk.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// An error from writing or reading a journal.
+/// An error from opening or writing a journal.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JournalError {
@@ -143,51 +143,6 @@ pub enum JournalError {
         /// The I/O error.
         source: io::Error,
     },
-    /// The file could not be read further; the reader ends here.
-    #[error("journal {file}, line {line}: cannot read: {source}")]
-    Read {
-        /// The file.
-        file: String,
-        /// The line, from 1.
-        line: u64,
-        /// The I/O error.
-        source: io::Error,
-    },
-    /// The line is truncated: the process or the host died while it was written. Earlier lines are
-    /// valid.
-    #[error(
-        "journal {file}, line {line}: is truncated after {len} bytes: it was being written when the node died"
-    )]
-    Torn {
-        /// The file.
-        file: String,
-        /// The line, from 1.
-        line: u64,
-        /// The length of the truncated line, in bytes.
-        len: usize,
-    },
-    /// The line is of another version; the reader goes on with the next.
-    #[error(
-        "journal {file}, line {line}: has version {found}, this release reads versions 1 and {JOURNAL_VERSION}"
-    )]
-    Version {
-        /// The file.
-        file: String,
-        /// The line, from 1.
-        line: u64,
-        /// Its version.
-        found: u64,
-    },
-    /// The line is not a journal line; the reader goes on with the next.
-    #[error("journal {file}, line {line}: {reason}")]
-    Malformed {
-        /// The file.
-        file: String,
-        /// The line, from 1.
-        line: u64,
-        /// The reason.
-        reason: String,
-    },
 }
 
 impl JournalError {
@@ -197,10 +152,6 @@ impl JournalError {
         match self {
             JournalError::Open { .. } => "journal_open",
             JournalError::Write { .. } => "journal_write",
-            JournalError::Read { .. } => "journal_read",
-            JournalError::Torn { .. } => "journal_torn",
-            JournalError::Version { .. } => "journal_version",
-            JournalError::Malformed { .. } => "journal_malformed",
         }
     }
 }

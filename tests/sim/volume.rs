@@ -8,7 +8,8 @@ use hustings::event::{Event, EventKind, Outcome};
 use hustings::internal::Log;
 use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::observer::Observer;
-use hustings::observer::journal::{Journal, Line, Repeated, read_from};
+use hustings::observer::journal::{Journal, Repeated};
+use serde_json::Value;
 
 use crate::support::log::Buffer;
 use crate::support::process;
@@ -113,12 +114,14 @@ fn assert_low_volume(names: &[&str], survivors: usize) {
 
 fn read_back(journal: &[u8]) -> (Vec<Event>, Vec<Repeated>) {
     let (mut events, mut repeats) = (Vec::new(), Vec::new());
-    for line in read_from("memory", journal) {
-        match line.expect("a good line") {
-            Line::Event(event) => events.push(*event),
-            Line::Repeated(repeated) => repeats.push(repeated),
-            Line::Run(_) => {}
-            Line::Dropped(count) => panic!("{count} are missing"),
+    for text in std::str::from_utf8(journal).expect("text").lines() {
+        let line: Value = serde_json::from_str(text).expect(text);
+        if let Some(event) = line.get("event") {
+            events.push(serde_json::from_value(event.clone()).expect(text));
+        } else if let Some(repeated) = line.get("repeated") {
+            repeats.push(serde_json::from_value(repeated.clone()).expect(text));
+        } else {
+            assert!(line["run"].is_object(), "events are missing: {text}");
         }
     }
     (events, repeats)

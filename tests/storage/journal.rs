@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 use std::io::{self, Write};
 use std::mem::discriminant;
+use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,11 +14,12 @@ use hustings::message::{
     CallError, Identity, Instance, Reason, RequestId, RequestKind, Verdict, Willingness,
 };
 use hustings::observer::Observer;
-use hustings::observer::journal::{Journal, JournalError, Line, read, read_from};
+use hustings::observer::journal::{Journal, Run};
 use hustings::record::RecordId;
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, Incarnation, StartId, Term, Time, TraceContext,
 };
+use serde_json::Value;
 
 use crate::support::bench::node;
 
@@ -279,20 +281,30 @@ fn leadership_samples() -> Vec<EventKind> {
     ]
 }
 
-fn lines(bytes: &[u8]) -> Vec<Result<Line, JournalError>> {
-    read_from("test.journal", bytes).collect()
+/// Summarizes each line as `run n3/i1`, `event 7`, `dropped 2` or `torn`.
+fn summarize(bytes: &[u8]) -> Vec<String> {
+    let text = std::str::from_utf8(bytes).expect("text");
+    text.lines().filter(|line| !line.is_empty()).map(summarize_line).collect()
 }
 
-/// Summarizes each line as `run n3/i1`, `event 7`, `dropped 2` or `error <code>`.
-fn summarize(lines: impl IntoIterator<Item = Result<Line, JournalError>>) -> Vec<String> {
-    let one = |line: Result<Line, JournalError>| match line {
-        Ok(Line::Run(run)) => format!("run {}/{}", run.node, run.incarnation),
-        Ok(Line::Event(event)) => format!("event {}", event.sequence),
-        Ok(Line::Repeated(repeated)) => format!("repeated {}", repeated.events),
-        Ok(Line::Dropped(count)) => format!("dropped {count}"),
-        Err(error) => format!("error {}", error.code()),
+fn summarize_file(path: impl AsRef<Path>) -> Vec<String> {
+    summarize(&std::fs::read(path).expect("a journal"))
+}
+
+fn summarize_line(text: &str) -> String {
+    let line: Value = match serde_json::from_str(text) {
+        Err(error) if error.is_eof() => return "torn".to_owned(),
+        parsed => parsed.expect(text),
     };
-    lines.into_iter().map(one).collect()
+    assert_eq!(line["v"], 2, "{text}");
+
+    if let Ok(run) = serde_json::from_value::<Run>(line["run"].clone()) {
+        format!("run {}/{}", run.node, run.incarnation)
+    } else if let Ok(event) = serde_json::from_value::<Event>(line["event"].clone()) {
+        format!("event {}", event.sequence)
+    } else {
+        format!("dropped {}", line["dropped"].as_u64().expect(text))
+    }
 }
 
 #[test]
@@ -312,8 +324,10 @@ fn every_kind_of_event_survives_a_round_trip() {
     events.iter().for_each(|event| journal.observe(event));
     journal.flush().expect("a disk");
 
-    let mut lines = read(&path).expect("the journal");
-    let Some(Ok(Line::Run(run))) = lines.next() else { panic!("no run line first") };
+    let text = std::fs::read_to_string(&path).expect("the journal");
+    let mut lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect(line));
+    let header = lines.next().expect("a line");
+    let run: Run = serde_json::from_value(header["run"].clone()).expect("a run line first");
     assert_eq!(
         (run.cluster.as_str(), run.node.as_str(), run.incarnation),
         ("test", "n3", Incarnation(2))
@@ -321,55 +335,9 @@ fn every_kind_of_event_survives_a_round_trip() {
     assert!(run.wall_unix_ns > 0 && run.anchor().wall(run.at) == run.anchor().wall);
 
     let read_back: Vec<Event> = lines
-        .map(|line| match line.expect("a good line") {
-            Line::Event(event) => *event,
-            other => panic!("{other:?}"),
-        })
+        .map(|line| serde_json::from_value(line["event"].clone()).expect("an event"))
         .collect();
     assert_eq!(read_back, events);
-}
-
-/// The fixture has a line of each kind, as release 0.1 wrote it. A missing duration is read as
-/// zero, and a missing trigger as `ElectionTimeout`.
-#[test]
-fn a_version_1_journal_is_read_as_current_events() {
-    let former = include_bytes!("journal/version_1.jsonl");
-    let read: Vec<EventKind> = lines(former)
-        .into_iter()
-        .filter_map(|line| match line.expect("a good line") {
-            Line::Event(event) => Some(event.kind),
-            _ => None,
-        })
-        .collect();
-
-    let mut samples = samples();
-    // Version 1 had no adaptive heartbeat interval.
-    samples.retain(|kind| !matches!(kind, EventKind::PaceChanged { .. }));
-    let seen: HashSet<_> = read.iter().map(discriminant).collect();
-    let missing =
-        Vec::from_iter(samples.iter().filter(|kind| !seen.contains(&discriminant(*kind))));
-    assert!(missing.is_empty(), "kinds without a line: {missing:?}");
-
-    assert_eq!(read.len(), samples.len());
-    for (read, expected) in read.iter().zip(samples) {
-        assert_eq!(*read, with_version_1_defaults(expected));
-    }
-}
-
-/// Resets the fields that version 1 did not record to the reader's defaults.
-fn with_version_1_defaults(mut kind: EventKind) -> EventKind {
-    match &mut kind {
-        EventKind::ElectionEnded { trigger, took, .. } => {
-            (*trigger, *took) = (Trigger::ElectionTimeout, Duration::ZERO);
-        }
-        EventKind::PersistEnded { took, .. } | EventKind::PersistFailed { took, .. } => {
-            *took = Duration::ZERO;
-        }
-        EventKind::RequestAnswered { processing_time, .. } => *processing_time = Duration::ZERO,
-        EventKind::RequestReceived { last, .. } => *last = None,
-        _ => {}
-    }
-    kind
 }
 
 #[test]
@@ -407,11 +375,7 @@ fn a_second_start_appends_with_a_header_of_its_own() {
     }
 
     let expected = ["run n3/i1", "event 1", "event 2", "run n3/i2", "event 1", "event 2"];
-    assert_eq!(
-        summarize(read(&path).expect("the journal")),
-        expected,
-        "and dropping it wrote everything"
-    );
+    assert_eq!(summarize_file(&path), expected, "and dropping it wrote everything");
 }
 
 /// Renames, truncates and deletes the file, as logrotate can. No event is lost, and each new file
@@ -432,18 +396,18 @@ fn a_file_rotated_by_another_program_is_reopened() {
     std::fs::rename(&path, &old).expect("renamed");
     write(2);
     write(3);
-    assert_eq!(summarize(read(&old).expect("the old one")), ["run n3/i1", "event 1"]);
-    assert_eq!(summarize(read(&path).expect("the new one")), ["run n3/i1", "event 2", "event 3"]);
+    assert_eq!(summarize_file(&old), ["run n3/i1", "event 1"]);
+    assert_eq!(summarize_file(&path), ["run n3/i1", "event 2", "event 3"]);
 
     std::fs::copy(&path, &old)
         .and_then(|_| std::fs::File::create(&path))
         .expect("copied and emptied");
     write(4);
-    assert_eq!(summarize(read(&path).expect("the same one")), ["run n3/i1", "event 4"]);
+    assert_eq!(summarize_file(&path), ["run n3/i1", "event 4"]);
 
     std::fs::remove_file(&path).expect("deleted");
     write(5);
-    assert_eq!(summarize(read(&path).expect("a new one")), ["run n3/i1", "event 5"]);
+    assert_eq!(summarize_file(&path), ["run n3/i1", "event 5"]);
 }
 
 /// The two files hold the newest events without a gap, and each has its own header.
@@ -467,8 +431,7 @@ fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     let size = sizes.iter().sum::<u64>();
     assert!(sizes.len() == 2 && size < BYTES_MAX + 1_000, "{sizes:?}");
 
-    let [former, newest] = [dir.path().join("n3.journal.1"), path]
-        .map(|file| summarize(read(file).expect("one of both")));
+    let [former, newest] = [dir.path().join("n3.journal.1"), path].map(|file| summarize_file(file));
     assert_eq!([&former[0], &newest[0]], ["run n3/i1"; 2]);
     let events = [&former[1..], &newest[1..]].concat();
     let expected: Vec<_> = (501 - events.len()..=500).map(|at| format!("event {at}")).collect();
@@ -494,7 +457,7 @@ fn a_deleted_directory_fails_the_flush_and_the_gap_is_recorded() {
     std::fs::create_dir(&dir).expect("a directory");
     journal.observe(&paused(&who, 2));
     journal.flush().expect("it has one again");
-    assert_eq!(summarize(read(&path).expect("a new one")), ["dropped 1", "run n3/i1", "event 2"]);
+    assert_eq!(summarize_file(&path), ["dropped 1", "run n3/i1", "event 2"]);
 }
 
 #[test]
@@ -518,7 +481,7 @@ fn several_nodes_may_share_a_journal() {
     journal.flush().expect("memory");
 
     assert_eq!(
-        summarize(lines(&sink.bytes())),
+        summarize(&sink.bytes()),
         ["run n1/i1", "event 1", "run n2/i1", "event 1", "event 1", "event 2"]
     );
 }
@@ -538,60 +501,15 @@ fn a_torn_last_line_leaves_the_other_lines_readable() {
 
     for cut in [start_of_last + 1, start_of_last + 40, whole.len() - 2] {
         std::fs::write(&path, &whole[..cut]).expect("the file");
-        let torn: Vec<_> = read(&path).expect("the journal").collect();
-        assert!(
-            matches!(torn.last(), Some(Err(JournalError::Torn { line: 2, .. }))),
-            "cut at {cut}: {torn:?}"
-        );
-        assert_eq!(summarize(torn), ["run n3/i1", "error journal_torn"]);
+        assert_eq!(summarize_file(&path), ["run n3/i1", "torn"], "cut at {cut}");
 
         write(2, 9);
-        let expected = ["run n3/i1", "error journal_torn", "run n3/i2", "event 9"];
-        assert_eq!(
-            summarize(read(&path).expect("the journal")),
-            expected,
-            "the next start is not glued to it"
-        );
+        let expected = ["run n3/i1", "torn", "run n3/i2", "event 9"];
+        assert_eq!(summarize_file(&path), expected, "the next start is not glued to it");
     }
 
     std::fs::write(&path, &whole[..whole.len() - 1]).expect("the file");
-    assert_eq!(
-        summarize(read(&path).expect("the journal")),
-        ["run n3/i1", "event 1"],
-        "only the line's end is missing"
-    );
-}
-
-#[test]
-fn errors_name_file_line_and_reason() {
-    let error = |text: &str| match lines(text.as_bytes()).into_iter().find_map(Result::err) {
-        Some(error) => error.to_string(),
-        None => panic!("{text} was read"),
-    };
-
-    assert_eq!(
-        error("{\"v\":2,\"dropped\":2}\n{\"v\":3,\"dropped\":1}\n"),
-        "journal test.journal, line 2: has version 3, this release reads versions 1 and 2"
-    );
-    assert!(
-        error("hello\n")
-            .starts_with("journal test.journal, line 1: is not a journal line: expected value")
-    );
-    assert!(error("{\"v\":1}\n").contains("not a known kind of journal entry"));
-    assert!(error("{\"dropped\":1}\n").contains("has no version"));
-    assert!(error("\u{0}\u{0}\u{0}\n").contains("is not a journal line"));
-    assert!(error("{\"v\":1,\"event\":{\"kind\":7}}\n").contains("line 1"));
-    assert!(error("{\"v\":1,\"dro").contains("is truncated after 11 bytes"));
-
-    let missing = read("/nonexistent/n3.journal").expect_err("no such file").to_string();
-    assert!(missing.starts_with("journal /nonexistent/n3.journal: cannot open"), "{missing}");
-}
-
-#[test]
-fn a_bad_line_does_not_end_the_reading() {
-    let text = b"{\"v\":1,\"dropped\":1}\n\xff\xfe\n\n{\"v\":9,\"x\":[]}\n{\"v\":1,\"dropped\":2,\"new\":{\"a\":1}}\n";
-    let expected = ["dropped 1", "error journal_malformed", "error journal_version", "dropped 2"];
-    assert_eq!(summarize(lines(text)), expected);
+    assert_eq!(summarize_file(&path), ["run n3/i1", "event 1"], "only the line's end is missing");
 }
 
 #[test]
@@ -601,7 +519,7 @@ fn unknown_journal_fields_are_ignored() {
     value["kind"]["temperature"] = 12.into();
     value["who"]["rack"] = "r1".into();
     let text = format!("{{\"v\":2,\"event\":{value},\"checksum\":1}}\n");
-    assert_eq!(summarize(lines(text.as_bytes())), ["event 7"]);
+    assert_eq!(summarize(text.as_bytes()), ["event 7"]);
 }
 
 /// An in-memory writer whose writes can be blocked or made to fail.
@@ -666,7 +584,7 @@ fn a_stalled_disk_does_not_block_observe_and_the_gap_is_recorded() {
 
     let expected =
         ["run n3/i1", "event 1", "event 2", "event 3", "event 4", "dropped 5", "event 10"];
-    assert_eq!(summarize(lines(&sink.bytes())), expected);
+    assert_eq!(summarize(&sink.bytes()), expected);
 }
 
 #[test]
@@ -684,7 +602,7 @@ fn a_failed_write_fails_the_flush_and_the_gap_is_recorded() {
 
     journal.observe(&paused(&who, 2));
     journal.flush().expect("the disk works again");
-    assert_eq!(summarize(lines(&sink.bytes())), ["dropped 1", "run n3/i1", "event 2"]);
+    assert_eq!(summarize(&sink.bytes()), ["dropped 1", "run n3/i1", "event 2"]);
 }
 
 /// A process must be able to exit while a write is blocked.

@@ -12,7 +12,7 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder};
 use hustings::message::{CallError, Reply, Request};
-use hustings::observer::journal::{self, Journal, Line};
+use hustings::observer::journal::Journal;
 use hustings::telemetry::ElectionSampler;
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
@@ -365,9 +365,9 @@ async fn an_idle_member_writes_at_most_300_kilobytes_an_hour_and_each_line_stand
         let essence = |record: &Record| (record.who.clone(), record.wall, record.state.clone());
         assert!(alone.iter().all(|record| record.wall.is_some()));
         assert!(alone.iter().map(essence).eq(read(&text).iter().map(essence)));
-        let lines = journal::read_from("journal", text.as_bytes());
-        let lines: Vec<Line> = lines.map(|line| line.expect("the library reads it")).collect();
-        assert_eq!(lines.len(), text.lines().count());
+        for line in text.lines() {
+            assert_eq!(serde_json::from_str::<serde_json::Value>(line).expect(line)["v"], 2);
+        }
     }
     cluster.assert_alike(electors).await;
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hustings::observer::journal::{Journal, read_from};
+use hustings::observer::journal::Journal;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
@@ -46,7 +46,9 @@ async fn both_files_are_served_in_order_without_foreign_or_unfinished_lines() {
         let new = answer.text.strip_prefix(&old).expect("the rotated file comes first");
         let stored = fs::read_to_string(&file).expect("a file");
         assert!(stored["password=secret\n".len()..].starts_with(new), "{new}");
-        assert!(read_from("answer", answer.text.as_bytes()).all(|line| line.is_ok()));
+        for line in answer.text.lines() {
+            assert_eq!(serde_json::from_str::<serde_json::Value>(line).expect(line)["v"], 2);
+        }
 
         let head = http.ask(&site.addresses[0], "HEAD /journal", &[]).await;
         assert_eq!((head.code, head.text.as_str()), (200, ""));

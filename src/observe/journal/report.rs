@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::JOURNAL_VERSION;
 use super::files::{Shares, len_of};
-use super::reader::Run;
+use super::run::Run;
 use super::status::Status;
 use super::summary::Summary;
 use crate::host::clock::Anchor;

@@ -15,7 +15,6 @@ use flate2::read::MultiGzDecoder;
 
 use super::Shared;
 use super::files::Files;
-use super::reader::LINE_MAX;
 use super::thinning::Thinner;
 use crate::host::sync::{Arc, Mutex, Weak, mpsc};
 
@@ -23,6 +22,9 @@ use crate::host::sync::{Arc, Mutex, Weak, mpsc};
 const CHUNK_LEN: usize = 64 * 1024;
 /// Of longer plain files, a download thins all but the end: the client holds it in memory.
 const WHOLE_LEN_MAX: u64 = 16 * 1024 * 1024;
+/// The longest line that is served, in bytes: twice an event that names all members at the maximum
+/// name length.
+const LINE_MAX: u64 = 128 * 1024;
 /// The prefix of every journal line, which tells it from other output in the same file.
 const LINE_START: &[u8] = b"{\"v\":";
 

@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use super::reader::Run;
 use super::report::{Fields, ReportLine, StatusLine, SummaryLine};
+use super::run::Run;
 use super::sink::Sink;
 use super::status::Status;
 use super::summary::Summary;
