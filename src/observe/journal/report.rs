@@ -12,71 +12,23 @@ use serde_json::Value as Json;
 
 use super::JOURNAL_VERSION;
 use super::files::{Shares, len_of};
-use super::run::Run;
-use super::status::Status;
-use super::summary::Summary;
+use super::run::RunWithStartId;
 use crate::host::clock::Anchor;
 use crate::observe::reports::{ALIVE_INTERVAL, Field, Form, MemberReport, Report, Value, Values};
 use crate::raft::event::Role;
-use crate::raft::message::Identity;
-use crate::raft::types::{Time, millis};
+use crate::raft::types::millis;
 
 /// An identical failed start is recorded at most this often, or a restart loop would fill the file.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 /// An upper bound on the length of a failed start's line, in bytes.
 const TAIL_LEN: u64 = 8 * 1024;
 
-/// The line of any report but an attempt of a job, which goes into a [`SummaryLine`].
+/// The line of any report but an attempt of a job, which goes into a `SummaryLine`.
 pub(super) struct ReportLine<'a>(pub(super) &'a MemberReport, pub(super) Anchor);
 
 /// The declared fields of a report, as a JSON object.
 #[derive(Debug)]
 pub(super) struct Fields(pub(super) Values);
-
-/// The line that replaces the events of a routine commit of the job table: see `summary.rs`.
-#[derive(Serialize)]
-pub(super) struct SummaryLine<'a> {
-    v: u64,
-    run: RunWithStartId,
-    #[serde(flatten)]
-    summary: &'a Summary,
-}
-
-/// The line for the application's status text. It has no term.
-#[derive(Serialize)]
-pub(super) struct StatusLine<'a> {
-    v: u64,
-    run: RunWithStartId,
-    status: &'a str,
-}
-
-#[derive(Serialize)]
-struct RunWithStartId {
-    #[serde(flatten)]
-    run: Run,
-    start: String,
-}
-
-impl RunWithStartId {
-    fn new(who: &Identity, at: Time, anchor: Anchor) -> RunWithStartId {
-        let run = Run::new(who, Anchor { wall: anchor.wall(at), at });
-        RunWithStartId { run, start: format!("{:016x}", who.start_id.0) }
-    }
-}
-
-impl StatusLine<'_> {
-    pub(super) fn of(status: &Status, anchor: Anchor) -> StatusLine<'_> {
-        let run = RunWithStartId::new(&status.who, status.at, anchor);
-        StatusLine { v: JOURNAL_VERSION, run, status: &status.text }
-    }
-}
-
-impl SummaryLine<'_> {
-    pub(super) fn of(summary: &Summary, anchor: Anchor) -> SummaryLine<'_> {
-        let run = RunWithStartId::new(&summary.who, summary.at, anchor);
-        SummaryLine { v: JOURNAL_VERSION, run, summary }
-    }
-}
 
 impl Serialize for ReportLine<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -60,3 +60,18 @@ impl Run {
         Anchor { wall: wall.unwrap_or(SystemTime::UNIX_EPOCH), at: self.at }
     }
 }
+
+/// The `run` of any line but a header.
+#[derive(Serialize)]
+pub(super) struct RunWithStartId {
+    #[serde(flatten)]
+    run: Run,
+    start: String,
+}
+
+impl RunWithStartId {
+    pub(super) fn new(who: &Identity, at: Time, anchor: Anchor) -> RunWithStartId {
+        let run = Run::new(who, Anchor { wall: anchor.wall(at), at });
+        RunWithStartId { run, start: format!("{:016x}", who.start_id.0) }
+    }
+}

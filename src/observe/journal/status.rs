@@ -1,9 +1,14 @@
-//! Decides when a member's application status, such as an agent's state, goes into the journal.
+//! The journal's line for a member's application status, such as an agent's state, and when it is due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
+
+use super::JOURNAL_VERSION;
+use super::run::RunWithStartId;
+use crate::host::clock::Anchor;
 use crate::observe::observer::Notice;
 use crate::observe::reports::Report;
 use crate::raft::message::Identity;
@@ -24,6 +29,14 @@ pub(super) struct Status {
 /// The status that was last written for each group of a member.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Statuses(BTreeMap<GroupId, Status>);
+
+/// The line for the application's status text. It has no term.
+#[derive(Serialize)]
+pub(super) struct StatusLine<'a> {
+    v: u64,
+    run: RunWithStartId,
+    status: &'a str,
+}
 
 impl Statuses {
     /// Returns the status to write, if it has changed or is due again.
@@ -54,5 +67,12 @@ impl Statuses {
             }
             _ => None,
         }
+    }
+}
+
+impl StatusLine<'_> {
+    pub(super) fn of(status: &Status, anchor: Anchor) -> StatusLine<'_> {
+        let run = RunWithStartId::new(&status.who, status.at, anchor);
+        StatusLine { v: JOURNAL_VERSION, run, status: &status.text }
     }
 }

@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::JOURNAL_VERSION;
 use super::report::Fields;
+use super::run::RunWithStartId;
+use crate::host::clock::Anchor;
 use crate::raft::event::{Event, EventKind};
 use crate::raft::message::Identity;
 use crate::raft::types::{Term, Time};
@@ -31,6 +34,15 @@ pub(super) struct Summary {
     pub(super) attempt: Option<Fields>,
 }
 
+/// The line that replaces the events of a routine commit of the job table.
+#[derive(Serialize)]
+pub(super) struct SummaryLine<'a> {
+    v: u64,
+    run: RunWithStartId,
+    #[serde(flatten)]
+    summary: &'a Summary,
+}
+
 impl Summary {
     pub(super) fn new(who: &Arc<Identity>, at: Time, jobs_term: Term) -> Summary {
         Summary { who: who.clone(), at, jobs_term, omitted: None, committed: None, attempt: None }
@@ -53,5 +65,12 @@ impl Summary {
         if let EventKind::Committed { id } = event.kind {
             self.committed = Some(id.index);
         }
+    }
+}
+
+impl SummaryLine<'_> {
+    pub(super) fn of(summary: &Summary, anchor: Anchor) -> SummaryLine<'_> {
+        let run = RunWithStartId::new(&summary.who, summary.at, anchor);
+        SummaryLine { v: JOURNAL_VERSION, run, summary }
     }
 }

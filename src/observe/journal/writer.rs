@@ -11,11 +11,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use super::report::{Fields, ReportLine, StatusLine, SummaryLine};
+use super::report::{Fields, ReportLine};
 use super::run::Run;
 use super::sink::Sink;
-use super::status::Status;
-use super::summary::Summary;
+use super::status::{Status, StatusLine};
+use super::summary::{Summary, SummaryLine};
 use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::host::clock::Anchor;
 use crate::observe::job_table::Outcome;
