@@ -194,8 +194,9 @@ pub mod observer {
     pub use crate::observe::conditions::{
         Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState, Severity,
     };
-    pub use crate::observe::gauges::{Traffic, WorkFailure, WorkState};
+    pub use crate::observe::gauges::Traffic;
     pub use crate::observe::observer::*;
+    pub use crate::observe::work_state::{WorkFailure, WorkState};
     pub use crate::observe::{conditions as condition, journal};
 }
 

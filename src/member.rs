@@ -1,5 +1,6 @@
 //! A running member. `driver` is the event loop that connects the state machine to the disk, the
-//! network and the observers. `elector` is the application's handle to that loop.
+//! network and the observers. `elector` is the application's handle to that loop. `work`
+//! is the application's code that runs while the member leads, with the lease that permits it.
 //!
 //! It may import `raft`, `host`, `observe`, `net` and `telemetry`.
 //!
@@ -7,3 +8,4 @@
 
 pub(crate) mod driver;
 pub mod elector;
+pub(crate) mod work;

@@ -13,3 +13,4 @@ pub(crate) mod observer;
 #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "such a build has no spans"))]
 pub(crate) mod reports;
 pub mod status;
+pub(crate) mod work_state;

@@ -337,7 +337,7 @@ impl Agent {
             otel.kind = kind,
         );
         setup::set_first(&span, "gen_ai.operation.name", operation);
-        crate::member::elector::fail_if_dropped(&span);
+        crate::member::work::current::fail_if_dropped(&span);
         #[cfg(feature = "jobs")]
         crate::telemetry::attribute_to_job(&span);
         set(&span, "gen_ai.conversation.id", self.conversation.as_deref());

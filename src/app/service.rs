@@ -22,11 +22,11 @@ use crate::app::settings::Settings;
 use crate::host::clock::spawn_isolated;
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::elector::leadership::mark_spans_dropped;
-use crate::member::elector::work::{Runner, run_with_retries};
+use crate::member::elector::while_leader::{Runner, run_with_retries};
 use crate::member::elector::{
     BoxError, Elector, ElectorBuilder, LeadError, Leadership, StopReason,
 };
+use crate::member::work::poll::mark_spans_dropped;
 use crate::observe::journal::Milestone;
 use crate::telemetry;
 

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | the loop: `run`, `step`, `group`, `io` | steps each group's core and executes its output |
 //! | `peers` | the peer table, which only the loop writes |
-//! | `lease` | shows the lease to the work, and ends the work with it |
+//! | `waiter` | the API calls that wait for an outcome in the core |
 //! | `policy` | returns inputs for the core |
 //! | `monitor` | derives readiness, conditions, status and telemetry |
 //!
@@ -29,7 +29,6 @@ mod disk_check;
 mod error;
 mod group;
 mod io;
-mod lease;
 mod mailbox;
 mod monitor;
 mod options;
@@ -43,6 +42,7 @@ mod step;
 mod stop_reason;
 #[cfg(test)]
 mod tests;
+mod waiter;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -56,9 +56,6 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use caller::Caller;
 use command::AddressCheck;
-#[cfg(feature = "service")]
-pub(crate) use command::RuntimeState;
-pub use command::{ApplicationEvent, WorkEnd, WorkEvent};
 pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
 #[cfg(feature = "jobs")]
@@ -67,17 +64,6 @@ pub use error::{
     BoxError, GiveUp, LeadError, LossCause, MembershipError, ProclaimError, ResignError,
     StartError, StatusError, TransferError,
 };
-pub(crate) use lease::fenced_databases::{Place, Visit};
-pub(crate) use lease::fences::FenceEntry;
-pub(crate) use lease::guard::{Delivery, Guard};
-#[cfg(feature = "jobs")]
-pub(crate) use lease::lease_cell::OnHandover;
-#[cfg(feature = "jobs")]
-pub(crate) use lease::session::requests::RequestsState;
-pub(crate) use lease::session::{OwnedSession, Session};
-#[cfg(feature = "agent")]
-pub(crate) use lease::takeover;
-pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) use monitor::observers::queue::ObserverQueue;
@@ -87,7 +73,6 @@ pub use options::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
 #[cfg(feature = "jobs")]
 pub(crate) use order_box::{OrderReply, OrderRequest};
 pub(crate) use policy::applicants::Applicant;
-pub use policy::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
 #[cfg(feature = "service")]
@@ -161,6 +146,11 @@ impl Handle {
     /// Sends a command. Returns whether the driver is still running.
     pub(crate) fn send(&self, command: Command) -> bool {
         self.mail.send(Mail::Command(self.group, command))
+    }
+
+    /// Whether both handles are to the same group of the same driver.
+    pub(crate) fn is_same(&self, other: &Handle) -> bool {
+        self.group == other.group && self.mail.is_same(&other.mail)
     }
 
     /// Sends a command and awaits its result. Returns `None` if the driver has stopped.

@@ -46,7 +46,7 @@ mod views;
 
 mod lifetime;
 mod status;
-pub(crate) mod work;
+pub(crate) mod while_leader;
 
 mod handover;
 pub(crate) mod leadership;
@@ -59,7 +59,6 @@ mod autopilot;
 mod builder;
 mod campaign;
 pub(crate) mod carrier;
-pub(crate) mod current_work;
 mod drain;
 mod fence;
 pub(crate) mod gate;
@@ -72,21 +71,21 @@ mod panicked;
 pub(crate) mod request_gate;
 #[cfg(feature = "service")]
 mod service;
-mod sessions;
 mod statefulset;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-#[cfg(feature = "service")]
-pub(crate) use crate::member::driver::ApplicationEvent;
 pub(crate) use crate::member::driver::StopReason;
 #[doc(no_inline)]
 pub use crate::member::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
-    RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,
-    TransferError, View, ViewWatch,
+    ResignError, StartError, StartWhen, StatusError, TransferDone, TransferError, View, ViewWatch,
 };
 pub use crate::member::driver::{DRAIN_LIMIT, HEARTBEATS_PER_TRACE};
+#[doc(no_inline)]
+pub use crate::member::work::backoff::{RETRY_MAX, RETRY_MIN};
+#[cfg(feature = "service")]
+pub(crate) use crate::member::work::news::ApplicationEvent;
 #[doc(no_inline)]
 pub use crate::net::transport::{Health, HealthWatch, Unready};
 #[doc(no_inline)]
@@ -94,8 +93,6 @@ pub use crate::raft::message::Willingness;
 pub use autopilot::REMOVE_AFTER;
 pub use builder::{ElectorBuilder, FORMER_LIFE_MAX};
 pub use carrier::{Carrier, CarrierError};
-#[cfg(feature = "agent")]
-pub(crate) use current_work::fail_if_dropped;
 pub use drain::{DrainDone, DrainError};
 pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence, FenceError, FencedResource};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
@@ -107,9 +104,9 @@ pub use ticker::Ticker;
 
 #[doc(no_inline)]
 pub use crate::observe::conditions::{Condition, ConditionKind, PeerCause, PeerState};
-pub use crate::observe::gauges::{WorkFailure, WorkState};
 #[doc(no_inline)]
 pub use crate::observe::observer::{CollectiveState, DiskState, MemberState, STATUS_LEN_MAX};
+pub use crate::observe::work_state::{WorkFailure, WorkState};
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::LinkOutcome;
 
@@ -117,6 +114,7 @@ use crate::host::clock::Clock;
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, OnceLock};
 use crate::member::driver::{Command, Handle, Options};
+use crate::member::work::open_sessions::Sessions;
 use crate::net::transport::HandleError;
 #[cfg(feature = "service")]
 use crate::observe::journal;
@@ -168,7 +166,7 @@ struct Shared {
     admin_addresses: Option<builder::admin_port::AdminAddresses>,
     /// Every group of this member, this one included.
     all_groups: Arc<[Handle]>,
-    sessions: sessions::Sessions,
+    sessions: Sessions,
     /// Set once the application has made a `Requests` for this member.
     #[cfg(feature = "jobs")]
     request_gate: OnceLock<Arc<request_gate::RequestGate>>,

@@ -1,16 +1,13 @@
 //! Gauges and counters that metrics read on demand. The driver updates them with atomics on the
 //! heartbeat path.
 
-pub(crate) mod job_wait;
 mod jobs;
-mod lifecycle;
 mod pace;
 pub(crate) mod peers;
 pub(crate) mod requests;
 pub(crate) mod work;
 
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
-pub use lifecycle::{WorkFailure, WorkState};
 pub(crate) use peers::PeerGauges;
 use peers::Peers;
 pub(crate) use work::{

@@ -17,6 +17,7 @@
 //! Releases add fields and never remove them. A reader ignores unknown fields.
 
 mod job_order;
+pub(crate) mod job_wait;
 mod jobs;
 pub(crate) mod order;
 mod rating;

@@ -7,7 +7,7 @@ use super::step::interruption;
 use super::{Step, TARGET, Task};
 use crate::host::panics::catch_panic;
 use crate::member::elector::{BoxError, Leadership};
-use crate::observe::gauges::WorkFailure;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::types::Millis;
 
 /// The retry policy of a step, for [`Task::attempt_stored`].

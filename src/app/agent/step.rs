@@ -20,7 +20,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
 use crate::member::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
-use crate::observe::gauges::WorkFailure;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::types::error_marker::{Marked, Marker};
 
 /// A step that runs this long is logged.
@@ -219,7 +219,7 @@ impl Task {
         let lease = &lead.session.lease;
         let began = lease.now();
         loop {
-            crate::member::driver::until(lease.now() + SLOW_STEP, lease.clock()).await;
+            crate::member::work::watchdog::until(lease.now() + SLOW_STEP, lease.clock()).await;
             tracing::warn!(
                 target: super::TARGET, parent: None, task = ?self.id(), ?step,
                 "a step has run for {} minutes, and has no time limit. If it hangs, wrap its calls in `tokio::time::timeout`",

@@ -9,9 +9,9 @@ use tokio::sync::{RwLockReadGuard, RwLockWriteGuard};
 use super::failures::Start;
 use super::{Attempt, Retry, Step, StepError, TARGET, Task};
 use crate::host::heap::boxed;
-use crate::member::driver::takeover::Predecessor;
 use crate::member::elector::{BoxError, Leadership};
-use crate::observe::gauges::WorkFailure;
+use crate::member::work::takeover::Predecessor;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::event::LossOfLeader;
 
 /// The longest wait for other steps. Without it, steps that await each other would deadlock.

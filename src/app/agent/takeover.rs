@@ -1,8 +1,8 @@
 //! A leader resumes a task, and records the time in which the task had no leader.
 
 use super::{Task, setup};
-use crate::member::driver::takeover::Predecessor;
 use crate::member::elector::Leadership;
+use crate::member::work::takeover::Predecessor;
 
 impl Task {
     /// Records in the trace that the leader `lead` continues this stored task; it runs no step.

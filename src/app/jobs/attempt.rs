@@ -11,8 +11,11 @@ use super::machine::{End, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Claim;
-use crate::member::driver::{LossCause, OnHandover, OnStall, OwnedSession, Session, WorkEnd};
+use crate::member::driver::{LossCause, OnStall};
 use crate::member::elector::{Leadership, WorkFailure};
+use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::news::WorkEnd;
+use crate::member::work::session::{OwnedSession, Session};
 use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::raft::types::{Time, TraceContext};
 

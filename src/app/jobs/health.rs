@@ -15,8 +15,9 @@ use super::machine::short_error;
 use super::runtime::is_runtime_gone;
 use crate::host::clock::{Clock, spawn_isolated};
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{self, Command, Handle};
+use crate::member::driver::{Command, Handle};
 use crate::member::elector::{BoxError, Elector, WorkFailure};
+use crate::member::work::watchdog;
 use crate::raft::event::Role;
 use crate::raft::types::Time;
 use crate::raft::types::error_text::one_line;
@@ -156,7 +157,7 @@ async fn supervise(mut judge: Judge, calls: mpsc::Sender<Reply>, clock: Clock) {
             let result = ask(&calls, began + TIMEOUT, &clock).await;
             let interval = if matches!(result, Some(Ok(()))) { INTERVAL } else { RETRY_INTERVAL };
             judge.record(result, clock.now());
-            driver::until(began + interval, &clock).await;
+            watchdog::until(began + interval, &clock).await;
         }
     };
 
@@ -182,7 +183,7 @@ async fn ask(
     tokio::select! {
         biased;
         result = result => result.ok(),
-        () = driver::until(deadline, clock) => None,
+        () = watchdog::until(deadline, clock) => None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::machine::{Report, short_error};
 use super::plan::Plan;
-use crate::member::driver::{Command, Session};
+use crate::member::driver::Command;
+use crate::member::work::session::Session;
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};
 use crate::observe::reports::{JobAttempt, JobDeclared, JobLost, JobOrdered};
 use crate::observe::status::{JobLossStatus, JobOrderStatus};

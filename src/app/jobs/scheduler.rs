@@ -22,8 +22,9 @@ use super::machine::{Admission, End, Machine, Now, Start, short_error};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
-use crate::member::driver::{self, ProclaimError};
+use crate::member::driver::ProclaimError;
 use crate::member::elector::{Leadership, WorkFailure};
+use crate::member::work::watchdog;
 use crate::observe::job_table::{Outcome, Reason};
 use crate::raft::types::Time;
 
@@ -119,7 +120,7 @@ pub async fn schedule(
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.session.handle.orders.arrival() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
-            () = driver::until(wake_at, lead.session.lease.clock()) => {}
+            () = watchdog::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::health::{Health, HealthWatch};
 use super::log;
-use crate::member::driver::RequestsState;
 use crate::member::elector::request_gate::{Pass, RequestGate};
 use crate::member::elector::{BoxError, Elector, GiveUp, Leadership};
+use crate::member::work::session::requests::RequestsState;
 
 /// With `StartWhen::Elected`, the job checks this often whether the lease is exclusive yet.
 const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -65,7 +65,8 @@ impl<'a> Server<'a> {
     async fn follow(&mut self, mut health: HealthWatch) {
         let clock = self.lead.session.lease.clock();
         while !self.lead.is_exclusive() {
-            crate::member::driver::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock).await;
+            crate::member::work::watchdog::until(clock.now() + EXCLUSIVE_CHECK_INTERVAL, clock)
+                .await;
         }
 
         loop {

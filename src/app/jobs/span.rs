@@ -15,7 +15,8 @@ mod traced {
     use std::time::SystemTime;
 
     use super::{End, Leadership, Report, Start, TraceContext};
-    use crate::member::driver::{ObserverQueue, Session};
+    use crate::member::driver::ObserverQueue;
+    use crate::member::work::session::Session;
     use crate::observe::job_table::{Outcome, Reason};
     use crate::telemetry::{JobAttempt, JobSpan};
 
@@ -83,7 +84,7 @@ mod traced {
             let work = crate::telemetry::StampedWork {
                 job: Some(&self.job),
                 is_continuous: self.is_continuous,
-                ..crate::member::elector::current_work::stamp_of(&self.scheduler)
+                ..crate::member::work::current::stamp_of(&self.scheduler)
             }
             .run(work);
 

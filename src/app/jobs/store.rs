@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::member::driver::{Caller, Command, ProclaimError, Session};
+use crate::member::driver::{Caller, Command, ProclaimError};
+use crate::member::work::session::Session;
 use crate::observe::job_table::{Table, VERSION};
 use crate::raft::record::PROCLAIMED_LEN_MAX;
 use crate::raft::types::DiskId;

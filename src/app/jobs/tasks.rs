@@ -17,10 +17,11 @@ use super::scheduler::schedule;
 use super::{Jobs, Run, Work};
 use crate::host::clock::spawn_isolated;
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{self, Session, WorkEnd};
-use crate::member::elector::leadership::mark_spans_dropped;
-use crate::member::elector::work::{Outcome, drive, gives_up};
 use crate::member::elector::{BoxError, Leadership, LossCause, WorkFailure};
+use crate::member::work::news::{WorkEnd, WorkEvent};
+use crate::member::work::poll::{Outcome, drive, gives_up, mark_spans_dropped};
+use crate::member::work::session::Session;
+use crate::member::work::watchdog;
 use crate::observe::job_table::WallTime;
 
 /// The longest time between two reports that the scheduler is alive.
@@ -93,8 +94,8 @@ async fn excuse_waiting<T>(lead: &Leadership) -> T {
     let interval = (limit / 4).min(PROGRESS_INTERVAL_MAX);
     let clock = lead.session.lease.clock();
     loop {
-        lead.report_work(driver::WorkEvent::Excused);
-        driver::until(clock.now() + interval, clock).await;
+        lead.report_work(WorkEvent::Excused);
+        watchdog::until(clock.now() + interval, clock).await;
     }
 }
 
@@ -110,7 +111,7 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
     let job = attempt.span.instrument(async { (work.call)(lead.clone(), run).await });
     let job = while_runtime_lasts(&lead, job);
 
-    // `drive` (`member/elector/work.rs`) polls the job, and drops it when the lease expires.
+    // `drive` (`member/work/poll.rs`) polls the job, and drops it when the lease expires.
     let outcome = tokio::select! {
         biased;
         () = cancelled(&lead) => Ok(Outcome::Dropped(LossCause::WorkEnded)),

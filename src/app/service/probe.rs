@@ -17,8 +17,8 @@ use super::monitor::{self, Monitored};
 use super::signals;
 use crate::app::jobs::attempt::HANDOVER_DELAY_MAX;
 use crate::host::logging;
-use crate::member::driver::RuntimeState;
 use crate::member::elector::Elector;
+use crate::member::work::news::RuntimeState;
 use crate::raft::types::Time;
 use crate::telemetry::BLOCKED_RUNTIMES;
 

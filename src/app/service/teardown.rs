@@ -11,8 +11,8 @@ use tokio::runtime::Handle;
 use super::monitor::Monitored;
 use crate::host::clock::{Clock, block_on};
 use crate::host::logging;
-use crate::member::driver::RuntimeState;
 use crate::member::elector::StopReason;
+use crate::member::work::news::RuntimeState;
 
 /// The time in which idle work returns by itself, once it is asked to stop.
 const RETURN_TIME: Duration = Duration::from_millis(250);

@@ -1,7 +1,6 @@
 //! Commands to the driver, from the elector and from the work.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
@@ -11,16 +10,15 @@ use super::caller::Caller;
 use super::error::{
     LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
 };
-use super::lease::guard::SessionId;
-use super::lease::guard::{Delivery, Guard};
-use super::lease::lease_cell::OnHandover;
 use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
-use crate::observe::gauges::WorkFailure;
+use crate::member::work::guard::{Delivery, Guard, SessionId};
+use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::news::{ApplicationEvent, EndedRun, RuntimeState};
 use crate::observe::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX};
-use crate::observe::reports::{Progress, Report};
+use crate::observe::reports::Report;
 use crate::raft::event::Change;
-use crate::raft::types::{NodeId, Term, Time, TraceContext};
+use crate::raft::types::{NodeId, Term, TraceContext};
 
 /// When a newly elected leader may start its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -48,110 +46,6 @@ pub enum OnStall {
     /// Log a warning, and give up leadership. The work is asked to stop, and is dropped at the
     /// drain limit. It then starts again on a member that is willing to lead.
     HandOver,
-}
-
-/// How one run of the leader's work ended. Public only for `hustings run`, and not part of the API.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum WorkEnd {
-    /// The work finished, and the member resigns.
-    Finished,
-    /// The work finished. The member keeps leadership, and starts no more work in this term.
-    FinishedUntilNextTerm,
-    /// The work finished. The member keeps leadership and reruns it, with backoff if it was short.
-    FinishedToRepeat,
-    /// The work failed, and the member hands over.
-    Failed(WorkFailure),
-    /// The work stopped on request, or its caller cancelled it.
-    Stopped,
-    /// The work was ended by force, at the drain limit or at the end of the lease.
-    Killed,
-}
-
-/// News of an application in another process. Public only for `hustings run`, and not part of the
-/// API.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ApplicationEvent {
-    /// The member serves a socket, and expects a client to ask for leadership.
-    SocketOpened,
-    /// The socket was removed and cannot be made again, so no client can reconnect.
-    SocketLost,
-    /// The member has killed a client whose work hung.
-    HolderKilled,
-    /// A killed client was one of several workers, and its replacement has yet to start.
-    ReplacementAwaited,
-    /// That replacement asks for leadership, or is no longer expected.
-    ReplacementSettled,
-    /// The process of a waiting client has ended without a release, this long after it connected.
-    ClientCrashed(Duration),
-    /// The standby command has started.
-    CommandStarted,
-    /// The standby command has ended unasked or could not start, and will be started again.
-    CommandExited(WorkFailure),
-    /// The standby command has exited with 0, and will not be started again.
-    CommandFinished,
-    /// The member belongs to a `Service`, and expects that to ask for leadership.
-    ServiceStarted,
-    /// The client with this name has not released long after its work was cancelled.
-    ClientStuck(String),
-    /// That client has released, or is gone.
-    ClientUnstuck(String),
-}
-
-/// The state of the tokio runtime that the work of a `Service` uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(not(feature = "service"), allow(dead_code))]
-pub(crate) enum RuntimeState {
-    Running,
-    /// It has run no task for this long. A long computation looks the same.
-    Blocked(Duration),
-    /// The same, and a limit that the user has set for the work has passed too.
-    Failed(Duration),
-    ShutDown,
-}
-
-/// News of work that runs in another process. Public only for `hustings run`, and not part of the
-/// API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum WorkEvent {
-    /// The work has reported progress, which it had made by this time.
-    Progressed(Time),
-    /// The work need not show progress at present, so its `work_timeout` starts again.
-    Excused,
-    /// A holder without a work timeout has renewed its lease.
-    Untimed,
-    /// The work has begun a sleep of this length.
-    Sleeps(std::time::Duration),
-    /// A socket's holder has got its lease, or asks to renew it.
-    Renewed,
-    /// The holder has let its lease run out, although the member still leads.
-    FellSilent,
-    /// A holder that fell silent renews again.
-    Resumed,
-    /// The holder leaves without being asked to.
-    Released,
-    /// The work was ended because the member did not extend its lease in time.
-    LeaseRanOut,
-    /// From now on, a stall or a stuck job causes no handover until `HangConfirmed`.
-    HangsDeferred,
-    /// The member is to hand over if the work still hangs.
-    HangConfirmed,
-    /// The work hangs after it was asked to stop, so its drain ends now.
-    DrainStalled,
-}
-
-/// The outcome of one API call's work, which lasted for `ran`.
-#[derive(Debug)]
-pub(crate) struct EndedRun {
-    pub(crate) term: Term,
-    pub(crate) session: SessionId,
-    /// No other call works under the same leadership.
-    pub(crate) is_last: bool,
-    pub(crate) ran: Duration,
-    pub(crate) end: WorkEnd,
-    pub(crate) progress: Progress,
 }
 
 /// The result of a completed leadership transfer.

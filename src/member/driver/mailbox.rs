@@ -18,8 +18,8 @@ use tokio::sync::mpsc;
 
 use super::command::{Command, DrainChange};
 use super::disk_check::DiskCheck;
-use super::lease::guard::{Guard, Issuer};
 use crate::host::clock::Timer;
+use crate::member::work::guard::{Guard, Issuer};
 use crate::net::transport::{Arrivals, InboundRequest};
 use crate::observe::conditions::PeerCause;
 use crate::raft::message::{Identity, Reply, Request};
@@ -77,7 +77,7 @@ pub(crate) struct MailSender {
     commands: mpsc::UnboundedSender<Mail>,
 }
 
-/// Sends the notifications of a group's guards as commands. A `Guard` (lease/guard.rs) is the
+/// Sends the notifications of a group's guards as commands. A `Guard` (work/guard.rs) is the
 /// handle that a term's work holds. `end_work` says that its last holder has dropped it, and
 /// `take_back` that it never reached the call that waited for leadership.
 #[derive(Debug)]

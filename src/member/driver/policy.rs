@@ -4,15 +4,12 @@
 pub(super) mod addresses;
 pub(super) mod advertisement;
 pub(super) mod applicants;
-pub(super) mod backoff;
 pub(super) mod bootstrap;
 pub(super) mod commits;
-pub(super) mod lifecycle;
 pub(super) mod maintenance;
 pub(super) mod pace;
 pub(super) mod reconnect;
 pub(super) mod restart;
-pub(super) mod short_terms;
 pub(crate) mod spread;
 pub(super) mod standby;
 pub(super) mod succession;

@@ -1,7 +1,7 @@
 //! The reasons for which a member stops.
 
-use crate::observe::gauges::WorkFailure;
 use crate::observe::reports::Stopping;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::error_text;
 use crate::raft::types::passwords::without_passwords;

@@ -20,13 +20,13 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::command::DrainChange;
 use super::disk_check::DiskCheck;
-use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
 use crate::host::clock::Clock;
 use crate::host::panics::panic_message;
 use crate::host::storage::{
     CANNOT_START_OVER, SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all,
 };
+use crate::member::work::watchdog::{self, Watched};
 use crate::raft::config::Config;
 use crate::raft::event::WriteId;
 use crate::raft::node::Input;

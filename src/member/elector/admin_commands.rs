@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
 use crate::member::driver::{Obstacle, Standby, target};
-use crate::observe::gauges::WorkState;
 use crate::observe::observer::HandoverReason;
 use crate::observe::status::Order;
+use crate::observe::work_state::WorkState;
 use crate::raft::event::Role;
 use crate::raft::node::MembershipRefused;
 use crate::raft::types::{GroupId, NodeId};

@@ -4,8 +4,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::{CollectiveState, Elector, MemberState, Willingness, current_work};
+use super::{CollectiveState, Elector, MemberState, Willingness};
 use crate::member::driver::{Command, DrainChange, Handle, Obstacle, target};
+use crate::member::work::current;
 use crate::raft::codes::codes;
 use crate::raft::types::{GroupId, NodeId, Time};
 
@@ -138,7 +139,7 @@ impl Elector {
         }
 
         let is_durable = self.set_drained(true).await?;
-        if self.shared.all_groups.iter().any(|handle| current_work::of(handle).is_some()) {
+        if self.shared.all_groups.iter().any(|handle| current::of(handle).is_some()) {
             return Err(DrainError::AfterThisWork);
         }
         self.await_handovers(&without_work).await?;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Elector, ResignError, TransferDone, TransferError, caller_context, current_work};
-use crate::member::driver::{self, Caller, Command, Transfer};
+use super::{Elector, ResignError, TransferDone, TransferError, caller_context};
+use crate::member::driver::{Caller, Command, Transfer};
+use crate::member::work::{current, watchdog};
 use crate::observe::observer::HandoverReason;
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term};
@@ -29,12 +30,12 @@ impl Elector {
     /// Not cancel safe: after the first poll, the resignation goes on without this future.
     pub async fn resign(&self) -> Result<(), ResignError> {
         let (caller, outcome) = Caller::new();
-        let work = current_work::of(&self.shared.handle);
+        let work = current::of(&self.shared.handle);
         let term = work.as_ref().map(|work| work.lease.term);
         let reason = HandoverReason::Request;
         self.shared.handle.send(Command::Resign { reason, term, caller: Some(caller) });
 
-        match current_work::await_reply(work, outcome).await {
+        match current::await_reply(work, outcome).await {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {
                 resigned?;
@@ -70,7 +71,7 @@ impl Elector {
         let (caller, outcome) = Caller::new();
         let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
         self.shared.handle.send(Command::Transfer(transfer));
-        current_work::await_transfer(current_work::of(&self.shared.handle), outcome).await
+        current::await_transfer(current::of(&self.shared.handle), outcome).await
     }
 }
 
@@ -94,6 +95,6 @@ pub(super) async fn await_resignation(elector: &Elector, ending_term: Option<Ter
     tokio::select! {
         biased;
         () = notified => {}
-        () = driver::until(clock.now() + FAREWELL_MAX, clock) => {}
+        () = watchdog::until(clock.now() + FAREWELL_MAX, clock) => {}
     }
 }

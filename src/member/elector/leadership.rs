@@ -4,16 +4,16 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Fence, StatusError, TransferDone, TransferError, current_work};
+use super::{Fence, StatusError, TransferDone, TransferError};
 use crate::host::debug::debug_in_one_line;
-use crate::member::driver::{
-    self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
-    WorkEvent,
-};
-use crate::observe::gauges::WorkFailure;
+use crate::member::driver::{Caller, Command, LossCause, StartWhen, Transfer};
+use crate::member::work::news::{WorkEnd, WorkEvent};
+use crate::member::work::poll::record_kill;
+use crate::member::work::session::{OwnedSession, Session};
+use crate::member::work::{current, watchdog};
 use crate::observe::observer::HandoverReason;
-use crate::observe::reports::WorkDropped;
-use crate::raft::types::{NodeId, Time, TraceContext, whole_millis};
+use crate::observe::work_state::WorkFailure;
+use crate::raft::types::{NodeId, Time, TraceContext};
 
 /// A cancellation token that asks the application's work to end. Clones share it.
 #[derive(Clone)]
@@ -315,7 +315,7 @@ impl Leadership {
             tokio::select! {
                 biased;
                 cause = self.lost() => return Err(cause),
-                () = driver::until(at, self.session.lease.clock()) => {}
+                () = watchdog::until(at, self.session.lease.clock()) => {}
             }
         }
 
@@ -346,7 +346,7 @@ impl Leadership {
     }
 
     #[cfg(feature = "agent")]
-    pub(crate) fn takeover(&self) -> &crate::member::driver::takeover::Takeover {
+    pub(crate) fn takeover(&self) -> &crate::member::work::takeover::Takeover {
         &self.session.lease.takeover
     }
 
@@ -450,42 +450,9 @@ impl Leadership {
 
         let session = self.session.clone();
         async move {
-            let outcome =
-                current_work::await_transfer(current_work::of_lease(&session), outcome).await;
+            let outcome = current::await_transfer(current::of_lease(&session), outcome).await;
             session.lease.end_command();
             outcome
         }
     }
-}
-
-/// Records that the work is ended by force, and returns why.
-pub(super) fn record_kill(session: &Session) -> LossCause {
-    session.set_work_end(WorkEnd::Killed);
-
-    // The watchdog may not have noted the loss yet.
-    session.lease.tick(session.lease.now());
-    let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
-    if session.lease.is_cut_off_for_exit() {
-        // Neither the drain limit nor the lease is at fault, and `Service` has reported what is.
-        mark_spans_dropped(session, "cancelled");
-        return loss;
-    }
-
-    let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
-    mark_spans_dropped(session, cause);
-    if session.parent.is_some() {
-        // The work that schedules this attempt is dropped too, and is reported once.
-        return loss;
-    }
-
-    let drain_limit = whole_millis(session.lease.drain_limit());
-    session.report(WorkDropped { cause: cause.into(), term: session.lease.term.0, drain_limit });
-    loss
-}
-
-/// Gives the work's open spans an error status, because it is about to be dropped.
-#[cfg_attr(not(feature = "telemetry"), allow(unused_variables))]
-pub(crate) fn mark_spans_dropped(session: &Session, cause: &str) {
-    #[cfg(feature = "telemetry")]
-    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
 }

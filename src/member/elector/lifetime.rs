@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Elector, ElectorBuilder, StopReason, current_work};
+use super::{Elector, ElectorBuilder, StopReason};
 use crate::member::driver::Command;
+use crate::member::work::current;
 
 impl Elector {
     /// Use this instead of [`Settings`](crate::Settings) to configure a member in code, as for a
@@ -36,7 +37,7 @@ impl Elector {
         self.begin_shutdown(StopReason::Shutdown);
 
         // The shutdown waits for the work, so the work must not wait for the shutdown.
-        if current_work::of(&self.shared.handle).is_some() {
+        if current::of(&self.shared.handle).is_some() {
             return;
         }
         self.stopped().await;

@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use super::{Elector, Shared};
-use crate::member::driver::{ApplicationEvent, Command};
+use crate::member::driver::Command;
+use crate::member::work::news::ApplicationEvent;
 use crate::net::transport::{Health, HealthWatch, Unready};
 use crate::raft::types::{GroupId, NodeId};
 

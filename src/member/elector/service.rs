@@ -1,7 +1,8 @@
 //! The calls with which a `Service` drives its member.
 
 use super::{ApplicationEvent, Elector, WorkFailure};
-use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState};
+use crate::member::driver::{Command, RUNTIME_BLOCKED};
+use crate::member::work::news::RuntimeState;
 use crate::observe::gauges::RunningWork;
 use crate::observe::journal::{self};
 use crate::raft::types::Time;

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use super::{
-    CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
-};
+use super::{CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError};
 use crate::member::driver::Command;
+use crate::member::work::current;
 use crate::observe::conditions::Condition;
 use crate::observe::gauges::{FailedRun, JobSummary, RunningWork};
 use crate::observe::job_table::WallTime;
@@ -135,7 +134,7 @@ impl Elector {
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let of_work = current_work::of(&self.shared.handle).map(|work| work.id());
+        let of_work = current::of(&self.shared.handle).map(|work| work.id());
         let command = Command::set_status(status.as_ref(), of_work)?;
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }

@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use super::job_wait::JobWait;
 use super::pace::Pace;
 use super::requests::{RequestsCode, RequestsLog};
-use super::{JobSummary, WorkFailure, WorkState};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::conditions::table::REQUESTS_JOB;
+use crate::observe::gauges::JobSummary;
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::reports::Progress;
 use crate::observe::reports::progress::ProgressTimes;
+use crate::observe::status::job_wait::JobWait;
+use crate::observe::work_state::{WorkFailure, WorkState};
 use crate::raft::types::{Term, Time, truncated};
 
 /// The progress of the application's work in one group on this node. Each call of `while_leader`

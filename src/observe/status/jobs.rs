@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::observe::gauges::job_wait::JobWait;
 use crate::observe::job_table::{Entry, Loss, OrderRecord, Outcome};
+use crate::observe::status::job_wait::JobWait;
 use crate::raft::types::Term;
 
 /// The last run and the next due time of a named job. Times are in RFC 3339, in UTC.

@@ -187,7 +187,7 @@ impl History {
         self.entries.lock().has_failed[at] = true;
     }
 
-    /// The longest delay that `member/driver/policy/short_terms.rs` may put before this member's work: the
+    /// The longest delay that `member/work/short_terms.rs` may put before this member's work: the
     /// one that applies if the work gave up each leadership of this process at once.
     pub(super) fn short_work_backoff(&self, at: usize) -> Duration {
         let runs = self.entries.lock().leaderships[at].len();

@@ -1,8 +1,8 @@
 //! The table of attributes.
 
 use super::{Attribute, Type, reports};
-use crate::observe::gauges::WorkState;
 use crate::observe::observer::HandoverReason;
+use crate::observe::work_state::WorkState;
 
 const fn text(name: &'static str, meaning: &'static str) -> Attribute {
     Attribute { name, kind: Type::Text, unit: "", values: &[], meaning }

@@ -2,9 +2,9 @@
 
 use super::{CLOCK_CHECK_INTERVAL, Scheduler};
 use crate::app::jobs::machine::Now;
-use crate::observe::gauges::job_wait::{JobWait, WaitCode};
 use crate::observe::job_table::WallTime;
 use crate::observe::reports::JobWaiting;
+use crate::observe::status::job_wait::{JobWait, WaitCode};
 use crate::raft::types::Time;
 
 #[derive(Debug, Clone, Default)]

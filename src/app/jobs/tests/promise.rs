@@ -10,8 +10,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::observe::gauges::job_wait::WaitCode;
 use crate::observe::job_table::Entry;
+use crate::observe::status::job_wait::WaitCode;
 
 struct Declared {
     name: &'static str,

@@ -8,8 +8,8 @@ use crate::member::driver::command::TransferDone;
 use crate::member::driver::error::{
     LossCause, MembershipError, ProclaimError, ResignError, TransferError,
 };
-use crate::member::driver::lease::lease_cell::{LeaseCell, OnHandover};
-use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::lease_cell::{LeaseCell, OnHandover};
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
 use crate::raft::node::{MembershipRefused, TransferRefused};
 use crate::raft::types::{NodeId, Time};

@@ -7,13 +7,14 @@
 use std::sync::Arc;
 
 use super::{Group, Work};
-use crate::member::driver::command::{StartWhen, WorkEnd};
-use crate::member::driver::lease::guard::{Delivery, Guard};
-use crate::member::driver::lease::lease_cell::LeaseCell;
-use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::command::StartWhen;
 use crate::member::driver::mailbox::MailSender;
-use crate::member::driver::policy::lifecycle::Activity;
 use crate::member::driver::policy::standby::NoWork;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::guard::{Delivery, Guard};
+use crate::member::work::lease_cell::LeaseCell;
+use crate::member::work::lifecycle::Activity;
+use crate::member::work::news::WorkEnd;
 use crate::raft::types::{Term, Time};
 
 impl Group {

@@ -31,9 +31,10 @@ use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, PeerCause, Severity, same_bootstrap,
 };
-use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork, WorkFailure};
+use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork};
 use crate::observe::observer::ClockOffset;
 use crate::observe::reports::Report;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::event::EventKind;
 use crate::raft::message::{Reason, Reply, Verdict, Willingness};
 use crate::raft::node::{Input, Node, Output};

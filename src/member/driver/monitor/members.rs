@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::driver::lease::guard::SessionId;
 use crate::member::driver::peers::{Admission, Peers, members};
+use crate::member::work::guard::SessionId;
 use crate::observe::gauges::RunningWork;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState};
 use crate::raft::event::{Event, EventKind, Role};

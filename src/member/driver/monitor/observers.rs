@@ -24,8 +24,8 @@ use super::heartbeats::HeartbeatSampler;
 use super::members::MemberMonitor;
 use super::routine::RoutineSteps;
 use crate::host::clock::Clock;
-use crate::member::driver::lease::lease_cell::LeaseCell;
 use crate::member::driver::peers::Peers;
+use crate::member::work::lease_cell::LeaseCell;
 use crate::observe::conditions::ConditionNews;
 use crate::observe::gauges::{DriverGauges, Gauges};
 use crate::observe::observer::{

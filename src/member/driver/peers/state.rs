@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::admission::{Admission, listed_disk};
 use super::{Peers, is_member, other_members};
-use crate::member::driver::policy::backoff::RECENT;
+use crate::member::work::backoff::RECENT;
 use crate::observe::observer::DiskState;
 use crate::raft::event::Role;
 use crate::raft::message::{

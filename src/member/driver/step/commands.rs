@@ -11,10 +11,10 @@ use crate::member::driver::StopReason;
 use crate::member::driver::caller::Caller;
 use crate::member::driver::command::Command;
 use crate::member::driver::error::{LossCause, ProclaimError, ResignError};
-use crate::member::driver::lease::guard::SessionId;
-use crate::member::driver::lease::lease_cell::OnHandover;
-use crate::member::driver::lease::waiter::Waiter;
 use crate::member::driver::peers::links;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::guard::SessionId;
+use crate::member::work::lease_cell::OnHandover;
 use crate::observe::job_table::is_table;
 use crate::observe::observer::{
     CollectiveState, Connection, HandoverReason, UserCommand, UserCommandKind,

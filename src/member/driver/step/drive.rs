@@ -63,7 +63,7 @@ impl GroupMut<'_> {
 
     /// Gives the leadership to the waiting API calls, and tells the core if that starts the work.
     /// If work already runs, a call joins it: all work of a term shares one *guard*, whose drop
-    /// reports the end of the work (`driver/lease/guard.rs`).
+    /// reports the end of the work (`work/guard.rs`).
     pub(in crate::member::driver) fn drive_work(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         // A shutdown may have been put off while this node was admitting a disk.

@@ -5,16 +5,16 @@
 //! again with the result as its [`AddressCheck`].
 //!
 //! The outcome goes to `request.caller`: at once for a refusal, or else through a `Waiter`
-//! (`driver/lease/waiter.rs`) when the change ends.
+//! (`driver/waiter.rs`) when the change ends.
 
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
 use crate::member::driver::command::{AddressCheck, Command, MemberChange};
 use crate::member::driver::error::MembershipError;
-use crate::member::driver::lease::lease_cell::LeaseCell;
-use crate::member::driver::lease::waiter::Waiter;
 use crate::member::driver::mailbox::Mail;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::lease_cell::LeaseCell;
 use crate::observe::conditions::PeerCause;
 use crate::raft::event::Change;
 use crate::raft::message::{CallError, Identity, Instance, Reply, Request};

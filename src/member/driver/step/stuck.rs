@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
-use crate::member::driver::command::RuntimeState;
-use crate::member::driver::lease::lease_cell::CUT_OFF_LIMIT;
 use crate::member::driver::peers::{is_member, members};
 use crate::member::driver::policy::restart::{FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait};
+use crate::member::work::lease_cell::CUT_OFF_LIMIT;
+use crate::member::work::news::RuntimeState;
 use crate::net::transport::StuckProbes;
 use crate::observe::conditions::Severity;
 use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing, Willingness};

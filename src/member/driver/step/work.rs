@@ -14,17 +14,17 @@ use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
 use crate::member::driver::StopReason;
-use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::member::driver::error::LossCause;
-use crate::member::driver::lease::guard::Guard;
 use crate::member::driver::monitor::diagnosis;
 use crate::member::driver::peers::other_members;
-use crate::member::driver::policy::backoff::RETRY_MAX;
-use crate::observe::gauges::WorkFailure;
+use crate::member::work::backoff::RETRY_MAX;
+use crate::member::work::guard::Guard;
+use crate::member::work::news::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::{
     Handover, HandoverReceived, MemberReport, Report, WorkFailed, WorkFinished,
 };
+use crate::observe::work_state::WorkFailure;
 use crate::raft::event::{Event, EventKind, Revocation};
 use crate::raft::message::{HandoverNote, Request, Willingness};
 use crate::raft::node::{Control, Input};

@@ -10,9 +10,8 @@ use tokio::time::Instant;
 use super::{TIMEOUT, config};
 use crate::host::clock::{BoxedTask, Clock, Simulated};
 use crate::host::storage::memory::VolatileStorage;
-use crate::member::driver::{
-    self, Caller, Command, Guard, Handle, Options, Setup, StartWhen, StopReason,
-};
+use crate::member::driver::{self, Caller, Command, Handle, Options, Setup, StartWhen, StopReason};
+use crate::member::work::guard::Guard;
 use crate::net::transport::memory::MemoryNetwork;
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Time};

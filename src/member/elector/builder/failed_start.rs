@@ -12,6 +12,7 @@ use crate::host::clock::Clock;
 use crate::host::storage::StorageError;
 use crate::host::storage::file::{LockedFile, lock_if_used, recovery};
 use crate::member::driver;
+use crate::member::work::watchdog;
 use crate::net::transport::TransportError;
 use crate::observe::journal;
 use crate::observe::reports::{MemberReport, StartFailed};
@@ -139,6 +140,6 @@ async fn lock_directory(directory: &Path, clock: &Clock) -> Option<LockedFile> {
             Err(StorageError::Locked { .. }) if clock.now() < deadline => {}
             locked => return locked.ok(),
         }
-        driver::until(clock.now() + LOCK_POLL_INTERVAL, clock).await;
+        watchdog::until(clock.now() + LOCK_POLL_INTERVAL, clock).await;
     }
 }

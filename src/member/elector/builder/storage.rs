@@ -8,7 +8,7 @@ use crate::host::clock::Clock;
 use crate::host::storage::file::FileStorage;
 use crate::host::storage::memory::VolatileStorage;
 use crate::host::storage::{Storage, StorageError};
-use crate::member::driver;
+use crate::member::work::watchdog;
 use crate::raft::config::Config;
 
 /// The longest time that [`ElectorBuilder::start`] waits for a previous elector of this process,
@@ -103,6 +103,6 @@ async fn open_directory(
         if now >= until {
             return opened;
         }
-        driver::until(now + LOCK_POLL_INTERVAL, clock).await;
+        watchdog::until(now + LOCK_POLL_INTERVAL, clock).await;
     }
 }

@@ -9,8 +9,10 @@ use super::call_site::{CallSite, SiteWarning};
 use super::error::{NO_RESULT, NO_TRANSACTION, mentions};
 use super::resource::Fetch;
 use super::{FENCE_WAIT_MAX, FenceError, FencedResource};
-use crate::member::driver::{FenceEntry, Place, Session, Visit};
 use crate::member::elector::{BoxError, FenceRefusal, Leadership};
+use crate::member::work::fenced_databases::{Place, Visit};
+use crate::member::work::fenced_resources::FenceEntry;
+use crate::member::work::session::Session;
 use crate::raft::config::TOLERANCE_RECOMMENDED;
 
 /// Waits on the server, so that a blocking driver needs no runtime.

@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 use super::OutdatedFence;
 use crate::host::clock::Clock;
 use crate::host::sync::{Arc, Mutex};
-use crate::member::driver;
 use crate::member::elector::{FENCE_JUMP_MAX, Fence};
+use crate::member::work::watchdog;
 
 /// Tracks the newest fence of a resource, and the running writes of the admitted leader.
 #[derive(Debug)]
@@ -150,5 +150,5 @@ impl Drop for Pass {
 /// Sleeps under any executor, including a tokio runtime without timers.
 pub(crate) async fn sleep(duration: Duration) {
     let clock = Clock::ambient();
-    driver::until(clock.now() + duration, &clock).await;
+    watchdog::until(clock.now() + duration, &clock).await;
 }

@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use super::Affected;
-use crate::observe::gauges::job_wait::JobWait;
 use crate::observe::gauges::{JobSummary, RunningWork};
 use crate::observe::job_table::{
     BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, MOVE_WAIT_MAX, Outcome, Reason, VICTIM_WAIT_MAX,
     WallTime,
 };
+use crate::observe::status::job_wait::JobWait;
 use crate::raft::event::Role;
 use crate::raft::types::{Term, Time};
 

@@ -5,8 +5,8 @@
 
 use std::sync::MutexGuard;
 
-use super::Session;
-use crate::observe::gauges::WorkFailure;
+use crate::member::work::session::Session;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::types::Time;
 
 /// The current hangs of a session's work, each with its start.

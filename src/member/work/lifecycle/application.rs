@@ -13,11 +13,12 @@
 
 use std::time::Duration;
 
-use crate::member::driver::command::ApplicationEvent;
+use crate::member::work::news::ApplicationEvent;
 use crate::net::transport::Unready;
 use crate::observe::conditions::ConditionKind;
-use crate::observe::gauges::{ApplicationFault, CommandSummary, FailedRun, WorkFailure};
+use crate::observe::gauges::{ApplicationFault, CommandSummary, FailedRun};
 use crate::observe::reports::{CommandExited, CommandStarted, Report};
+use crate::observe::work_state::WorkFailure;
 use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};
 use crate::raft::types::{Term, Time, truncated, whole_millis};
 

@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use super::guard::Delivery;
-use super::lease_cell::{LeaseCell, OnHandover};
 use crate::member::driver::caller::Caller;
 use crate::member::driver::command::{StartWhen, TransferDone};
 use crate::member::driver::error::{
     LossCause, MembershipError, ProclaimError, ResignError, TransferError,
 };
+use crate::member::work::guard::Delivery;
+use crate::member::work::lease_cell::{LeaseCell, OnHandover};
 use crate::raft::event::Change;
 use crate::raft::types::{NodeId, Time};
 

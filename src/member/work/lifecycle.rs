@@ -12,13 +12,12 @@ use std::time::Duration;
 
 use self::application::{Application, Demand, Verdict};
 use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
+use super::news::{ApplicationEvent, EndedRun, WorkEnd};
 use super::short_terms::ShortTerms;
-use crate::member::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::net::transport::Unready;
-use crate::observe::gauges::{
-    ApplicationFault, FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary,
-};
+use crate::observe::gauges::{ApplicationFault, FailedRun, RunningWork, WorkSummary};
 use crate::observe::reports::{Progress, Report};
+use crate::observe::work_state::{WorkFailure, WorkState};
 use crate::raft::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.

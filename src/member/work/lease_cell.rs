@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::takeover::Takeover;
 use super::watchdog::{self, Watched};
 use crate::host::clock::Clock;
-use crate::member::driver::error::LossCause;
+use crate::member::driver::LossCause;
 use crate::raft::config::{Timing, margin_of};
 use crate::raft::promise::Lease;
 use crate::raft::types::{Term, Time, TraceContext, nanos};

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use super::Session;
-use crate::member::driver::command::Command;
-use crate::member::driver::lease::lease_cell::Phase;
+use crate::member::driver::Command;
+use crate::member::work::lease_cell::Phase;
+use crate::member::work::session::Session;
 use crate::raft::types::Time;
 
 /// Cancelled work that takes longer to end cannot be stopped.

@@ -1,4 +1,4 @@
-//! The states and failures of the work, and the reasons for a handover.
+//! The states and failures of the work, as the API, the status and the metrics name them.
 
 use std::error::Error;
 use std::fmt;

@@ -30,14 +30,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::guard::{Guard, SessionId};
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
+use super::news::{EndedRun, WorkEnd};
 use super::watchdog::{self, Watched};
 use crate::host::sync::{Arc, Mutex, OnceLock, Weak};
-use crate::member::driver::Handle;
-use crate::member::driver::command::{Command, EndedRun, OnStall, WorkEnd};
-use crate::member::driver::error::LossCause;
-use crate::observe::gauges::{Liveness, RunningWork, WorkFailure};
+use crate::member::driver::{Command, Handle, LossCause, OnStall};
+use crate::observe::gauges::{Liveness, RunningWork};
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::Report;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::message::Identity;
 use crate::raft::types::{Millis, Time, TraceContext, whole_millis};
 
@@ -83,7 +83,7 @@ pub(crate) struct Session {
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
-    pub(crate) fences: super::fences::Fences,
+    pub(crate) fences: super::fenced_resources::Fences,
     stop_token: CancellationToken,
     /// The cause of the lease's loss, fixed when the session ends.
     loss: OnceLock<LossCause>,
@@ -201,7 +201,7 @@ impl Session {
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
-            fences: super::fences::Fences::default(),
+            fences: super::fenced_resources::Fences::default(),
             was_polled: AtomicBool::new(false),
             slow_drain_logged: AtomicBool::new(false),
             guard: Mutex::new(Some(guard)),
@@ -441,7 +441,7 @@ impl Session {
 
     /// Whether this session belongs to the group and the driver of `handle`.
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
-        self.handle.group == handle.group && self.handle.mail.is_same(&handle.mail)
+        self.handle.is_same(handle)
     }
 
     /// Gives a report to the member's observers.

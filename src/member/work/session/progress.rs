@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use super::Session;
-use crate::member::driver::command::{Command, WorkEvent};
-use crate::member::driver::error::LossCause;
-use crate::member::driver::lease::lease_cell::OnHandover;
-use crate::observe::gauges::WorkFailure;
+use crate::member::driver::{Command, LossCause};
+use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::news::WorkEvent;
+use crate::member::work::session::Session;
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::{Progress, WorkResumed, WorkStalled};
+use crate::observe::work_state::WorkFailure;
 use crate::raft::types::Time;
 
 impl Session {

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{OwnedSession, Session};
-use crate::member::driver::command::{Command, OnStall, WorkEnd};
-use crate::member::driver::error::LossCause;
-use crate::member::driver::lease::lease_cell::OnHandover;
+use crate::member::driver::{Command, LossCause, OnStall};
+use crate::member::work::lease_cell::OnHandover;
+use crate::member::work::news::WorkEnd;
+use crate::member::work::session::{OwnedSession, Session};
 use crate::raft::types::Time;
 
 impl OwnedSession {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::fenced_databases::FencedDatabases;
 use crate::host::sync::{Mutex, MutexGuard};
-use crate::observe::gauges::WorkFailure;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::types::Time;
 
 /// At this size `entered` is cleared, which only makes the work enter its fences again.

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use crate::member::driver::{Handle, Session, TransferDone, TransferError};
+use super::session::Session;
+use crate::member::driver::{Handle, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
@@ -16,10 +17,10 @@ thread_local! {
 }
 
 /// Marks this thread as polling a session's work, until dropped.
-pub(super) struct PolledWork(());
+pub(crate) struct PolledWork(());
 
 impl PolledWork {
-    pub(super) fn enter(session: &Arc<Session>) -> PolledWork {
+    pub(crate) fn enter(session: &Arc<Session>) -> PolledWork {
         POLLED_SESSIONS.with_borrow_mut(|sessions| sessions.push(session.clone()));
         PolledWork(())
     }
@@ -32,12 +33,12 @@ impl Drop for PolledWork {
 }
 
 /// Returns the caller's session if it is work of `handle`'s elector. Spawned tasks do not count.
-pub(super) fn of(handle: &Handle) -> Option<Arc<Session>> {
+pub(crate) fn of(handle: &Handle) -> Option<Arc<Session>> {
     find_session(|work| work.is_of(handle))
 }
 
 /// Returns the caller's session if it runs under the same lease as `session`.
-pub(super) fn of_lease(session: &Session) -> Option<Arc<Session>> {
+pub(crate) fn of_lease(session: &Session) -> Option<Arc<Session>> {
     find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
 }
 
@@ -50,7 +51,7 @@ pub(crate) fn fail_if_dropped(span: &tracing::Span) {
 
 /// Stamps the spans of `work` with its election. An attempt of a job has done that already.
 #[cfg(feature = "otel-sdk")]
-pub(super) async fn stamped<T>(session: &Session, work: Pin<&mut impl Future<Output = T>>) -> T {
+pub(crate) async fn stamped<T>(session: &Session, work: Pin<&mut impl Future<Output = T>>) -> T {
     match session.parent {
         Some(_) => work.await,
         None => stamp_of(session).run(work).await,
@@ -58,7 +59,7 @@ pub(super) async fn stamped<T>(session: &Session, work: Pin<&mut impl Future<Out
 }
 
 #[cfg(not(feature = "otel-sdk"))]
-pub(super) fn stamped<'a, F>(_: &Session, work: Pin<&'a mut F>) -> Pin<&'a mut F> {
+pub(crate) fn stamped<'a, F>(_: &Session, work: Pin<&'a mut F>) -> Pin<&'a mut F> {
     work
 }
 
@@ -76,7 +77,7 @@ pub(crate) fn stamp_of(session: &Session) -> crate::telemetry::StampedWork<'_> {
 }
 
 /// Waits for a leadership transfer's outcome. Inside the work, returns `AfterThisWork` instead.
-pub(super) async fn await_transfer(
+pub(crate) async fn await_transfer(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
 ) -> Result<TransferDone, TransferError> {
@@ -88,7 +89,7 @@ pub(super) async fn await_transfer(
 
 /// Waits for the reply to a command that needs the work to end. If the caller is that work, this
 /// returns `None` as soon as the work is asked to stop.
-pub(super) async fn await_reply<T>(
+pub(crate) async fn await_reply<T>(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<T>,
 ) -> Option<Result<T, oneshot::error::RecvError>> {

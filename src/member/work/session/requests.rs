@@ -1,6 +1,6 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
-use super::Session;
+use crate::member::work::session::Session;
 use crate::observe::gauges::requests::{RequestsCode, RequestsLog};
 use crate::observe::reports::Requests;
 

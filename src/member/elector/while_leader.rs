@@ -1,25 +1,24 @@
-//! Starts, stops and restarts the work.
+//! `while_leader` and its variants, which start the work in each leadership, and again after a
+//! failure. `member/work/` has the rest of its life.
 
-use std::error::Error;
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::ops::ControlFlow;
 use std::panic::resume_unwind;
 use std::pin::pin;
-use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
-use super::current_work::{PolledWork, stamped};
 use super::handover::await_resignation;
-use super::leadership::record_kill;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership, StopReason};
 use crate::host::heap::boxed;
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{Command, LossCause, OwnedSession, Session, WorkEnd};
-use crate::observe::gauges::WorkFailure;
+use crate::member::driver::{Command, LossCause};
+use crate::member::work::news::WorkEnd;
+use crate::member::work::poll::{Outcome, drive, gives_up};
+use crate::member::work::session::{OwnedSession, Session};
 use crate::observe::observer::HandoverReason;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::quorum::quorum;
-use crate::raft::types::error_marker::{GivenUp, Marker, chain};
+use crate::raft::types::error_marker::Marker;
 use crate::raft::types::{Millis, Term, error_text};
 
 /// The call that runs the work.
@@ -31,13 +30,6 @@ pub(crate) enum Runner {
     /// After the work has returned `Ok`, the node keeps leading, and this waits for its next term.
     #[cfg_attr(not(feature = "service"), allow(dead_code, reason = "only `Service` runs it"))]
     Service,
-}
-
-/// The way in which one run of the work ended.
-pub(crate) enum Outcome {
-    Returned(Result<(), BoxError>),
-    /// The work was dropped, because the lease was lost or the drain limit passed.
-    Dropped(LossCause),
 }
 
 impl Elector {
@@ -291,39 +283,6 @@ fn finish_run(
         });
     }
     ControlFlow::Continue(())
-}
-
-pub(crate) fn gives_up(error: &BoxError) -> bool {
-    chain(&**error).any(<dyn Error>::is::<GivenUp>)
-}
-
-/// Polls the work until it returns or must have ended. The work is dropped before this returns.
-pub(crate) async fn drive(
-    session: &Arc<Session>,
-    work: impl Future<Output = Result<(), BoxError>>,
-) -> Outcome {
-    let work = pin!(work);
-    let mut work = pin!(stamped(session, work));
-    let mut expired = pin!(session.lease.expired());
-    let mut stop_requested = pin!(session.stop_token().cancelled());
-    let mut has_seen_stop = false;
-
-    poll_fn(|context| {
-        if !has_seen_stop && stop_requested.as_mut().poll(context).is_ready() {
-            has_seen_stop = true;
-            session.mark_polled();
-        }
-
-        // Also read the clock: on a busy machine this poll may come before the watchdog runs.
-        let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
-        if expired {
-            return Poll::Ready(Outcome::Dropped(record_kill(session)));
-        }
-
-        let _inside = PolledWork::enter(session);
-        work.as_mut().poll(context).map(Outcome::Returned)
-    })
-    .await
 }
 
 fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration) {

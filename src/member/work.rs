@@ -1,0 +1,39 @@
+//! The life of the leader's work, from the lease that permits it to the backoff after its end.
+//!
+//! | part | job |
+//! |---|---|
+//! | `lease_cell` | one term's lease, which the driver writes and the work reads |
+//! | `guard` | the token that all work of a term holds; its last drop tells the driver of the end |
+//! | `session` | one run of the work, or one attempt of a job |
+//! | `poll` | polls a run, and drops it when the lease expires |
+//! | `watchdog` | ends the lease in time, even if the driver is blocked |
+//! | `news` | what the work tells the driver, such as how a run ended |
+//! | `lifecycle`, `backoff`, `short_terms` | the work's state, its failures and its next start |
+//! | `current`, `open_sessions` | find the session of a caller, inside the work and outside it |
+//! | `fenced_resources`, `fenced_databases` | what a session has fenced |
+//! | `takeover`, `open_spans` | serve telemetry |
+//!
+//! The driver hands out the guard in `driver/group/work.rs`, and acts on the work's end in
+//! `driver/step/work.rs`. The application enters through `elector/while_leader.rs` and
+//! `elector/campaign.rs`, and holds its session as a `Leadership`.
+//!
+//! **Invariant:** nothing here imports `elector`. The work reaches the driver only by its `Handle`.
+//!
+//! Read `lease_cell.rs` first, and then `session.rs`.
+
+pub(crate) mod backoff;
+pub(crate) mod current;
+pub(crate) mod fenced_databases;
+pub(crate) mod fenced_resources;
+pub(crate) mod guard;
+pub(crate) mod lease_cell;
+pub(crate) mod lifecycle;
+pub(crate) mod news;
+pub(crate) mod open_sessions;
+#[cfg(feature = "telemetry")]
+mod open_spans;
+pub(crate) mod poll;
+pub(crate) mod session;
+mod short_terms;
+pub(crate) mod takeover;
+pub(crate) mod watchdog;
