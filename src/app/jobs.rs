@@ -231,7 +231,7 @@ impl Jobs {
         &self,
         lead: Leadership,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<> {
-        lead.session.handle.gauges.running_work().declare_jobs(&self.names);
+        lead.session.handle.running_work.declare_jobs(&self.names);
         tasks::run(self.clone(), lead)
     }
 }

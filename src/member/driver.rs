@@ -90,7 +90,7 @@ use crate::host::storage::Storage;
 use crate::net::transport;
 use crate::net::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::observe::conditions::Condition;
-use crate::observe::gauges::Gauges;
+use crate::observe::gauges::{Gauges, RunningWork};
 use crate::observe::observer::{Observer, Propagator};
 use crate::observe::reports::MemberReport;
 use crate::raft::config::Config;
@@ -134,6 +134,7 @@ pub(crate) struct Handle {
     /// Cancelled when the group has shut down. For the last group, once all resources are released.
     pub(crate) ended: CancellationToken,
     pub(crate) gauges: Arc<Gauges>,
+    pub(crate) running_work: Arc<RunningWork>,
     pub(crate) run_gate: Arc<RunGate>,
     #[cfg(feature = "jobs")]
     pub(crate) orders: Arc<order_box::OrderBox>,

@@ -6,6 +6,8 @@ mod pace;
 pub(crate) mod peers;
 pub(crate) mod requests;
 pub(crate) mod work;
+#[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "only metrics read it"))]
+mod work_probe;
 
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use peers::PeerGauges;
@@ -13,6 +15,7 @@ use peers::Peers;
 pub(crate) use work::{
     ApplicationFault, CommandSummary, FailedRun, Liveness, RunningWork, SilentWork, WorkSummary,
 };
+pub(crate) use work_probe::{WorkProbe, WorkReading};
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -53,7 +56,8 @@ pub struct Gauges {
     quorum_contact: AtomicU64,
     lease_end: AtomicU64,
     idle_since: AtomicU64,
-    running_work: Arc<RunningWork>,
+    /// `None` for a node that runs without the driver.
+    work: Option<Arc<dyn WorkProbe>>,
     peers: Peers,
     conditions: Mutex<Option<watch::Receiver<Vec<Condition>>>>,
 }
@@ -141,10 +145,14 @@ impl Gauges {
             quorum_contact: AtomicU64::new(0),
             lease_end: AtomicU64::new(0),
             idle_since: AtomicU64::new(0),
-            running_work: Arc::default(),
+            work: None,
             peers: Peers::default(),
             conditions: Mutex::default(),
         }
+    }
+
+    pub(crate) fn with_work(self, work: Arc<dyn WorkProbe>) -> Gauges {
+        Gauges { work: Some(work), ..self }
     }
 
     /// Returns the identity (cluster, group and node) that these gauges describe.
@@ -221,12 +229,6 @@ impl Gauges {
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         load_time(&self.idle_since)
-    }
-
-    /// The progress of the application code that runs while this node leads.
-    #[must_use]
-    pub(crate) fn running_work(&self) -> &Arc<RunningWork> {
-        &self.running_work
     }
 
     /// Returns `(voters, voters in contact)`, both including this leader; `(0, 0)` on a non-leader.

@@ -88,7 +88,7 @@ where
     };
 
     let caller = call(check, called, handle.clone()).with_current_subscriber();
-    if !handle.gauges.running_work().is_service() {
+    if !handle.running_work.is_service() {
         clock.spawn(caller);
     } else if let Err(error) = spawn_isolated("hustings-check", caller) {
         log_missing_thread(&error);
@@ -127,7 +127,7 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
-    let work = handle.gauges.running_work();
+    let work = &handle.running_work;
     while let Some(mut reply) = calls.recv().await {
         // The thread of a `Service` outlives the runtime, whose timers and sockets then panic.
         let mut checking = pin!(catch_panic(async { check().await }));

@@ -91,7 +91,7 @@ pub struct RequestGuard(Arc<Pass>);
 impl Requests {
     /// Returns the requests of this member, without a health check.
     pub fn new(elector: &Elector) -> Requests {
-        elector.driver().0.gauges.running_work().declare_requests();
+        elector.driver().0.running_work.declare_requests();
         Requests {
             elector: elector.clone(),
             gate: elector.request_gate().clone(),

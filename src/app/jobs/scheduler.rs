@@ -303,7 +303,7 @@ impl<'a> Scheduler<'a> {
     }
 
     fn publish_own_attempt(&self, job: usize, end: &End, now: Now) {
-        let mut all = self.lead.session.handle.gauges.running_work().own_attempts();
+        let mut all = self.lead.session.handle.running_work.own_attempts();
         let own = all.entry(self.plan.jobs[job].name.clone()).or_default();
         match end.reason {
             Reason::Succeeded => own.succeeded = Some(now.monotonic),

@@ -36,6 +36,7 @@ use crate::member::driver::waiter::Waiter;
 use crate::member::work::guard::Guard;
 use crate::member::work::lease_cell::LeaseCell;
 use crate::member::work::lifecycle::Lifecycle;
+use crate::observe::gauges::RunningWork;
 use crate::raft::config::Timing;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
 use crate::raft::message::{HandoverNote, Willingness};
@@ -132,6 +133,7 @@ pub(super) struct Group {
     /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
+    pub(super) running_work: Arc<RunningWork>,
     clock: Clock,
     /// A shutdown has begun.
     pub(super) is_leaving: bool,
@@ -157,6 +159,7 @@ impl Group {
         node: Node,
         peers: Peers,
         mut diagnosis: Diagnosis,
+        running_work: Arc<RunningWork>,
         options: Arc<Options>,
         clock: Clock,
     ) -> Group {
@@ -187,8 +190,8 @@ impl Group {
             stalls: Stalls::default(),
             steady: None,
             node,
-            members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
-            lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
+            members: MemberMonitor::new(running_work.clone()),
+            lifecycle: Lifecycle::new(running_work.clone()),
             runtime_blocked_for: None,
             failed_runtime: None,
             survey: None,
@@ -214,6 +217,7 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
+            running_work,
             options,
             clock,
             is_leaving: false,
@@ -417,7 +421,7 @@ impl Group {
         }
         work.overrun_checked = true;
 
-        if self.heartbeats.gauges().running_work().runs_application() {
+        if self.running_work.runs_application() {
             let group = self.id.clone();
             let term = work.lease.term.0;
             observers.log(move || {

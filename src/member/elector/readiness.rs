@@ -104,7 +104,7 @@ impl Elector {
         let view = self.view();
         let leads = self.serving_leadership().is_some();
         let health = handle.health.current();
-        let work = handle.gauges.running_work();
+        let work = &handle.running_work;
         let now = clock.now();
         let since = work.silent_since();
 

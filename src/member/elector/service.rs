@@ -38,7 +38,7 @@ impl Elector {
     }
 
     pub(crate) fn running_work(&self) -> &RunningWork {
-        self.shared.handle.gauges.running_work()
+        &self.shared.handle.running_work
     }
 
     pub(crate) fn now(&self) -> Time {

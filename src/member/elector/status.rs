@@ -50,11 +50,11 @@ impl Elector {
         let elections = recent.elections(group);
         let conditions = self.conditions();
         let gauges = handle.gauges.driver_gauges();
-        let jobs = handle.gauges.running_work().jobs().clone();
+        let jobs = handle.running_work.jobs().clone();
         let orders = jobs.table().into_iter().flat_map(|table| &table.orders);
         let leader_term = view.leader.is_some().then_some(view.term);
         let led = view.leader_since.filter(|_| view.role == Role::Leader).map(|at| (view.term, at));
-        let requests = handle.gauges.running_work().requests_in(led);
+        let requests = handle.running_work.requests_in(led);
         let verdict = if conditions.is_empty() { "healthy" } else { "degraded" };
 
         Status {
@@ -77,14 +77,9 @@ impl Elector {
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
-            work: Some(work_status(handle.gauges.running_work(), now)),
+            work: Some(work_status(&handle.running_work, now)),
             requests: requests.map(|log| RequestsStatus::new(log, now)),
-            jobs: job_statuses(
-                &jobs,
-                handle.gauges.running_work(),
-                leader_term,
-                clock.date().into(),
-            ),
+            jobs: job_statuses(&jobs, &handle.running_work, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
             drain_limit_ms: Some(millis(self.shared.options.drain_limit)),
             log_lines_dropped: crate::host::logging::lines_dropped(),
@@ -144,7 +139,7 @@ impl Elector {
     #[doc(hidden)]
     pub(crate) fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
         if !names.is_empty() {
-            self.shared.handle.gauges.running_work().declare_jobs(names);
+            self.shared.handle.running_work.declare_jobs(names);
             self.shared.handle.send(Command::Recheck);
         }
     }

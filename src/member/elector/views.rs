@@ -66,7 +66,7 @@ impl Elector {
     /// state](crate::guide::work) of the work.
     #[must_use]
     pub fn work_state(&self) -> WorkState {
-        self.shared.handle.gauges.running_work().summary().state
+        self.shared.handle.running_work.summary().state
     }
 
     /// Returns the name of this elector's group.

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::lease_cell::LeaseCell;
-use crate::observe::gauges::RunningWork;
 use crate::raft::message::Identity;
 use crate::raft::types::Term;
 
@@ -34,7 +33,6 @@ pub(crate) struct Guard {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
     issuer: Arc<dyn Issuer>,
-    pub(crate) running_work: Arc<RunningWork>,
     claimed: AtomicBool,
     sessions: AtomicU64,
     /// The drop does not report the end of the work. Set by `take_back` if no call claimed it.
@@ -42,17 +40,11 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn new(
-        who: Arc<Identity>,
-        lease: Arc<LeaseCell>,
-        issuer: Arc<dyn Issuer>,
-        running_work: Arc<RunningWork>,
-    ) -> Guard {
+    pub(crate) fn new(who: Arc<Identity>, lease: Arc<LeaseCell>, issuer: Arc<dyn Issuer>) -> Guard {
         Guard {
             who,
             lease,
             issuer,
-            running_work,
             claimed: AtomicBool::new(false),
             sessions: AtomicU64::new(0),
             is_disarmed: false,

@@ -34,7 +34,7 @@ use super::news::{EndedRun, WorkEnd};
 use super::watchdog::{self, Watched};
 use crate::host::sync::{Arc, Mutex, OnceLock, Weak};
 use crate::member::driver::{Command, Handle, LossCause, OnStall};
-use crate::observe::gauges::{Liveness, RunningWork};
+use crate::observe::gauges::Liveness;
 use crate::observe::observer::HandoverReason;
 use crate::observe::reports::Report;
 use crate::observe::work_state::WorkFailure;
@@ -91,9 +91,7 @@ pub(crate) struct Session {
     /// The work was polled after it was asked to end.
     was_polled: AtomicBool,
     slow_drain_logged: AtomicBool,
-    /// Tracks all sessions that share the guard, and which of them are stalled.
-    running_work: Arc<RunningWork>,
-    /// This session's entry in `running_work`, with the time of its last progress.
+    /// This session's entry in the handle's `running_work`, with the time of its last progress.
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     pub(crate) timeout: Option<(Duration, OnStall)>,
@@ -138,7 +136,7 @@ impl OwnedSession {
 
     /// Whether no other call works under the same leadership.
     pub(crate) fn is_last(&self) -> bool {
-        self.0.running_work.count() == 1
+        self.0.handle.running_work.count() == 1
     }
 
     pub(crate) fn session(&self) -> &Arc<Session> {
@@ -167,12 +165,11 @@ impl Session {
         owner: Option<Weak<OwnedSession>>,
     ) -> Session {
         guard.lease.takeover.begin_work(guard.lease.now());
-        let liveness = guard.running_work.begin(guard.lease.now());
+        let liveness = handle.running_work.begin(guard.lease.now());
         liveness.purpose().must_progress = timeout.is_some();
         liveness.purpose().has_time_limit = matches!(timeout, Some((_, OnStall::HandOver)));
 
         Session {
-            running_work: guard.running_work.clone(),
             liveness,
             timeout,
             hangs: OnceLock::new(),
@@ -342,7 +339,7 @@ impl Session {
 
         let until = self.stalls_at();
         let stalled = now >= until;
-        let has_changed = self.running_work.set_stalled(&self.liveness, stalled);
+        let has_changed = self.handle.running_work.set_stalled(&self.liveness, stalled);
         if has_changed {
             // Work that was already asked to stop, or was paused past its lease, has not stalled.
             if self.lease.may_begin(now) {
@@ -363,7 +360,7 @@ impl Session {
             return;
         }
         if is_stalled && on_stall == OnStall::HandOver {
-            self.running_work.record_timeout(now);
+            self.handle.running_work.record_timeout(now);
             self.hand_over_stalled(WorkFailure::Stalled);
         }
     }
@@ -465,7 +462,7 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         self.invalidate(cause);
-        let had_condition = self.running_work.end(&self.liveness);
+        let had_condition = self.handle.running_work.end(&self.liveness);
         if had_condition {
             self.send(Command::Recheck);
         }
@@ -489,7 +486,7 @@ impl Session {
         EndedRun {
             term: self.lease.term,
             session: self.id,
-            is_last: self.running_work.calls() == 0,
+            is_last: self.handle.running_work.calls() == 0,
             ran: whole_millis(now.since(self.began)),
             end: self.work_end.get().cloned().unwrap_or(unreported),
             progress: self.progress(now),

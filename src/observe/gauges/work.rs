@@ -12,7 +12,7 @@ use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::observe::conditions::ConditionKind;
 use crate::observe::conditions::table::REQUESTS_JOB;
-use crate::observe::gauges::JobSummary;
+use crate::observe::gauges::{JobSummary, WorkProbe, WorkReading};
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::reports::Progress;
 use crate::observe::reports::progress::ProgressTimes;
@@ -477,6 +477,29 @@ impl RunningWork {
             self.count_faults(&running);
         }
         has_changed
+    }
+}
+
+impl WorkProbe for RunningWork {
+    fn read(&self) -> WorkReading {
+        let summary = self.summary();
+        WorkReading {
+            state: summary.state,
+            is_running: self.count() > 0 && !self.has_lapsed(),
+            silent_since: self.silent_since(),
+            failures: summary.failures,
+            is_failing: summary.is_failing,
+            is_stuck: summary.is_stuck,
+            application_fault: summary.application_fault,
+        }
+    }
+
+    fn read_jobs(&self) -> JobSummary {
+        self.jobs().clone()
+    }
+
+    fn read_own_jobs(&self) -> BTreeSet<String> {
+        self.own_jobs()
     }
 }
 

@@ -313,17 +313,17 @@ fn observe_work(register: &Registrar<'_>) {
     ] {
         register.gauge(name, move |node, holds| {
             let is_stopped = node.gauges.role() == Role::Stopped;
-            let fault = node.gauges.running_work().summary().application_fault;
+            let fault = node.gauges.work().application_fault;
             holds.put(f64::from(u8::from(!is_stopped && fault == Some(kind))));
         });
     }
 
     register.gauge("raft.work.stuck", |node, holds| {
-        holds.put(f64::from(u8::from(node.gauges.running_work().summary().is_stuck)));
+        holds.put(f64::from(u8::from(node.gauges.work().is_stuck)));
     });
 
     register.gauge("raft.work.status", |node, status| {
-        let current = node.gauges.running_work().summary().state.code();
+        let current = node.gauges.work().state.code();
         let mut exported = node.work_states.lock();
         exported.insert(current);
 
@@ -336,20 +336,19 @@ fn observe_work(register: &Registrar<'_>) {
     });
 
     register.counter("raft.work.failures", |node, failures| {
-        failures.put(node.gauges.running_work().summary().failures);
+        failures.put(node.gauges.work().failures);
     });
     register.gauge("raft.work.failing", |node, failing| {
         let is_stopped = node.gauges.role() == Role::Stopped;
-        let is_failing = !is_stopped && node.gauges.running_work().summary().is_failing;
+        let is_failing = !is_stopped && node.gauges.work().is_failing;
         failing.put(f64::from(u8::from(is_failing)));
     });
 
     register.gauge("raft.work.running", |node, running| {
-        let work = node.gauges.running_work();
-        running.put(f64::from(work.count() > 0 && !work.has_lapsed()));
+        running.put(f64::from(node.gauges.work().is_running));
     });
     register.gauge("raft.leader.work.age", |node, age| {
-        age.put_age(node.gauges.running_work().silent_since());
+        age.put_age(node.gauges.work().silent_since);
     });
 }
 

@@ -127,8 +127,7 @@ impl Group {
         }
 
         let who = self.node.identity().clone();
-        let running_work = self.heartbeats.gauges().running_work().clone();
-        let guard = Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
+        let guard = Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index)));
         self.work = Some(Work {
             lease: lease.clone(),
             guard: Arc::downgrade(&guard),

@@ -20,7 +20,7 @@ use crate::member::driver::policy::spread;
 use crate::member::driver::writer::Writer;
 use crate::member::driver::{Handle, Options, Setup};
 use crate::net::transport::{Arrivals, Inbox};
-use crate::observe::gauges::Gauges;
+use crate::observe::gauges::{Gauges, RunningWork};
 use crate::raft::config::Config;
 use crate::raft::node::{Control, Input, Node};
 use crate::raft::record::HardState;
@@ -155,13 +155,16 @@ impl Driver {
         let lag_max = node.config().timing.election_timeout_max.max(judged_timeout(&node));
         io.inbox.condition().allow(lag_max);
 
-        let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
+        let running_work = Arc::new(RunningWork::default());
+        let gauges = Gauges::new(node.identity().clone(), io.gauges.clone());
+        let gauges = Arc::new(gauges.with_work(running_work.clone()));
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
         io.inbox.admission().add_group(node.identity());
 
         let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
-        let mut group = Group::new(route, node, peers, diagnosis, options, io.clock.clone());
+        let mut group =
+            Group::new(route, node, peers, diagnosis, running_work, options, io.clock.clone());
         group.heartbeats.gauges().watch_conditions(group.diagnosis.conditions());
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
@@ -191,6 +194,7 @@ impl Driver {
             health: self.io.inbox.health(),
             ended: self.ended[group.index].clone(),
             gauges: group.heartbeats.gauges().clone(),
+            running_work: group.running_work.clone(),
             run_gate: group.run_gate.clone(),
             #[cfg(feature = "jobs")]
             orders: group.orders.clone(),

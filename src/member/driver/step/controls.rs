@@ -28,7 +28,7 @@ impl GroupMut<'_> {
         let is_routine = self.group.steady.is_some()
             && matches!(input, Input::Reply(reply) if reply.verdict.is_granted());
         if !is_routine && self.group.node.working().is_some() {
-            let is_idle = !self.group.heartbeats.gauges().running_work().runs_application();
+            let is_idle = !self.group.running_work.runs_application();
             self.group.switch(now, |sent| &mut sent.is_work_idle, is_idle, Control::WorkIsIdle);
         }
     }

@@ -192,12 +192,12 @@ impl GroupMut<'_> {
     fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
         let GroupMut { group, io } = self;
         let idle_reason = group.idle_reason();
-        let Group { node, peers, diagnosis, lifecycle, heartbeats, members, .. } = &mut **group;
+        let Group { node, peers, diagnosis, lifecycle, running_work, members, .. } = &mut **group;
 
         diagnosis.record_failing(lifecycle.failing());
         diagnosis.record_certificates(&io.gauges);
-        diagnosis.record_jobs(now, &io.clock, node, heartbeats.gauges().running_work());
-        diagnosis.record_work(now, heartbeats.gauges().running_work());
+        diagnosis.record_jobs(now, &io.clock, node, running_work);
+        diagnosis.record_work(now, running_work);
 
         if diagnosis.is_due(now) {
             peers.expire_distances(now, diagnosis.leader_stable_at(node));
@@ -221,7 +221,7 @@ impl GroupMut<'_> {
     /// Tells the observers of changed peers and conditions, and of this member's state if due.
     fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
         let GroupMut { group, io } = self;
-        let Group { index, node, peers, diagnosis, heartbeats, .. } = &mut **group;
+        let Group { index, node, peers, diagnosis, running_work, .. } = &mut **group;
 
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
             let of_peers = peers.review(now, node);
@@ -236,9 +236,8 @@ impl GroupMut<'_> {
 
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
-            let work = heartbeats.gauges().running_work();
             let is_custom = io.gauges.has_custom_transport();
-            let sign = diagnosis.reports.sign_of_life(now, node, contacts, work, is_custom);
+            let sign = diagnosis.reports.sign_of_life(now, node, contacts, running_work, is_custom);
             io.observers.push_report(sign);
         }
 

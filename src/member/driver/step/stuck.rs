@@ -51,7 +51,7 @@ impl GroupMut<'_> {
                 "{RUNTIME_BLOCKED}: it has run no task for {} s or more, and the work has timed out",
                 after.as_secs()
             )),
-            None => self.group.heartbeats.gauges().running_work().stuck(),
+            None => self.group.running_work.stuck(),
         };
         let Some(mut detail) = self.group.lifecycle.judge_stuck(now, stuck_names) else {
             if self.group.survey.take().is_some() {
@@ -86,7 +86,7 @@ impl GroupMut<'_> {
     }
 
     fn describe_block(&self, after: Duration) -> String {
-        let next = if self.group.heartbeats.gauges().running_work().has_time_limit() {
+        let next = if self.group.running_work.has_time_limit() {
             "It counts as stuck once the work's timeout has passed"
         } else {
             "To have a deadlock restart this replica, set a timeout for each job, or work_timeout"
@@ -188,6 +188,6 @@ impl GroupMut<'_> {
     }
 
     fn is_service(&self) -> bool {
-        self.group.heartbeats.gauges().running_work().is_service()
+        self.group.running_work.is_service()
     }
 }

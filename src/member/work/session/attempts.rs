@@ -80,7 +80,7 @@ impl Session {
     /// about the application, which may be busy with its own shutdown.
     pub(crate) fn record_timeout(&self, now: Time) {
         if self.lease.stop_cause().is_none() {
-            self.running_work.record_timeout(now);
+            self.handle.running_work.record_timeout(now);
         }
     }
 
@@ -107,7 +107,7 @@ impl Session {
     /// Returns `false`, and does nothing, if no stop was requested or other work still runs.
     pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
         // The count includes this session, which schedules the attempts.
-        if self.lease.stop_cause().is_none() || self.running_work.count() > stuck + 1 {
+        if self.lease.stop_cause().is_none() || self.handle.running_work.count() > stuck + 1 {
             return false;
         }
 
@@ -134,7 +134,7 @@ impl Session {
 
     /// Sets or clears the text of the condition `job_table`, and wakes the driver to publish it.
     pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
-        self.running_work.set_job_table_problem(problem);
+        self.handle.running_work.set_job_table_problem(problem);
         self.send(Command::Recheck);
     }
 }

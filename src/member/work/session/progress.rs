@@ -93,7 +93,7 @@ impl Session {
             // The holder has renewed its lease. That is no progress, so the timeout runs on.
             WorkEvent::Renewed => self.liveness.reported.record_renewal(now),
             WorkEvent::FellSilent | WorkEvent::Resumed => {
-                self.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
+                self.handle.running_work.set_lapsed(&self.liveness, event == WorkEvent::FellSilent);
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }

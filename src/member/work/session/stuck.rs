@@ -26,7 +26,7 @@ impl Session {
             Some(name) => name.clone(),
             None => format!("the work of term {}", self.lease.term.0),
         };
-        self.running_work.set_stuck(&self.liveness, name);
+        self.handle.running_work.set_stuck(&self.liveness, name);
         self.send(Command::Recheck);
     }
 

@@ -28,16 +28,15 @@ fn observe_conditions(register: &Registrar<'_>) {
     }
 
     register.gauge("raft.job.undeclared", |node, report| {
-        let work = node.gauges.running_work();
-        let jobs = work.jobs().clone();
-        for name in work.own_jobs() {
+        let jobs = node.gauges.jobs();
+        for name in node.gauges.own_jobs() {
             let holds = jobs.has(ConditionKind::JobUndeclared, &name);
             report.put_with(f64::from(holds), &[keys::text("raft.job.name", &name)]);
         }
     });
 
     register.gauge("raft.job.fault", |node, fault| {
-        let jobs = node.gauges.running_work().jobs().clone();
+        let jobs = node.gauges.jobs();
         for kind in [ConditionKind::JobClock, ConditionKind::JobTable] {
             let holds = jobs.problem(kind).is_some();
             // Report 0 only for a group that has a job table.
@@ -73,7 +72,7 @@ fn observe_runs(register: &Registrar<'_>) {
     });
 
     register.gauge("raft.job.lost", |node, report| {
-        let jobs = node.gauges.running_work().jobs().clone();
+        let jobs = node.gauges.jobs();
         let mut counts = BTreeMap::<_, f64>::new();
         for (name, job) in jobs.declared() {
             for loss in &job.lost {
@@ -95,7 +94,7 @@ fn register_per_job(
     value: impl Fn(&JobSummary, &str, &Entry) -> Option<f64> + Send + Sync + 'static,
 ) {
     register.gauge(metric, move |node, report| {
-        let jobs = node.gauges.running_work().jobs().clone();
+        let jobs = node.gauges.jobs();
         for (name, job) in jobs.declared() {
             if let Some(value) = value(&jobs, name, job) {
                 report.put_with(value, &[keys::text("raft.job.name", name)]);
