@@ -1,5 +1,15 @@
 //! What a member reports about itself: events for observers, the journal, conditions and its status.
 //!
+//! | part | job |
+//! |---|---|
+//! | `observer` | the hooks that receive events and notices, and the built-in log and explanations |
+//! | `journal` | writes events and reports to a file |
+//! | `conditions` | lasting problems, such as a lost quorum |
+//! | `reports` | the declared records of liveness, peers, conditions and work |
+//! | `gauges` | the live values that metrics read |
+//! | `status` | the member's answer to an operator |
+//! | `job_table`, `work_state` | the state of jobs and of the work, which those parts show |
+//!
 //! It may import `raft` and `host`. The tables `conditions` and `reports` do no I/O.
 //!
 //! Read `observer.rs` first.

@@ -87,10 +87,11 @@ pub use stop_reason::StopReason;
 
 use crate::host::clock::Clock;
 use crate::host::storage::Storage;
+use crate::member::work::running::RunningWork;
 use crate::net::transport;
 use crate::net::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::observe::conditions::Condition;
-use crate::observe::gauges::{Gauges, RunningWork};
+use crate::observe::gauges::Gauges;
 use crate::observe::observer::{Observer, Propagator};
 use crate::observe::reports::MemberReport;
 use crate::raft::config::Config;

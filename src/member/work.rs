@@ -5,6 +5,7 @@
 //! | `lease_cell` | one term's lease, which the driver writes and the work reads |
 //! | `guard` | the token that all work of a term holds; its last drop tells the driver of the end |
 //! | `session` | one run of the work, or one attempt of a job |
+//! | `running` | the progress of all sessions, and the state of jobs; the gauges only read it |
 //! | `poll` | polls a run, and drops it when the lease expires |
 //! | `watchdog` | ends the lease in time, even if the driver is blocked |
 //! | `news` | what the work tells the driver, such as how a run ended |
@@ -33,6 +34,7 @@ pub(crate) mod open_sessions;
 #[cfg(feature = "telemetry")]
 mod open_spans;
 pub(crate) mod poll;
+pub(crate) mod running;
 pub(crate) mod session;
 mod short_terms;
 pub(crate) mod takeover;

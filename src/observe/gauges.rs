@@ -1,20 +1,14 @@
 //! Gauges and counters that metrics read on demand. The driver updates them with atomics on the
-//! heartbeat path.
+//! heartbeat path. They only read the work, through a `WorkProbe`.
 
 mod jobs;
-mod pace;
 pub(crate) mod peers;
-pub(crate) mod requests;
-pub(crate) mod work;
 #[cfg_attr(not(feature = "telemetry"), allow(dead_code, reason = "only metrics read it"))]
 mod work_probe;
 
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use peers::PeerGauges;
 use peers::Peers;
-pub(crate) use work::{
-    ApplicationFault, CommandSummary, FailedRun, Liveness, RunningWork, SilentWork, WorkSummary,
-};
 pub(crate) use work_probe::{WorkProbe, WorkReading};
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};

@@ -23,7 +23,6 @@
 #![allow(missing_docs, reason = "public only for `hustings-trace`, through `internal`")]
 
 mod declaration;
-pub(crate) mod progress;
 
 use std::sync::Arc;
 use std::time::Duration;

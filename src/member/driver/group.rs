@@ -36,7 +36,7 @@ use crate::member::driver::waiter::Waiter;
 use crate::member::work::guard::Guard;
 use crate::member::work::lease_cell::LeaseCell;
 use crate::member::work::lifecycle::Lifecycle;
-use crate::observe::gauges::RunningWork;
+use crate::member::work::running::RunningWork;
 use crate::raft::config::Timing;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
 use crate::raft::message::{HandoverNote, Willingness};

@@ -3,7 +3,7 @@
 use super::{ApplicationEvent, Elector, WorkFailure};
 use crate::member::driver::{Command, RUNTIME_BLOCKED};
 use crate::member::work::news::RuntimeState;
-use crate::observe::gauges::RunningWork;
+use crate::member::work::running::RunningWork;
 use crate::observe::journal::{self};
 use crate::raft::types::Time;
 

@@ -5,14 +5,15 @@ use std::time::Duration;
 use super::{CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError};
 use crate::member::driver::Command;
 use crate::member::work::current;
+use crate::member::work::running::{FailedRun, RunningWork};
 use crate::observe::conditions::Condition;
-use crate::observe::gauges::{FailedRun, JobSummary, RunningWork};
+use crate::observe::gauges::JobSummary;
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::explain::ElectionSummary;
 use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
-    JobStatus, MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,
+    JobStatus, MemberStatus, OwnJobStatus, Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -78,7 +79,7 @@ impl Elector {
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
             work: Some(work_status(&handle.running_work, now)),
-            requests: requests.map(|log| RequestsStatus::new(log, now)),
+            requests: requests.map(|log| log.into_status(now)),
             jobs: job_statuses(&jobs, &handle.running_work, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
             drain_limit_ms: Some(millis(self.shared.options.drain_limit)),

@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::observe::gauges::requests::RequestsLog;
-use crate::raft::types::{Time, millis};
-
 /// Whether a leader with a [`Requests`](crate::guide::service#answer-requests-on-the-leader) admits
 /// requests, and its *gap*: the present or last time of its term in which it admitted none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,17 +28,4 @@ pub struct RequestsStatus {
     pub gap_began_ago_ms: u64,
     /// The milliseconds since the gap ended; `None` while it lasts.
     pub gap_ended_ago_ms: Option<u64>,
-}
-
-impl RequestsStatus {
-    pub(crate) fn new(log: RequestsLog, now: Time) -> RequestsStatus {
-        RequestsStatus {
-            term: log.term.0,
-            state: log.reported(now).0.code().to_owned(),
-            gap_cause: log.gap.cause.code().to_owned(),
-            error: log.gap.error,
-            gap_began_ago_ms: millis(now.since(log.gap.from)),
-            gap_ended_ago_ms: log.gap.until.map(|at| millis(now.since(at))),
-        }
-    }
 }

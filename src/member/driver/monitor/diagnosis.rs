@@ -26,12 +26,13 @@ use crate::host::clock::Clock;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::policy::standby::NoWork;
+use crate::member::work::running::{ApplicationFault, RunningWork};
 use crate::net::transport::Unready;
 use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, PeerCause, Severity, same_bootstrap,
 };
-use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork};
+use crate::observe::gauges::DriverGauges;
 use crate::observe::observer::ClockOffset;
 use crate::observe::reports::Report;
 use crate::observe::work_state::WorkFailure;

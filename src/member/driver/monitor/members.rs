@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::member::driver::peers::{Admission, Peers, members};
 use crate::member::work::guard::SessionId;
-use crate::observe::gauges::RunningWork;
+use crate::member::work::running::RunningWork;
 use crate::observe::observer::{CollectiveState, DiskState, MemberState};
 use crate::raft::event::{Event, EventKind, Role};
 use crate::raft::message::{Fault, MemberHealth, STATUS_LEN_MAX, Unreached};

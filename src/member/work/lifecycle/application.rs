@@ -14,9 +14,9 @@
 use std::time::Duration;
 
 use crate::member::work::news::ApplicationEvent;
+use crate::member::work::running::{ApplicationFault, CommandSummary, FailedRun};
 use crate::net::transport::Unready;
 use crate::observe::conditions::ConditionKind;
-use crate::observe::gauges::{ApplicationFault, CommandSummary, FailedRun};
 use crate::observe::reports::{CommandExited, CommandStarted, Report};
 use crate::observe::work_state::WorkFailure;
 use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};

@@ -1,6 +1,6 @@
 //! Records the progress of work, so that a stall is noticed.
 //!
-//! A session's `Liveness` (`observe/gauges/work.rs`) keeps two things apart: `renew` restarts its stall
+//! A session's `Liveness` (`work/running.rs`) keeps two things apart: `renew` restarts its stall
 //! timeout, and `reported` has the times of real progress, for reports.
 
 use std::time::Duration;

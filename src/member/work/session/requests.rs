@@ -1,7 +1,7 @@
 //! Reports whether the leader admits requests, for the log, the status and the observers.
 
+use crate::member::work::running::requests_log::{RequestsCode, RequestsLog};
 use crate::member::work::session::Session;
-use crate::observe::gauges::requests::{RequestsCode, RequestsLog};
 use crate::observe::reports::Requests;
 
 /// Whether a leader with a [`Requests`](crate::jobs::Requests) admits requests, and if not, why.

@@ -11,8 +11,9 @@ use std::time::Duration;
 use self::overdue::Overdue;
 use super::conditions::Finding;
 use crate::host::clock::Clock;
+use crate::member::work::running::RunningWork;
 use crate::observe::conditions::ConditionKind;
-use crate::observe::gauges::{JobProblem, JobSummary, RunningWork, StoredTable};
+use crate::observe::gauges::{JobProblem, JobSummary, StoredTable};
 use crate::observe::job_table::{
     BACKOFF_MAX, ClockFault, Entry, Loss, Outcome, Reason, WallTime, is_table,
 };

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::member::driver::peers::ROUND_TRIPS_MAX;
+use crate::member::work::running::RunningWork;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState,
 };
-use crate::observe::gauges::RunningWork;
 use crate::observe::journal;
 use crate::observe::reports::{self, ALIVE_INTERVAL, Alive, MemberReport, Progress, Report};
 use crate::raft::config::Config;

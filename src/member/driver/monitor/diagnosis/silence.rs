@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::conditions::Finding;
+use crate::member::work::running::{RunningWork, SilentWork};
 use crate::observe::conditions::ConditionKind;
-use crate::observe::gauges::{RunningWork, SilentWork};
 use crate::raft::types::Time;
 
 /// A progress report does not wake the loop, so silent work is polled at this interval.

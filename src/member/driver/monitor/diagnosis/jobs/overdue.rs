@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use super::Affected;
-use crate::observe::gauges::{JobSummary, RunningWork};
+use crate::member::work::running::RunningWork;
+use crate::observe::gauges::JobSummary;
 use crate::observe::job_table::{
     BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, MOVE_WAIT_MAX, Outcome, Reason, VICTIM_WAIT_MAX,
     WallTime,

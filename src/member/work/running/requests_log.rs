@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use crate::raft::types::{Term, Time};
+use crate::observe::status::RequestsStatus;
+use crate::raft::types::{Term, Time, millis};
 
 /// The check flaps once it has changed more often than this, with no quiet time in between.
 const CHANGES_MAX: u32 = 6;
@@ -107,6 +108,17 @@ impl RequestsLog {
             _ if self.is_flapping(now) => (RequestsCode::CheckFlapping, self.gap.error.clone()),
             RequestsCode::CheckFailing => (self.state, self.gap.error.clone()),
             state => (state, None),
+        }
+    }
+
+    pub(crate) fn into_status(self, now: Time) -> RequestsStatus {
+        RequestsStatus {
+            term: self.term.0,
+            state: self.reported(now).0.code().to_owned(),
+            gap_cause: self.gap.cause.code().to_owned(),
+            error: self.gap.error,
+            gap_began_ago_ms: millis(now.since(self.gap.from)),
+            gap_ended_ago_ms: self.gap.until.map(|at| millis(now.since(at))),
         }
     }
 

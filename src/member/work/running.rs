@@ -3,11 +3,16 @@
 //! Work is *silent* if its regular reports have stopped. It is *stalled* if it has exceeded its
 //! timeout or let a socket's lease lapse, and *stuck* if it runs on although it was cancelled.
 
+mod pace;
+mod progress_times;
+pub(crate) mod requests_log;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use super::pace::Pace;
-use super::requests::{RequestsCode, RequestsLog};
+use self::pace::Pace;
+use self::progress_times::ProgressTimes;
+use self::requests_log::{RequestsCode, RequestsLog};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use crate::observe::conditions::ConditionKind;
@@ -15,7 +20,6 @@ use crate::observe::conditions::table::REQUESTS_JOB;
 use crate::observe::gauges::{JobSummary, WorkProbe, WorkReading};
 use crate::observe::observer::STATUS_LEN_MAX;
 use crate::observe::reports::Progress;
-use crate::observe::reports::progress::ProgressTimes;
 use crate::observe::status::job_wait::JobWait;
 use crate::observe::work_state::{WorkFailure, WorkState};
 use crate::raft::types::{Term, Time, truncated};

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::Progress;
+use crate::observe::reports::Progress;
 use crate::raft::types::{Time, whole_millis};
 
 /// The `Time`s from which `Progress` is computed. Recording one takes no lock, and wakes no thread.
