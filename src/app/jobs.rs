@@ -39,6 +39,8 @@ pub(in crate::app) use requests::require_job;
 pub use requests::{Admission, RequestGuard, Requests};
 
 use crate::member::elector::{BoxError, Elector, Leadership};
+use crate::raft::message::STATUS_LEN_MAX;
+use crate::raft::types::error_text;
 use plan::Plan;
 
 type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
@@ -249,4 +251,9 @@ impl fmt::Debug for Jobs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.plan.names()).finish()
     }
+}
+
+/// Shortens an error for the job table, the journal and spans.
+fn short_error(text: &str) -> String {
+    error_text::shortened(text, STATUS_LEN_MAX)
 }

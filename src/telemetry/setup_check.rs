@@ -11,7 +11,7 @@ use opentelemetry::trace::{Span, SpanBuilder, SpanContext, TraceContextExt, Trac
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
 use super::context::{span_context, trace_context};
-use super::{OPENTELEMETRY_VERSION, TARGET, ids, scope};
+use super::{EXPORT_THREAD, OPENTELEMETRY_VERSION, TARGET, ids, scope};
 use crate::host::sync::{LazyLock, Mutex, OnceLock};
 use crate::observe::gauges::TelemetryProbe;
 use crate::observe::status::TelemetryStatus;
@@ -45,8 +45,6 @@ pub(crate) static BLOCKED_RUNTIMES: AtomicUsize = AtomicUsize::new(0);
 pub(super) const PROBE: &str = "hustings.probe";
 /// The key in `tracestate` with which `ElectionSampler` answers that span.
 pub(super) const PROBE_ANSWER: &str = "hustings";
-/// The name of the threads of `tracer_provider`.
-pub(super) const EXPORT_THREAD: &str = "hustings-spans";
 /// The 15 bytes that Linux keeps of the SDK's thread `OpenTelemetry.Traces.BatchProcessor`.
 pub(super) const SDK_THREAD: &str = "OpenTelemetry.T";
 

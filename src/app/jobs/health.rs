@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::instrument::WithSubscriber;
 
-use super::machine::short_error;
 use super::runtime::is_runtime_gone;
+use super::short_error;
 use crate::host::clock::{Clock, spawn_isolated};
 use crate::host::panics::{catch_panic, panic_message};
 use crate::member::driver::{Command, Handle};

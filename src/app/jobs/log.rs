@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::machine::{Report, short_error};
+use super::machine::Report;
 use super::plan::Plan;
+use super::short_error;
 use crate::member::driver::Command;
 use crate::member::work::session::Session;
 use crate::observe::job_table::{Loss, OrderRecord, Outcome, Reason, Table, WallTime};

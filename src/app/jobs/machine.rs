@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-pub(super) use ends::short_error;
 pub(super) use moves::Move;
 pub(super) use starts::Admission;
 

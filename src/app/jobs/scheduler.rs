@@ -17,11 +17,11 @@ pub use handover::defers_stop;
 
 use super::attempt::{Attempt, Ending, Running, Stage};
 use super::health::HealthWatch;
-use super::log;
-use super::machine::{Admission, End, Machine, Now, Start, short_error};
+use super::machine::{Admission, End, Machine, Now, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
+use super::{log, short_error};
 use crate::member::driver::ProclaimError;
 use crate::member::elector::{Leadership, WorkFailure};
 use crate::member::work::watchdog;

@@ -1,8 +1,10 @@
 //! The table of setting keys, which defines their names in files, variables, flags and the guide.
 
+use serde_json::Value as Json;
+
 use super::Settings;
 use super::run::{SocketMode, Switch, restart, schedule_or_off};
-use super::value::{BytesOrOff, Field, OrOff, Value, stop_signal, stop_target};
+use super::value::{BytesOrOff, Field, OrOff, Value, quoted, stop_signal, stop_target};
 
 /// The description of one configuration key of [`Settings`]: name, example, default and meaning.
 #[derive(Debug)]
@@ -19,7 +21,7 @@ pub struct Key {
     /// Parses a value, and assigns it to the key's field.
     pub(super) read: fn(&mut Settings, &Value) -> Result<(), String>,
     /// Returns the field as JSON, or `None` if it is unset.
-    pub(super) write: fn(&Settings) -> Option<serde_json::Value>,
+    pub(super) write: fn(&Settings) -> Option<Json>,
 }
 
 /// Builds a `Key` from each `name: example, default, meaning;`. The name is also the path of the
@@ -236,4 +238,36 @@ fn is_typo(written: &str, name: &str) -> bool {
 
 fn normalize(name: &str) -> String {
     name.replace(['.', '-'], "_")
+}
+
+/// Peers: a table of addresses by name, or a list of `ID=HOST:PORT`.
+impl Field for Vec<(String, String)> {
+    fn read(value: &Value) -> Result<Self, String> {
+        if let Value::Table(entries) = value {
+            if let Some((name, _)) = entries.iter().find(|(name, value)| is_setting(name, value)) {
+                return Err(format!("{} is a setting: move it above [peers]", quoted(name)));
+            }
+
+            let entry = |(id, address): &(String, Value)| match address.text() {
+                Ok(address) => Ok((id.clone(), address.to_owned())),
+                Err(problem) => Err(format!("the address of {}: {problem}", quoted(id))),
+            };
+            return entries.iter().map(entry).collect();
+        }
+        let entry = |item: &String| match item.split_once('=') {
+            Some((id, address)) => Ok((id.to_owned(), address.to_owned())),
+            None => Err(format!("{} is not of the form ID=HOST:PORT", quoted(item))),
+        };
+        Vec::<String>::read(value)?.iter().map(entry).collect()
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().write()
+    }
+}
+
+/// Whether an entry of the peers is a setting that was appended to the file. A member may have a
+/// setting's name, but its address then has a port.
+fn is_setting(name: &str, value: &Value) -> bool {
+    Key::named(name).is_some() && !value.text().is_ok_and(|text| text.contains(':'))
 }

@@ -47,7 +47,7 @@ impl Value {
         }
     }
 
-    fn text(&self) -> Result<&str, String> {
+    pub(super) fn text(&self) -> Result<&str, String> {
         match self {
             Value::Text(text) if !text.trim().is_empty() => Ok(text.trim()),
             Value::Text(_) | Value::Null => Err("the value is empty".to_owned()),
@@ -283,38 +283,6 @@ impl Field for Vec<String> {
     fn write(&self) -> Option<Json> {
         (!self.is_empty()).then(|| json!(self))
     }
-}
-
-/// Peers: a table of addresses by name, or a list of `ID=HOST:PORT`.
-impl Field for Vec<(String, String)> {
-    fn read(value: &Value) -> Result<Self, String> {
-        if let Value::Table(entries) = value {
-            if let Some((name, _)) = entries.iter().find(|(name, value)| is_setting(name, value)) {
-                return Err(format!("{} is a setting: move it above [peers]", quoted(name)));
-            }
-
-            let entry = |(id, address): &(String, Value)| match address.text() {
-                Ok(address) => Ok((id.clone(), address.to_owned())),
-                Err(problem) => Err(format!("the address of {}: {problem}", quoted(id))),
-            };
-            return entries.iter().map(entry).collect();
-        }
-        let entry = |item: &String| match item.split_once('=') {
-            Some((id, address)) => Ok((id.to_owned(), address.to_owned())),
-            None => Err(format!("{} is not of the form ID=HOST:PORT", quoted(item))),
-        };
-        Vec::<String>::read(value)?.iter().map(entry).collect()
-    }
-
-    fn write(&self) -> Option<Json> {
-        self.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().write()
-    }
-}
-
-/// Whether an entry of the peers is a setting that was appended to the file. A member may have a
-/// setting's name, but its address then has a port.
-fn is_setting(name: &str, value: &Value) -> bool {
-    super::Key::named(name).is_some() && !value.text().is_ok_and(|text| text.contains(':'))
 }
 
 impl<'de> Deserialize<'de> for Value {

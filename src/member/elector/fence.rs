@@ -7,6 +7,7 @@ mod postgres;
 mod resource;
 mod sql;
 mod sqlite;
+mod transaction;
 
 use std::cmp::Ordering;
 use std::fmt;

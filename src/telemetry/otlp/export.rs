@@ -36,6 +36,9 @@ use reporter::Reporter;
 /// The instrumentation scope of the exporter's own count of losses.
 pub(super) const OWN_SCOPE: &str = "hustings.exporter";
 
+/// Returns the builder of an HTTP client, with the TLS settings of a route.
+type NewBuilder = Box<dyn Fn() -> reqwest::ClientBuilder + Send + Sync>;
+
 /// The destination of one signal, with its certificates loaded.
 #[derive(Debug)]
 pub(super) struct Destination {

@@ -16,8 +16,7 @@ use super::priority::{Priority, ROUTINE_DELAY, URGENT_DELAY};
 use crate::host::clock::block_on;
 use crate::host::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use crate::raft::types::passwords::without_passwords;
-use crate::telemetry::TARGET;
-use crate::telemetry::setup_check::EXPORT_THREAD;
+use crate::telemetry::{EXPORT_THREAD, TARGET};
 
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 /// Three times the default timeout of an OTLP exporter.

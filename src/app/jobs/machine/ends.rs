@@ -6,8 +6,8 @@ use humantime::format_duration;
 
 use super::{End, FailureStreak, Lane, Machine, Now, Phase, Report, Slot, entry_of};
 use crate::app::jobs::policy::{Budget, restart_backoff};
+use crate::app::jobs::short_error;
 use crate::observe::job_table::{Entry, Loss, Outcome, Reason, Success, WallTime};
-use crate::raft::message::STATUS_LEN_MAX;
 use crate::raft::types::{error_text, millis};
 
 /// Every commit writes the whole history, so its errors are shorter than the latest one.
@@ -242,9 +242,4 @@ fn describe_planned_stops(run: &mut Entry) -> String {
     format!(
         "{stops} cut it off. Raise the drain_limit of {limit}, and the time that its process gets to stop"
     )
-}
-
-/// Shortens an error for the job table, the journal and spans.
-pub(in crate::app::jobs) fn short_error(text: &str) -> String {
-    error_text::shortened(text, STATUS_LEN_MAX)
 }

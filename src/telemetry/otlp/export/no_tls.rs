@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
+use super::NewBuilder;
 use super::channel::{self, Dial};
-use super::post::NewBuilder;
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
 pub(super) fn grpc(route: &Route) -> Result<Dial, InvalidSetting> {

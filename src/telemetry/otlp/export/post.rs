@@ -21,13 +21,10 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
 use serde::Serialize;
 
 use super::response::{self, Accepted, ExportResult, Failure, FailureKind};
-use super::{channel, tls};
+use super::{NewBuilder, channel, tls};
 use crate::host::sync::{Arc, Mutex};
 use crate::raft::types::error_text::with_causes;
 use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
-
-/// Returns a builder with the TLS settings of a route.
-pub(super) type NewBuilder = Box<dyn Fn() -> reqwest::ClientBuilder + Send + Sync>;
 
 /// Creates the HTTP clients of a route. Each client has connections of its own.
 pub(super) struct Connector {

@@ -18,8 +18,8 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 use tonic::codegen::{BoxFuture, Service, StdError};
 
+use super::NewBuilder;
 use super::channel::{self, Dial};
-use super::post::NewBuilder;
 use crate::net::transport::crypto::{NO_PROVIDER, provider};
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 
