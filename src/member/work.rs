@@ -5,6 +5,7 @@
 //! | `lease_cell` | one term's lease, which the driver writes and the work reads |
 //! | `guard` | the token that all work of a term holds; its last drop tells the driver of the end |
 //! | `session` | one run of the work, or one attempt of a job |
+//! | `end_state` | the two stages in which a lease and a session end |
 //! | `running` | the progress of all sessions, and the state of jobs; the gauges only read it |
 //! | `poll` | polls a run, and drops it when the lease expires |
 //! | `watchdog` | ends the lease in time, even if the driver is blocked |
@@ -24,6 +25,7 @@
 
 pub(crate) mod backoff;
 pub(crate) mod current;
+mod end_state;
 pub(crate) mod fenced_databases;
 pub(crate) mod fenced_resources;
 pub(crate) mod guard;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::end_state::EndState;
 use super::takeover::Takeover;
 use super::watchdog::{self, Watched};
 use crate::host::clock::Clock;
@@ -81,8 +82,8 @@ pub(crate) struct LeaseCell {
     /// `end`, `revoked_at` and `drain_until`, it holds the nanoseconds of a `Time`.
     begin: AtomicU64,
     end: AtomicU64,
-    /// Latched once the lease is revoked or found invalid (E6).
-    over: AtomicBool,
+    /// Its `over` is latched once the lease is revoked or found invalid (E6).
+    ending: EndState,
     /// The user has resigned. The core learns it from a command and not from `over`, so that
     /// earlier commands are handled first.
     resigned: AtomicBool,
@@ -90,10 +91,6 @@ pub(crate) struct LeaseCell {
     awaits_runs: AtomicBool,
     /// The work's transfer and resign commands whose outcome it has not learned yet.
     pending_commands: AtomicUsize,
-    stop_cause: OnceLock<LossCause>,
-    stop_token: CancellationToken,
-    loss: OnceLock<LossCause>,
-    loss_token: CancellationToken,
     /// Cancelled once async work cannot finish, because its tokio runtime is blocked or gone.
     pub(crate) cut_off: CancellationToken,
     phase: watch::Sender<Phase>,
@@ -126,14 +123,10 @@ impl LeaseCell {
             margin: AtomicU64::new(nanos(timing.margin())),
             begin: AtomicU64::new(u64::MAX),
             end: AtomicU64::new(0),
-            over: AtomicBool::new(false),
+            ending: EndState::default(),
             resigned: AtomicBool::new(false),
             awaits_runs: AtomicBool::new(false),
             pending_commands: AtomicUsize::new(0),
-            stop_cause: OnceLock::new(),
-            stop_token: CancellationToken::new(),
-            loss: OnceLock::new(),
-            loss_token: CancellationToken::new(),
             cut_off: CancellationToken::new(),
             phase: watch::Sender::new(Phase::Open),
             drain_limit,
@@ -146,7 +139,7 @@ impl LeaseCell {
 
     /// Stores the core's lease, and the current timing's margin. A lapsed lease stays revoked.
     pub(crate) fn publish(&self, lease: &Lease, margin: Duration) {
-        if self.over.load(Ordering::Acquire) {
+        if self.ending.is_over() {
             // Revoke first, so that the work's deadline derives from the old end.
             self.revoke(LossCause::LeaseLapsed);
         }
@@ -177,11 +170,11 @@ impl LeaseCell {
 
     fn revoke_at(&self, now: Time, cause: LossCause) {
         self.begin_drain(now, cause);
-        self.over.store(true, Ordering::Release);
-        self.stop_token.cancel();
+        self.ending.set_over();
+        self.ending.stop_token().cancel();
         self.advance(Phase::Cancelled);
         if self.loss().is_some() {
-            self.loss_token.cancel();
+            self.ending.loss_token().cancel();
         }
     }
 
@@ -196,7 +189,7 @@ impl LeaseCell {
     }
 
     fn note_loss(&self, cause: LossCause) {
-        if self.loss.set(cause).is_ok() && cause == LossCause::LeaseLapsed {
+        if self.ending.set_loss(cause) && cause == LossCause::LeaseLapsed {
             // A late acknowledgement must not extend the work's deadline after a lapse (E11).
             self.drain_until.fetch_min(self.end().before(self.margin()).0, Ordering::AcqRel);
         }
@@ -221,7 +214,7 @@ impl LeaseCell {
     pub(crate) fn resign(&self) {
         self.begin_drain(self.now(), LossCause::Resigning);
         self.resigned.store(true, Ordering::Release);
-        self.stop_token.cancel();
+        self.ending.stop_token().cancel();
         self.advance(Phase::Cancelled);
     }
 
@@ -273,7 +266,7 @@ impl LeaseCell {
 
     /// Records why the work is asked to stop, and sets its deadline. Only the first call counts.
     fn begin_drain(&self, now: Time, cause: LossCause) {
-        if self.stop_cause.set(cause).is_ok() {
+        if self.ending.set_stop_cause(cause) {
             if cause == LossCause::LeaseLapsed {
                 self.note_loss(cause);
             }
@@ -425,7 +418,7 @@ impl LeaseCell {
 
         let holds = self.could_hold(now);
         if !holds {
-            self.over.store(true, Ordering::Release);
+            self.ending.set_over();
         }
         holds
     }
@@ -433,7 +426,7 @@ impl LeaseCell {
     /// Like [`LeaseCell::holds`], but without latching: the lease may not have begun yet.
     pub(crate) fn could_hold(&self, now: Time) -> bool {
         let established = self.begin.load(Ordering::Acquire) != u64::MAX;
-        established && now < self.end() && !self.over.load(Ordering::Acquire)
+        established && now < self.end() && !self.ending.is_over()
     }
 
     /// Whether work may begin at `now`: the lease holds, and will for a moment.
@@ -448,7 +441,7 @@ impl LeaseCell {
 
     /// Whether the lease was revoked or found invalid. `resign` alone does not set this.
     pub(crate) fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+        self.ending.is_over()
     }
 
     /// The end of the lease as last published; [`Time::ZERO`] once it is over.
@@ -461,19 +454,19 @@ impl LeaseCell {
     }
 
     pub(crate) fn stop_cause(&self) -> Option<LossCause> {
-        self.stop_cause.get().copied()
+        self.ending.stop_cause()
     }
 
     pub(crate) fn stop_token(&self) -> &CancellationToken {
-        &self.stop_token
+        self.ending.stop_token()
     }
 
     pub(crate) fn loss(&self) -> Option<LossCause> {
-        self.loss.get().copied()
+        self.ending.loss()
     }
 
     pub(super) fn loss_token(&self) -> &CancellationToken {
-        &self.loss_token
+        self.ending.loss_token()
     }
 
     pub(crate) fn phase(&self) -> Phase {

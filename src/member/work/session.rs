@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::end_state::EndState;
 use super::guard::{Guard, SessionId};
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
 use super::news::{EndedRun, WorkEnd};
@@ -63,7 +64,8 @@ pub(crate) struct Session {
     pub(crate) on_handover: OnHandover,
     /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
-    over: AtomicBool,
+    /// Its `over` is latched, and its `loss` is fixed, when the session ends.
+    ending: EndState,
     /// Tells this call from the others of its term. An attempt has that of its scheduler.
     id: SessionId,
     /// The member leaves the group if this work panics.
@@ -78,16 +80,11 @@ pub(crate) struct Session {
     overrun_since: OnceLock<Time>,
     /// The work's outcome, if known before the session ends. The first is kept.
     work_end: OnceLock<WorkEnd>,
-    stop_cause: OnceLock<LossCause>,
     /// The headers that identify this leadership in the application's outgoing messages, cached.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
     pub(crate) fences: super::fenced_resources::Fences,
-    stop_token: CancellationToken,
-    /// The cause of the lease's loss, fixed when the session ends.
-    loss: OnceLock<LossCause>,
-    loss_token: CancellationToken,
     /// The work was polled after it was asked to end.
     was_polled: AtomicBool,
     slow_drain_logged: AtomicBool,
@@ -182,10 +179,7 @@ impl Session {
             on_handover: OnHandover::Stop,
             sleep_limit: timeout.map(|(limit, _)| limit),
             long_sleep_logged: AtomicBool::new(false),
-            stop_token: guard.lease.stop_token().child_token(),
-            loss: OnceLock::new(),
-            loss_token: guard.lease.loss_token().child_token(),
-            over: AtomicBool::new(false),
+            ending: EndState::below(guard.lease.stop_token(), guard.lease.loss_token()),
             id: guard.next_session_id(),
             leaves_on_panic: AtomicBool::new(false),
             #[cfg(feature = "jobs")]
@@ -194,7 +188,6 @@ impl Session {
             began: guard.lease.now(),
             overrun_since: OnceLock::new(),
             work_end: OnceLock::new(),
-            stop_cause: OnceLock::new(),
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
@@ -214,7 +207,7 @@ impl Session {
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+        self.ending.is_over()
     }
 
     pub(crate) fn leave_on_panic(&self) {
@@ -229,14 +222,14 @@ impl Session {
     /// Whether the session is open, the lease valid and no stop requested. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         match self.on_handover {
-            OnHandover::Stop => !self.over.load(Ordering::Acquire) && self.lease.holds(now),
+            OnHandover::Stop => !self.ending.is_over() && self.lease.holds(now),
             OnHandover::Finish => self.holds_lease(),
             OnHandover::StopLast => !self.was_asked_to_stop() && self.holds_lease(),
             OnHandover::StopAfterRuns => {
                 if !self.lease.holds(now) && !self.lease.defers_stop() {
                     self.ask_to_stop(LossCause::LeaseLapsed);
                 }
-                !self.was_asked_to_stop() && !self.over.load(Ordering::Acquire)
+                !self.was_asked_to_stop() && !self.ending.is_over()
             }
         }
     }
@@ -245,9 +238,9 @@ impl Session {
     /// work follows its lease alone.
     pub(crate) fn ask_to_stop(&self, cause: LossCause) {
         if matches!(self.on_handover, OnHandover::StopAfterRuns | OnHandover::StopLast) {
-            let _ = self.stop_cause.set(self.lease.stop_cause().unwrap_or(cause));
+            self.ending.set_stop_cause(self.lease.stop_cause().unwrap_or(cause));
             self.was_asked_to_stop.store(true, Ordering::Release);
-            self.stop_token.cancel();
+            self.ending.stop_token().cancel();
         }
     }
 
@@ -258,17 +251,17 @@ impl Session {
     /// Whether the session is open and the lease not gone, even if the work was asked to stop.
     pub(crate) fn holds_lease(&self) -> bool {
         // Read `over` last: the end of the session is what lets the successor begin.
-        self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
+        self.lease.is_held(self.lease.now()) && !self.ending.is_over()
     }
 
     /// Why [`Session::holds_lease`] is false, once it is.
     pub(crate) fn loss(&self) -> LossCause {
-        self.loss.get().copied().or(self.lease.loss()).unwrap_or(LossCause::Stopped)
+        self.ending.loss().or(self.lease.loss()).unwrap_or(LossCause::Stopped)
     }
 
     /// Waits until the session is over or the lease is lost, and returns why.
     pub(crate) async fn lease_lost(&self) -> LossCause {
-        cancelled_or(&self.loss_token, || !self.holds_lease()).await;
+        cancelled_or(self.ending.loss_token(), || !self.holds_lease()).await;
         self.loss()
     }
 
@@ -277,7 +270,7 @@ impl Session {
         // Read the end first, so that it cannot come from a renewal after the loss.
         let end = self.lease.end();
         match self.on_handover {
-            OnHandover::Stop if !self.over.load(Ordering::Acquire) => self.lease.valid_until(),
+            OnHandover::Stop if !self.ending.is_over() => self.lease.valid_until(),
             OnHandover::Stop => Time::ZERO,
             _ if self.holds(self.lease.now()) => end,
             _ => Time::ZERO,
@@ -286,22 +279,22 @@ impl Session {
 
     /// Why the work was asked to stop or the session ended, once either has happened.
     pub(crate) fn stop_cause(&self) -> Option<LossCause> {
-        self.lease.stop_cause_for(self.on_handover).or(self.stop_cause.get().copied())
+        self.lease.stop_cause_for(self.on_handover).or(self.ending.stop_cause())
     }
 
     pub(crate) fn stop_token(&self) -> &CancellationToken {
-        &self.stop_token
+        self.ending.stop_token()
     }
 
     /// Waits until the session is over or the leadership is being given up, and returns why.
     pub(crate) async fn stop_requested(&self) -> LossCause {
-        cancelled_or(&self.stop_token, || self.must_stop()).await;
+        cancelled_or(self.ending.stop_token(), || self.must_stop()).await;
         self.stop_cause().unwrap_or(LossCause::Stopped)
     }
 
     /// Whether [`Session::holds`] is false. The cause is then set, even if the watchdog is late.
     pub(crate) fn must_stop(&self) -> bool {
-        if self.stop_token.is_cancelled() {
+        if self.ending.stop_token().is_cancelled() {
             return true;
         }
 
@@ -333,7 +326,7 @@ impl Session {
     /// Checks whether the work is stalled, and returns when to check again.
     fn check_liveness(&self, now: Time) -> Time {
         let Some((limit, on_stall)) = self.timeout else { return Time::NEVER };
-        if self.over.load(Ordering::Acquire) {
+        if self.ending.is_over() {
             return Time::NEVER;
         }
 
@@ -407,7 +400,7 @@ impl Session {
 
     /// Logs, once, that the end of the leadership waits for this work, and why.
     fn log_slow_drain(&self, cause: LossCause) {
-        let is_over = self.over.load(Ordering::Acquire);
+        let is_over = self.ending.is_over();
         // Work that has lost its lease does not drain.
         let is_lost = self.lease.loss().is_some_and(|loss| loss != LossCause::DrainLimit);
         if is_over || is_lost || self.slow_drain_logged.swap(true, Ordering::Relaxed) {
@@ -452,11 +445,11 @@ impl Session {
     }
 
     fn invalidate(&self, cause: LossCause) {
-        let _ = self.stop_cause.set(cause);
-        let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
-        self.over.store(true, Ordering::Release);
-        self.stop_token.cancel();
-        self.loss_token.cancel();
+        self.ending.set_stop_cause(cause);
+        self.ending.set_loss(self.lease.loss().unwrap_or(cause));
+        self.ending.set_over();
+        self.ending.stop_token().cancel();
+        self.ending.loss_token().cancel();
     }
 
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.

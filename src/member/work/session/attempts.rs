@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::member::driver::{Command, LossCause, OnStall};
+use crate::member::work::end_state::EndState;
 use crate::member::work::lease_cell::OnHandover;
 use crate::member::work::news::WorkEnd;
 use crate::member::work::session::{OwnedSession, Session};
@@ -36,7 +37,7 @@ impl OwnedSession {
         // The parent's stop token fires when a handover begins, and its loss token only when the
         // lease is gone. A scheduled run that was asked to stop could return half done, and count
         // as a success. The scheduler tells a continuous job when to stop.
-        let stop_token = parent.loss_token.child_token();
+        let lost = parent.ending.loss_token();
 
         // The `None` is the `owner` field, which only a session of `campaign` needs.
         let session = Arc::new(Session {
@@ -46,8 +47,7 @@ impl OwnedSession {
             attempt_name: Some(name),
             on_handover,
             sleep_limit,
-            stop_token,
-            loss_token: parent.loss_token.child_token(),
+            ending: EndState::below(lost, lost),
             ..Session::new(&parent.handle, guard, timeout, None)
         });
 
