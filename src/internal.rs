@@ -15,14 +15,13 @@ pub use crate::app::settings::{keys::Key, run::RunSettings};
 pub use crate::host::logging;
 pub use crate::host::storage::file::{recovery, slot};
 pub use crate::host::storage::memory::VolatileStorage;
-pub use crate::member::driver::{ApplicationEvent, StopReason, WorkEnd, WorkEvent};
+pub use crate::member::driver::StopReason;
+pub use crate::member::work::news::{ApplicationEvent, WorkEnd, WorkEvent};
 pub use crate::observe::gauges::Gauges;
 pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
 pub use crate::observe::observer::explain::recent::Recent;
 pub use crate::observe::observer::log::Log;
 pub use crate::observe::observer::sample::{HeartbeatSample, SampleKind};
-pub use crate::observe::reports::member::{JobAttempt, ReportKind, SignOfLife};
-pub use crate::observe::reports::progress::Progress;
 pub use crate::observe::status::order::Order;
 pub use crate::raft::{promise, quorum};
 #[cfg(feature = "telemetry")]
@@ -55,7 +54,7 @@ pub mod conditions {
     pub use crate::observe::conditions::table::*;
 }
 
-/// The reports as journals and spans record them, for `hustings-trace`.
+/// The reports of a member, as observers receive them and as journals and spans record them.
 pub mod reports {
     pub use crate::observe::reports::*;
 }

@@ -11,12 +11,13 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::instrument::WithSubscriber;
 
-use super::machine::short_error;
 use super::runtime::is_runtime_gone;
+use super::short_error;
 use crate::host::clock::{Clock, spawn_isolated};
 use crate::host::panics::{catch_panic, panic_message};
-use crate::member::driver::{self, Command, Handle};
+use crate::member::driver::{Command, Handle};
 use crate::member::elector::{BoxError, Elector, WorkFailure};
+use crate::member::work::watchdog;
 use crate::raft::event::Role;
 use crate::raft::types::Time;
 use crate::raft::types::error_text::one_line;
@@ -87,7 +88,7 @@ where
     };
 
     let caller = call(check, called, handle.clone()).with_current_subscriber();
-    if !handle.gauges.running_work().is_service() {
+    if !handle.running_work.is_service() {
         clock.spawn(caller);
     } else if let Err(error) = spawn_isolated("hustings-check", caller) {
         log_missing_thread(&error);
@@ -126,7 +127,7 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
-    let work = handle.gauges.running_work();
+    let work = &handle.running_work;
     while let Some(mut reply) = calls.recv().await {
         // The thread of a `Service` outlives the runtime, whose timers and sockets then panic.
         let mut checking = pin!(catch_panic(async { check().await }));
@@ -156,7 +157,7 @@ async fn supervise(mut judge: Judge, calls: mpsc::Sender<Reply>, clock: Clock) {
             let result = ask(&calls, began + TIMEOUT, &clock).await;
             let interval = if matches!(result, Some(Ok(()))) { INTERVAL } else { RETRY_INTERVAL };
             judge.record(result, clock.now());
-            driver::until(began + interval, &clock).await;
+            watchdog::until(began + interval, &clock).await;
         }
     };
 
@@ -182,7 +183,7 @@ async fn ask(
     tokio::select! {
         biased;
         result = result => result.ok(),
-        () = driver::until(deadline, clock) => None,
+        () = watchdog::until(deadline, clock) => None,
     }
 }
 

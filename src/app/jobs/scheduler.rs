@@ -17,13 +17,14 @@ pub use handover::defers_stop;
 
 use super::attempt::{Attempt, Ending, Running, Stage};
 use super::health::HealthWatch;
-use super::log;
-use super::machine::{Admission, End, Machine, Now, Start, short_error};
+use super::machine::{Admission, End, Machine, Now, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Store;
-use crate::member::driver::{self, ProclaimError};
+use super::{log, short_error};
+use crate::member::driver::ProclaimError;
 use crate::member::elector::{Leadership, WorkFailure};
+use crate::member::work::watchdog;
 use crate::observe::job_table::{Outcome, Reason};
 use crate::raft::types::Time;
 
@@ -119,7 +120,7 @@ pub async fn schedule(
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.session.handle.orders.arrival() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
-            () = driver::until(wake_at, lead.session.lease.clock()) => {}
+            () = watchdog::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
 }
@@ -302,7 +303,7 @@ impl<'a> Scheduler<'a> {
     }
 
     fn publish_own_attempt(&self, job: usize, end: &End, now: Now) {
-        let mut all = self.lead.session.handle.gauges.running_work().own_attempts();
+        let mut all = self.lead.session.handle.running_work.own_attempts();
         let own = all.entry(self.plan.jobs[job].name.clone()).or_default();
         match end.reason {
             Reason::Succeeded => own.succeeded = Some(now.monotonic),

@@ -15,9 +15,6 @@ use tokio::sync::watch;
 
 use super::calls::ReplyRoute;
 use super::error::LossCause;
-use super::lease::guard::Guard;
-use super::lease::lease_cell::LeaseCell;
-use super::lease::waiter::Waiter;
 use super::monitor::diagnosis::Diagnosis;
 use super::monitor::heartbeats::HeartbeatSampler;
 use super::monitor::members::MemberMonitor;
@@ -29,17 +26,20 @@ use super::peers::Peers;
 use super::policy::advertisement::Advertisement;
 use super::policy::applicants::Applicants;
 use super::policy::commits::Commits;
-use super::policy::lifecycle::Lifecycle;
 use super::policy::maintenance::Maintenance;
 use super::policy::pace::Pace;
 use super::policy::restart::{FailedRuntime, Survey};
 use super::policy::willingness::WillingnessTracker;
 use super::run_gate::RunGate;
 use crate::host::clock::Clock;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::guard::Guard;
+use crate::member::work::lease_cell::LeaseCell;
+use crate::member::work::lifecycle::Lifecycle;
+use crate::member::work::running::RunningWork;
 use crate::raft::config::Timing;
 use crate::raft::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
-use crate::raft::message::HandoverNote;
-use crate::raft::message::Willingness;
+use crate::raft::message::{HandoverNote, Willingness};
 use crate::raft::node::{Control, Input, Node, Output};
 use crate::raft::record::{Member, RecordId};
 use crate::raft::types::{GroupId, NodeId, Term, Time};
@@ -133,6 +133,7 @@ pub(super) struct Group {
     /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
+    pub(super) running_work: Arc<RunningWork>,
     clock: Clock,
     /// A shutdown has begun.
     pub(super) is_leaving: bool,
@@ -158,6 +159,7 @@ impl Group {
         node: Node,
         peers: Peers,
         mut diagnosis: Diagnosis,
+        running_work: Arc<RunningWork>,
         options: Arc<Options>,
         clock: Clock,
     ) -> Group {
@@ -188,8 +190,8 @@ impl Group {
             stalls: Stalls::default(),
             steady: None,
             node,
-            members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
-            lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
+            members: MemberMonitor::new(running_work.clone()),
+            lifecycle: Lifecycle::new(running_work.clone()),
             runtime_blocked_for: None,
             failed_runtime: None,
             survey: None,
@@ -215,6 +217,7 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
+            running_work,
             options,
             clock,
             is_leaving: false,
@@ -418,7 +421,7 @@ impl Group {
         }
         work.overrun_checked = true;
 
-        if self.heartbeats.gauges().running_work().runs_application() {
+        if self.running_work.runs_application() {
             let group = self.id.clone();
             let term = work.lease.term.0;
             observers.log(move || {

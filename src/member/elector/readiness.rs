@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use super::{Elector, Shared};
-use crate::member::driver::{ApplicationEvent, Command};
+use crate::member::driver::Command;
+use crate::member::work::news::ApplicationEvent;
 use crate::net::transport::{Health, HealthWatch, Unready};
 use crate::raft::types::{GroupId, NodeId};
 
@@ -103,7 +104,7 @@ impl Elector {
         let view = self.view();
         let leads = self.serving_leadership().is_some();
         let health = handle.health.current();
-        let work = handle.gauges.running_work();
+        let work = &handle.running_work;
         let now = clock.now();
         let since = work.silent_since();
 

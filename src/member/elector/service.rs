@@ -1,8 +1,9 @@
 //! The calls with which a `Service` drives its member.
 
 use super::{ApplicationEvent, Elector, WorkFailure};
-use crate::member::driver::{Command, RUNTIME_BLOCKED, RuntimeState};
-use crate::observe::gauges::RunningWork;
+use crate::member::driver::{Command, RUNTIME_BLOCKED};
+use crate::member::work::news::RuntimeState;
+use crate::member::work::running::RunningWork;
 use crate::observe::journal::{self};
 use crate::raft::types::Time;
 
@@ -37,7 +38,7 @@ impl Elector {
     }
 
     pub(crate) fn running_work(&self) -> &RunningWork {
-        self.shared.handle.gauges.running_work()
+        &self.shared.handle.running_work
     }
 
     pub(crate) fn now(&self) -> Time {

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use super::{
-    CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
-};
+use super::{CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError};
 use crate::member::driver::Command;
+use crate::member::work::current;
+use crate::member::work::running::{FailedRun, RunningWork};
 use crate::observe::conditions::Condition;
-use crate::observe::gauges::{FailedRun, JobSummary, RunningWork};
+use crate::observe::gauges::JobSummary;
 use crate::observe::job_table::WallTime;
 use crate::observe::observer::explain::ElectionSummary;
 use crate::observe::observer::{Connection, DiskState};
 use crate::observe::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, FaultStatus, JobOrderStatus,
-    JobStatus, MemberStatus, OwnJobStatus, RequestsStatus, Status, WorkStatus,
+    JobStatus, MemberStatus, OwnJobStatus, Status, WorkStatus,
 };
 use crate::raft::event::Role;
 use crate::raft::types::{NodeId, Term, Time, millis};
@@ -51,11 +51,11 @@ impl Elector {
         let elections = recent.elections(group);
         let conditions = self.conditions();
         let gauges = handle.gauges.driver_gauges();
-        let jobs = handle.gauges.running_work().jobs().clone();
+        let jobs = handle.running_work.jobs().clone();
         let orders = jobs.table().into_iter().flat_map(|table| &table.orders);
         let leader_term = view.leader.is_some().then_some(view.term);
         let led = view.leader_since.filter(|_| view.role == Role::Leader).map(|at| (view.term, at));
-        let requests = handle.gauges.running_work().requests_in(led);
+        let requests = handle.running_work.requests_in(led);
         let verdict = if conditions.is_empty() { "healthy" } else { "degraded" };
 
         Status {
@@ -78,14 +78,9 @@ impl Elector {
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
-            work: Some(work_status(handle.gauges.running_work(), now)),
-            requests: requests.map(|log| RequestsStatus::new(log, now)),
-            jobs: job_statuses(
-                &jobs,
-                handle.gauges.running_work(),
-                leader_term,
-                clock.date().into(),
-            ),
+            work: Some(work_status(&handle.running_work, now)),
+            requests: requests.map(|log| log.into_status(now)),
+            jobs: job_statuses(&jobs, &handle.running_work, leader_term, clock.date().into()),
             job_orders: orders.map(JobOrderStatus::new).collect(),
             drain_limit_ms: Some(millis(self.shared.options.drain_limit)),
             log_lines_dropped: crate::host::logging::lines_dropped(),
@@ -135,7 +130,7 @@ impl Elector {
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let of_work = current_work::of(&self.shared.handle).map(|work| work.id());
+        let of_work = current::of(&self.shared.handle).map(|work| work.id());
         let command = Command::set_status(status.as_ref(), of_work)?;
         if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
@@ -145,7 +140,7 @@ impl Elector {
     #[doc(hidden)]
     pub(crate) fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
         if !names.is_empty() {
-            self.shared.handle.gauges.running_work().declare_jobs(names);
+            self.shared.handle.running_work.declare_jobs(names);
             self.shared.handle.send(Command::Recheck);
         }
     }

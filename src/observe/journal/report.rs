@@ -12,91 +12,42 @@ use serde_json::Value as Json;
 
 use super::JOURNAL_VERSION;
 use super::files::{Shares, len_of};
-use super::reader::Run;
-use super::status::Status;
-use super::summary::Summary;
+use super::run::RunWithStartId;
 use crate::host::clock::Anchor;
-use crate::observe::reports::MemberReport;
-use crate::observe::reports::member::Target;
-use crate::observe::reports::{Field, Form, Report, Value, Values};
+use crate::observe::reports::{ALIVE_INTERVAL, Field, Form, MemberReport, Report, Value, Values};
 use crate::raft::event::Role;
-use crate::raft::message::Identity;
-use crate::raft::types::{Time, millis};
+use crate::raft::types::millis;
 
 /// An identical failed start is recorded at most this often, or a restart loop would fill the file.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 /// An upper bound on the length of a failed start's line, in bytes.
 const TAIL_LEN: u64 = 8 * 1024;
 
-/// The line of any report but an attempt of a job, which goes into a [`SummaryLine`].
+/// The line of any report but an attempt of a job, which goes into a `SummaryLine`.
 pub(super) struct ReportLine<'a>(pub(super) &'a MemberReport, pub(super) Anchor);
 
 /// The declared fields of a report, as a JSON object.
 #[derive(Debug)]
 pub(super) struct Fields(pub(super) Values);
 
-/// The line that replaces the events of a routine commit of the job table: see `summary.rs`.
-#[derive(Serialize)]
-pub(super) struct SummaryLine<'a> {
-    v: u64,
-    run: RunWithStartId,
-    #[serde(flatten)]
-    summary: &'a Summary,
-}
-
-/// The line for the application's status text. It has no term.
-#[derive(Serialize)]
-pub(super) struct StatusLine<'a> {
-    v: u64,
-    run: RunWithStartId,
-    status: &'a str,
-}
-
-#[derive(Serialize)]
-struct RunWithStartId {
-    #[serde(flatten)]
-    run: Run,
-    start: String,
-}
-
-impl RunWithStartId {
-    fn new(who: &Identity, at: Time, anchor: Anchor) -> RunWithStartId {
-        let run = Run::new(who, Anchor { wall: anchor.wall(at), at });
-        RunWithStartId { run, start: format!("{:016x}", who.start_id.0) }
-    }
-}
-
-impl StatusLine<'_> {
-    pub(super) fn of(status: &Status, anchor: Anchor) -> StatusLine<'_> {
-        let run = RunWithStartId::new(&status.who, status.at, anchor);
-        StatusLine { v: JOURNAL_VERSION, run, status: &status.text }
-    }
-}
-
-impl SummaryLine<'_> {
-    pub(super) fn of(summary: &Summary, anchor: Anchor) -> SummaryLine<'_> {
-        let run = RunWithStartId::new(&summary.who, summary.at, anchor);
-        SummaryLine { v: JOURNAL_VERSION, run, summary }
-    }
-}
-
 impl Serialize for ReportLine<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let MemberReport { at, who, term, role, leader, voted_for, .. } = self.0;
+        let MemberReport { at, who, term, role, leader, voted_for, content, .. } = self.0;
         let mut line = serializer.serialize_map(None)?;
         line.serialize_entry("v", &JOURNAL_VERSION)?;
         line.serialize_entry("run", &RunWithStartId::new(who, *at, self.1))?;
 
         // The tag names the kind of report. A sign of life puts the role there: `"alive":"leader"`.
-        let report = self.0.recorded(Target::Journal);
-        let declaration = report.declaration();
-        let is_alive = matches!(report, Report::Alive(_));
+        let declaration = content.declaration();
+        let is_alive = matches!(content, Report::Alive(_));
         if let Some(value) = declaration.tag_value.or(is_alive.then_some(role.code())) {
             line.serialize_entry(declaration.tag, value)?;
         }
 
-        let (array_items, fields): (Values, Values) =
-            report.values().into_iter().partition(|(field, _)| matches!(field.form, Form::Item(_)));
+        let (array_items, fields): (Values, Values) = Fields::of(self.0)
+            .0
+            .into_iter()
+            .partition(|(field, _)| matches!(field.form, Form::Item(_)));
         if fields.iter().any(|(field, _)| field.form == Form::Nested) {
             line.serialize_entry(declaration.tag, &Fields(fields))?;
         } else {
@@ -122,6 +73,34 @@ impl Serialize for ReportLine<'_> {
             line.serialize_entry("vote", voted_for)?;
         }
         line.end()
+    }
+}
+
+impl Fields {
+    /// Omits the values that a reader assumes, because reports are all that an idle member writes.
+    /// Spans record every value.
+    pub(super) fn of(report: &MemberReport) -> Fields {
+        let mut content = report.content.clone();
+        match &mut content {
+            Report::Alive(sign) => {
+                // A leader is exclusive and working by default, and no other member is.
+                let follows = report.role != Role::Leader;
+                sign.is_exclusive.take_if(|is_exclusive| follows || *is_exclusive);
+                sign.is_working.take_if(|is_working| follows || *is_working);
+                sign.interval.take_if(|interval| *interval == ALIVE_INTERVAL);
+
+                // The line names the leader anyway, so its entry goes if it says only `ok`.
+                let first = sign.peers.first().and_then(|word| word.strip_suffix("=ok"));
+                if report.leader.as_ref().is_some_and(|leader| first == Some(leader.as_str())) {
+                    sign.peers.remove(0);
+                }
+            }
+            Report::JobAttempt(attempt) => {
+                attempt.reason.take_if(|reason| *reason == attempt.outcome);
+            }
+            _ => {}
+        }
+        Fields(content.values())
     }
 }
 

@@ -1,11 +1,16 @@
-//! Decides when a member's application status, such as an agent's state, goes into the journal.
+//! The journal's line for a member's application status, such as an agent's state, and when it is due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
+
+use super::JOURNAL_VERSION;
+use super::run::RunWithStartId;
+use crate::host::clock::Anchor;
 use crate::observe::observer::Notice;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
 use crate::raft::message::Identity;
 use crate::raft::types::{GroupId, Time};
 
@@ -25,6 +30,14 @@ pub(super) struct Status {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Statuses(BTreeMap<GroupId, Status>);
 
+/// The line for the application's status text. It has no term.
+#[derive(Serialize)]
+pub(super) struct StatusLine<'a> {
+    v: u64,
+    run: RunWithStartId,
+    status: &'a str,
+}
+
 impl Statuses {
     /// Returns the status to write, if it has changed or is due again.
     pub(super) fn apply(&mut self, notice: &Notice) -> Option<Status> {
@@ -42,7 +55,7 @@ impl Statuses {
             }
 
             // The periodic sign of life serves as the timer for repeats.
-            Notice::Report(report) if matches!(report.kind, ReportKind::Alive(_)) => {
+            Notice::Report(report) if matches!(report.content, Report::Alive(_)) => {
                 let last = self.0.get_mut(&report.who.group)?;
                 if last.text.is_empty() || report.at.since(last.at) < REPEAT_EVERY {
                     return None;
@@ -54,5 +67,12 @@ impl Statuses {
             }
             _ => None,
         }
+    }
+}
+
+impl StatusLine<'_> {
+    pub(super) fn of(status: &Status, anchor: Anchor) -> StatusLine<'_> {
+        let run = RunWithStartId::new(&status.who, status.at, anchor);
+        StatusLine { v: JOURNAL_VERSION, run, status: &status.text }
     }
 }

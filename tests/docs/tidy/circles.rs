@@ -4,9 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Source, none, only, paths, sources};
-
-const CRATES: [&str; 3] = ["src", "crates/cli/src", "crates/trace/src"];
+use super::{PACKAGES, Source, none, only, paths, sources};
 
 /// The circles that are the clearest form: all files of each, and the reason.
 const ALLOWED: &[(&[&str], &str)] = &[
@@ -32,7 +30,7 @@ const ALLOWED: &[(&[&str], &str)] = &[
 
 #[test]
 fn no_files_import_each_other_in_a_circle() {
-    let found = CRATES.into_iter().flat_map(|root| circles(root, &sources(root)));
+    let found = PACKAGES.into_iter().flat_map(|root| circles(root, &sources(root)));
     none(faults(&Vec::from_iter(found), ALLOWED));
 }
 

@@ -2,10 +2,9 @@
 
 use super::{CLOCK_CHECK_INTERVAL, Scheduler};
 use crate::app::jobs::machine::Now;
-use crate::member::driver::Command;
-use crate::observe::gauges::job_wait::{JobWait, WaitCode};
 use crate::observe::job_table::WallTime;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::JobWaiting;
+use crate::observe::status::job_wait::{JobWait, WaitCode};
 use crate::raft::types::Time;
 
 #[derive(Debug, Clone, Default)]
@@ -31,20 +30,19 @@ impl Scheduler<'_> {
                     wait.filter(|it| it.code == WaitCode::Clock).and_then(|it| it.until);
             }
             if tracked.set(wait, now.monotonic) {
-                session.handle.gauges.running_work().set_job_wait(&spec.name, wait);
+                session.handle.running_work.set_job_wait(&spec.name, wait);
             }
 
             if !tracked.is_reported && tracked.take_report(now.monotonic) {
-                let waits_for = wait.map_or("nothing", |wait| wait.code.code());
-                let until = wait.and_then(|wait| wait.until).map(Into::into);
-                let report = ReportKind::JobWaiting { job: spec.name.clone(), waits_for, until };
-                session.send(Command::Report(report));
+                let waits_for = wait.map_or("nothing", |wait| wait.code.code()).into();
+                let until = wait.and_then(|wait| wait.until).map(|until| until.to_string());
+                session.report(JobWaiting { job: spec.name.clone(), waits_for, until });
             }
         }
     }
 
     pub(super) fn withdraw_waits(&self) {
-        let work = self.lead.session.handle.gauges.running_work();
+        let work = &self.lead.session.handle.running_work;
         self.plan.names().for_each(|job| work.set_job_wait(job, None));
     }
 

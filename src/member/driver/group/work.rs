@@ -7,13 +7,14 @@
 use std::sync::Arc;
 
 use super::{Group, Work};
-use crate::member::driver::command::{StartWhen, WorkEnd};
-use crate::member::driver::lease::guard::{Delivery, Guard};
-use crate::member::driver::lease::lease_cell::LeaseCell;
-use crate::member::driver::lease::waiter::Waiter;
+use crate::member::driver::command::StartWhen;
 use crate::member::driver::mailbox::MailSender;
-use crate::member::driver::policy::lifecycle::Activity;
 use crate::member::driver::policy::standby::NoWork;
+use crate::member::driver::waiter::Waiter;
+use crate::member::work::guard::{Delivery, Guard};
+use crate::member::work::lease_cell::LeaseCell;
+use crate::member::work::lifecycle::Activity;
+use crate::member::work::news::WorkEnd;
 use crate::raft::types::{Term, Time};
 
 impl Group {
@@ -126,8 +127,7 @@ impl Group {
         }
 
         let who = self.node.identity().clone();
-        let running_work = self.heartbeats.gauges().running_work().clone();
-        let guard = Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
+        let guard = Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index)));
         self.work = Some(Work {
             lease: lease.clone(),
             guard: Arc::downgrade(&guard),

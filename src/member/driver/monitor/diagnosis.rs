@@ -26,14 +26,16 @@ use crate::host::clock::Clock;
 use crate::member::driver::disk_check::DiskCheck;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::policy::standby::NoWork;
+use crate::member::work::running::{ApplicationFault, RunningWork};
 use crate::net::transport::Unready;
 use crate::observe::conditions::table::CLOCK_OFFSET_HARMFUL;
 use crate::observe::conditions::{
     Condition, ConditionKind, ConditionNews, PeerCause, Severity, same_bootstrap,
 };
-use crate::observe::gauges::{ApplicationFault, DriverGauges, RunningWork, WorkFailure};
+use crate::observe::gauges::DriverGauges;
 use crate::observe::observer::ClockOffset;
-use crate::observe::reports::ReportKind;
+use crate::observe::reports::Report;
+use crate::observe::work_state::WorkFailure;
 use crate::raft::event::EventKind;
 use crate::raft::message::{Reason, Reply, Verdict, Willingness};
 use crate::raft::node::{Input, Node, Output};
@@ -378,9 +380,9 @@ impl Diagnosis {
     pub(crate) fn report_changes(
         &mut self,
         now: Time,
-        changes: Vec<ReportKind>,
+        changes: Vec<Report>,
         updates: &[ConditionNews],
-    ) -> Vec<ReportKind> {
+    ) -> Vec<Report> {
         self.reports.add_conditions(now, changes, updates, &self.conditions.active())
     }
 }

@@ -12,16 +12,17 @@ use crate::host::clock::Clock;
 use crate::host::storage::StorageError;
 use crate::host::storage::file::{LockedFile, lock_if_used, recovery};
 use crate::member::driver;
+use crate::member::work::watchdog;
 use crate::net::transport::TransportError;
-use crate::observe::journal::{self};
-use crate::observe::reports::{MemberReport, ReportKind};
+use crate::observe::journal;
+use crate::observe::reports::{MemberReport, StartFailed};
 use crate::raft::config::Config;
 use crate::raft::event::Role;
 use crate::raft::message::Identity;
 use crate::raft::record::HardState;
 use crate::raft::types::passwords::without_passwords;
 use crate::raft::types::{
-    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, error_text,
+    ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext, error_text,
 };
 
 const ERROR_LEN_MAX: usize = 1024;
@@ -80,7 +81,8 @@ impl ElectorBuilder {
             role: Role::Stopped,
             leader: None,
             voted_for: None,
-            kind: ReportKind::StartFailed { reason, error: error.clone() },
+            trigger: TraceContext::NONE,
+            content: StartFailed { reason: reason.into(), error: error.clone() }.into(),
         });
         let reports = reports.collect();
         driver::report_without_driver(self.observers, reports, &clock).await;
@@ -138,6 +140,6 @@ async fn lock_directory(directory: &Path, clock: &Clock) -> Option<LockedFile> {
             Err(StorageError::Locked { .. }) if clock.now() < deadline => {}
             locked => return locked.ok(),
         }
-        driver::until(clock.now() + LOCK_POLL_INTERVAL, clock).await;
+        watchdog::until(clock.now() + LOCK_POLL_INTERVAL, clock).await;
     }
 }

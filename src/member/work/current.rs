@@ -1,0 +1,116 @@
+//! Detects calls from inside the work. Resigning, transferring and shutting down wait for the work
+//! to end, so they would deadlock if the work itself awaited them. A thread-local records which
+//! work is being polled.
+
+use std::cell::RefCell;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::session::Session;
+use crate::member::driver::{Handle, TransferDone, TransferError};
+
+thread_local! {
+    /// The sessions whose work this thread is polling, the innermost last.
+    static POLLED_SESSIONS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Marks this thread as polling a session's work, until dropped.
+pub(crate) struct PolledWork(());
+
+impl PolledWork {
+    pub(crate) fn enter(session: &Arc<Session>) -> PolledWork {
+        POLLED_SESSIONS.with_borrow_mut(|sessions| sessions.push(session.clone()));
+        PolledWork(())
+    }
+}
+
+impl Drop for PolledWork {
+    fn drop(&mut self) {
+        POLLED_SESSIONS.with_borrow_mut(Vec::pop);
+    }
+}
+
+/// Returns the caller's session if it is work of `handle`'s elector. Spawned tasks do not count.
+pub(crate) fn of(handle: &Handle) -> Option<Arc<Session>> {
+    find_session(|work| work.is_of(handle))
+}
+
+/// Returns the caller's session if it runs under the same lease as `session`.
+pub(crate) fn of_lease(session: &Session) -> Option<Arc<Session>> {
+    find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
+}
+
+/// Gives the span an error status if the caller's work is dropped while the span is open.
+#[cfg(feature = "agent")]
+pub(crate) fn fail_if_dropped(span: &tracing::Span) {
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
+}
+
+/// Stamps the spans of `work` with its election. An attempt of a job has done that already.
+#[cfg(feature = "otel-sdk")]
+pub(crate) async fn stamped<T>(session: &Session, work: Pin<&mut impl Future<Output = T>>) -> T {
+    match session.parent {
+        Some(_) => work.await,
+        None => stamp_of(session).run(work).await,
+    }
+}
+
+#[cfg(not(feature = "otel-sdk"))]
+pub(crate) fn stamped<'a, F>(_: &Session, work: Pin<&'a mut F>) -> Pin<&'a mut F> {
+    work
+}
+
+#[cfg(feature = "otel-sdk")]
+pub(crate) fn stamp_of(session: &Session) -> crate::telemetry::StampedWork<'_> {
+    crate::telemetry::StampedWork {
+        who: &session.who,
+        term: session.lease.term,
+        election: session.lease.election(),
+        job: None,
+        is_continuous: false,
+        leadership_end: session.stop_token(),
+        gauges: session.handle.gauges.driver_gauges(),
+    }
+}
+
+/// Waits for a leadership transfer's outcome. Inside the work, returns `AfterThisWork` instead.
+pub(crate) async fn await_transfer(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
+) -> Result<TransferDone, TransferError> {
+    match await_reply(current_work, outcome).await {
+        None => Err(TransferError::AfterThisWork),
+        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
+    }
+}
+
+/// Waits for the reply to a command that needs the work to end. If the caller is that work, this
+/// returns `None` as soon as the work is asked to stop.
+pub(crate) async fn await_reply<T>(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<T>,
+) -> Option<Result<T, oneshot::error::RecvError>> {
+    let Some(work) = current_work else { return Some(outcome.await) };
+
+    // While a command is counted as pending, the work must assume that it no longer leads. If this
+    // future is dropped, the count stays raised, because the driver may still execute the command.
+    work.lease.begin_command();
+    let answer = tokio::select! {
+        biased;
+        answer = outcome => Some(answer),
+        () = work.lease.stop_token().cancelled() => {
+            work.ask_to_stop(crate::member::driver::LossCause::Resigning);
+            None
+        }
+    };
+    work.lease.end_command();
+    answer
+}
+
+fn find_session(predicate: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().rev().find(|work| predicate(work)).cloned())
+}
