@@ -129,6 +129,9 @@ pub(crate) const OPENTELEMETRY_VERSION: &str = "0.33";
 /// The name of the instrumentation scope of every span.
 pub(crate) const SCOPE: &str = "hustings";
 
+/// The name of the threads of `tracer_provider`.
+const EXPORT_THREAD: &str = "hustings-spans";
+
 /// The semantic conventions that general attributes (`server.address`, `rpc.system.name`) follow.
 pub(crate) const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 

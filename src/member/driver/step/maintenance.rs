@@ -1,8 +1,8 @@
 //! Starts the automatic leadership transfers: after failed work, for failback, and from a member on
 //! *standby*, which is drained or a witness and so runs no work.
 //!
-//! The state and the choices are in `driver/policy/`: `succession.rs` ranks the successors,
-//! `lifecycle.rs` has the backoff, and `maintenance.rs` times the transfers.
+//! The state and the choices are elsewhere: `policy/succession.rs` ranks the successors,
+//! `policy/maintenance.rs` times the transfers, and `work/lifecycle.rs` has the backoff.
 
 use super::{GroupMut, HasLeft};
 use crate::member::driver::error::LossCause;
