@@ -4,9 +4,9 @@
 //! Exit status: 0 for success, 1 for a failed check, 2 for wrong arguments, an unreadable file or
 //! missing evidence. `hustings run` is itself a member, and has exit codes of its own.
 //!
-//! It is a crate of its own, so it imports the library by its public paths. Read `commands.rs`
-//! first. The commands share three parts, which import no command: `evidence` reads journals and
-//! traces, `cluster` asks the members and judges their health, and `terminal` writes.
+//! It uses `hustings` and `hustings-trace`, each through its API and its module `internal`. Read
+//! `commands.rs` first. The commands share three parts, which import no command: `evidence` reads
+//! journals and traces, `cluster` asks the members and judges their health, and `terminal` writes.
 
 #![warn(clippy::mod_module_files, clippy::too_many_lines)]
 

@@ -1,15 +1,14 @@
-//! Analyses the exported spans of agents: request timelines, costs and the call graph. It reads the
-//! spans as [`Act`]s, and groups those into [`Request`]s.
+//! Reads the exported spans of AI agents as [`Act`]s, and groups those into [`Request`]s.
+//! [`Cascades`] finds where their errors and slowdowns began.
 //!
 //! ```
 //! use hustings_trace::Reader;
-//! use hustings_trace::agents::{Costs, requests};
+//! use hustings_trace::agents::requests;
 //!
 //! let mut reader = Reader::new().with_acts();
 //! reader.read("nothing", &b""[..], &mut |_| {});
 //! let acts = reader.take_acts();
 //! assert!(requests(&acts).is_empty());
-//! assert!(Costs::of(&acts).rows.is_empty());
 //! ```
 
 mod ancestry;
@@ -17,19 +16,19 @@ mod awards;
 mod cascades;
 mod collector;
 mod conventions;
-mod costs;
-mod details;
-mod graph;
+pub(super) mod costs;
+pub(super) mod details;
+pub(super) mod graph;
 mod grouping;
-mod losses;
+pub(super) mod losses;
 mod lost_steps;
 mod marks;
-mod notes;
-mod repeated;
+pub(super) mod notes;
+pub(super) mod repeated;
 mod request;
 mod sampling;
-mod shares;
-mod stats;
+pub(super) mod shares;
+pub(super) mod stats;
 mod workflows;
 
 use std::cell::OnceCell;
@@ -40,16 +39,12 @@ use super::Name;
 
 pub use cascades::Cascades;
 pub(super) use collector::Collector;
-pub use costs::{Cost, Costs, Row};
-pub use details::RequestDetails;
-pub use graph::{Edge, Graph, Node};
-pub use losses::Loss;
-pub use notes::Notes;
-pub use repeated::RepeatedStep;
+use costs::Cost;
+pub(super) use graph::{Edge, Graph};
+use losses::Loss;
+pub(super) use notes::Notes;
 pub use request::{Request, requests};
-pub use shares::Shares;
-pub use stats::TaskStats;
-pub(super) use stats::is_same_currency;
+pub(super) use stats::{TaskStats, is_same_currency};
 
 /// The longest parent chain that is followed. A corrupt trace may contain a cycle.
 const DEPTH_MAX: usize = 256;

@@ -1,7 +1,7 @@
 //! Re-derives from the evidence in a trace whether the rules of the protocol held.
 //!
 //! Votes, acknowledgements and their order are the evidence; what a node says of itself proves
-//! nothing. The rules are those of [`properties`](crate::properties), as far as a trace can show
+//! nothing. The rules are those of the library's `properties.md`, as far as a trace can show
 //! them.
 //!
 //! ```
@@ -145,6 +145,7 @@ impl Checker {
 
     /// Returns each group's votes in `term`, and the leader that they elect.
     #[must_use]
+    #[doc(hidden)]
     pub fn ballots(&self, term: u64) -> Vec<Ballots> {
         let of =
             |((cluster, name), group): (&(Name, Name), &Group)| group.ballots(cluster, name, term);

@@ -36,7 +36,8 @@ const AGREEMENT: Nanos = 50 * MILLISECOND;
 /// Estimates the clock offsets of one cluster from its records.
 ///
 /// ```
-/// use hustings_trace::{Clocks, Reader};
+/// use hustings_trace::Reader;
+/// use hustings_trace::internal::Clocks;
 ///
 /// let (mut reader, mut clocks) = (Reader::new(), Clocks::new());
 /// reader.read("nothing", &b""[..], &mut |read| {

@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use hustings_trace::Reader;
-//! use hustings_trace::explain::{Histories, Wanted, review};
+//! use hustings_trace::internal::explain::{Histories, Wanted, review};
 //!
 //! let (mut reader, mut histories) = (Reader::new(), Histories::default());
 //! reader.read("planner.journal", &b""[..], &mut |read| {
@@ -38,7 +38,6 @@ pub(super) use report::review::Reviewer;
 pub use report::review::{Review, explain, review};
 pub use report::slo::{Judged, Objective, ObjectiveVerdict};
 pub use report::stats::{Stats, stats};
-#[doc(hidden)]
 pub use report::wrap::wrapped;
 pub use timeline::agent_state::AgentState;
 pub(super) use timeline::campaign::{Answer, Campaign, Round, Vote, campaigns};

@@ -84,19 +84,21 @@ impl Reader {
     }
 
     /// Removes and returns the agent operations read so far, without duplicates. The result is
-    /// empty unless [`Reader::with_acts`] or [`Reader::with_notes`] was called before reading.
+    /// empty unless [`Reader::with_acts`] was called before reading.
     pub fn take_acts(&mut self) -> Vec<Act> {
         self.take_acts_and_notes().0
     }
 
     /// Like [`with_acts`](Reader::with_acts), and also remembers the [`Notes`] of agents.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_notes(mut self) -> Reader {
         self.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
         self
     }
 
     /// Removes and returns the agent operations read so far, and the [`Notes`] of `with_notes`.
+    #[doc(hidden)]
     pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
         self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The figures and the timeline of each job, for `hustings stats` and `render`. Not public API.
+//! The figures and the timeline of each job, for `hustings stats` and `render`.
 //!
 //! A run counts at the time of its record, which is written when it has ended.
 

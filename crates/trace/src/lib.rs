@@ -1,7 +1,27 @@
-//! Reads and analyses recorded elections offline, whereas `telemetry` exports them at run time.
+//! Reads the journals and traces of [`hustings`] in your tests, and checks that the elections in
+//! them kept the safety rules.
 //!
-//! This module shares no code with the election core, so that its checks are independent of what
-//! they check. A test enforces that.
+//! Give each member a [journal](hustings::ElectorBuilder::journal), run your scenario, and shut the
+//! members down. Then:
+//!
+//! ```no_run
+//! hustings_trace::assert_trace_holds!("data/a/journal", "data/b/journal", "data/c/journal");
+//! ```
+//!
+//! The page `properties` of the library's documentation lists the rules. This crate shares no code
+//! with the election core, so its checks are independent of what they check.
+//!
+//! | to | use |
+//! |---|---|
+//! | fail a test unless the rules held | [`assert_trace_holds!`], with any [`Evidence`] |
+//! | assert what a member did | a [`Reader`], which yields a [`Record`] for each [`Fact`] |
+//! | see the verdict on each rule | a [`Checker`], and its [`Report`] for each group |
+//! | assert what AI agents did | [`agents`] |
+//! | check spans from the OpenTelemetry SDK's in-memory exporter | the feature `otel-sdk`: they are [`Evidence`], and `to_json` encodes them for a file |
+//!
+//! To explain or draw an incident, use the commands `hustings why` and `hustings render`.
+//!
+//! # Read records
 //!
 //! ```
 //! use hustings_trace::{Fact, Reader};
@@ -18,8 +38,6 @@
 //! assert_eq!(leaders[0].0, Some(4));
 //! assert_eq!(leaders[0].1.node, "b");
 //! ```
-//!
-//! [`render`] draws the elections that were read.
 //!
 //! # What can be read
 //!
@@ -42,19 +60,20 @@ mod check;
 mod clocks;
 #[cfg(feature = "otel-sdk")]
 mod collected_spans;
-pub mod explain;
+mod explain;
 mod fact;
 mod folding;
 mod ids;
 mod input;
 #[doc(hidden)]
-pub mod jobs;
+pub mod internal;
+mod jobs;
 mod journal;
 mod legacy;
 mod name;
 mod place;
 mod processes;
-pub mod render;
+mod render;
 mod replaced;
 mod report;
 mod snapshots;
@@ -67,20 +86,17 @@ mod value;
 use std::fmt;
 use std::sync::Arc;
 
-pub use check::{
-    Alarm, BallotCast, Ballots, Checker, Format, Judgement, Missing, Outcome, Overall, Proof,
-    Report, Verdict,
-};
-pub use clocks::{Clocks, Offset, Offsets};
+pub use check::{Alarm, Checker, Judgement, Missing, Outcome, Overall, Proof, Report, Verdict};
 #[cfg(feature = "otel-sdk")]
 pub use collected_spans::to_json;
+pub use explain::Moment;
 pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
 pub use input::{Evidence, Reader};
-pub use name::{Name, printable};
-#[doc(hidden)]
-pub use processes::split_founding;
+pub use name::Name;
 
-use name::plain;
+use clocks::{Clocks, Offsets};
+use name::{plain, printable};
+use processes::split_founding;
 use sorting::OrderBy;
 
 /// A callback for each record or read error.
@@ -152,7 +168,7 @@ pub struct Source {
     /// The line, from 1. For a multi-line document, its first line.
     pub line: u64,
     /// The trace id and span id, if the record came from a span. Both are 0 for a sign of life or a
-    /// success that a long [`History`](explain::History) has folded and restored.
+    /// success that the analysis of a long history has folded and restored.
     pub span: Option<(u128, u64)>,
 }
 

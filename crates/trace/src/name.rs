@@ -65,7 +65,7 @@ impl fmt::Display for Name {
 /// The text with control characters, line separators and bidirectional overrides escaped.
 ///
 /// ```
-/// assert_eq!(hustings_trace::printable("a\n\x1b[2J"), r"a\n\u{1b}[2J");
+/// assert_eq!(hustings_trace::internal::printable("a\n\x1b[2J"), r"a\n\u{1b}[2J");
 /// ```
 #[must_use]
 pub fn printable(text: &str) -> Cow<'_, str> {

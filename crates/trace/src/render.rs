@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use hustings_trace::Reader;
-//! use hustings_trace::render::{Part, Timeline};
+//! use hustings_trace::internal::render::{Part, Timeline};
 //!
 //! let mut timeline = Timeline::new(Part::All);
 //! Reader::new().read("planner.journal", &b""[..], &mut |read| {

@@ -22,7 +22,7 @@ use hustings::internal::logging::without_passwords;
 use hustings::message::CallError;
 use hustings::status::Status;
 use hustings::types::GroupId;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::survey::{ConnectionArgs, check_identity};
 use crate::terminal::output::stderr;

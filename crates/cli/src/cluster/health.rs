@@ -18,8 +18,8 @@ use hustings::NodeId;
 use hustings::message::CallError;
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::Status;
-use hustings_trace::explain::Status as GroupStatus;
-use hustings_trace::printable;
+use hustings_trace::internal::explain::Status as GroupStatus;
+use hustings_trace::internal::printable;
 use serde_json::{Value, json};
 
 pub(crate) use self::problem::{OVERRUN_REMEDY, Problem, describe_rating, filled_in, remedy};

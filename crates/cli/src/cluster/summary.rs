@@ -6,7 +6,7 @@ pub(crate) mod problems;
 pub(crate) mod work;
 
 use hustings::status::ElectionStatus;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use super::health::partial::sources;
 use super::health::several_leaders;

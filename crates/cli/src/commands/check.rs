@@ -1,11 +1,12 @@
 //! `hustings check`: verifies the safety rules.
 //!
-//! `Input` reads the journals and traces, and the library's `tools/trace/check.rs` judges them.
+//! `Input` reads the journals and traces, and the `Checker` of `hustings-trace` judges them.
 
 use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
-use hustings_trace::{Format, Outcome, Overall};
+use hustings_trace::internal::Format;
+use hustings_trace::{Outcome, Overall};
 use serde_json::Value;
 
 use crate::evidence::input::Input;
@@ -68,7 +69,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
             outcome.write(format, strict, &mut text)?;
             let mut report: Value = serde_json::from_slice(&text)?;
 
-            // The library's verdict does not know of missing journals.
+            // The checker's verdict does not know of missing journals.
             report["verdict"] = overall.code().into();
             writeln!(out, "{}", input.with_missing(None, report))?;
         }

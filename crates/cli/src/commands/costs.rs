@@ -5,7 +5,8 @@ use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
 use hustings_trace::Name;
-use hustings_trace::agents::{Act, Costs, Kind, Notes, Row, Shares};
+use hustings_trace::agents::{Act, Kind};
+use hustings_trace::internal::agents::{Costs, Notes, Row, Shares};
 use serde_json::json;
 
 use crate::evidence::agents::{

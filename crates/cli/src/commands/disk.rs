@@ -9,7 +9,7 @@ use hustings::internal::slot::Slot;
 use hustings::record::{HardState, Member, Record};
 use hustings::storage::StorageError;
 use hustings::types::GroupId;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use serde_json::{Value, json};
 
 use crate::terminal::output::stderr;

@@ -8,7 +8,7 @@ use hustings::internal::Order;
 use hustings::internal::grpc::Security;
 use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::admin::{AdminClient, handover, was_not_sent};
 use crate::cluster::survey::ConnectionArgs;

@@ -5,7 +5,7 @@ mod arguments;
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::explain::{self as trace, History, Moment, Review, Wanted};
+use hustings_trace::internal::explain::{self as trace, History, Moment, Review, Wanted};
 
 use crate::evidence::histories::{ReportArgs, group_name, note_left_out, read_lean_histories};
 use crate::evidence::input::warn;

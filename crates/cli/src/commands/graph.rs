@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
-use hustings_trace::agents::{Act, Cascades, Graph};
+use hustings_trace::agents::{Act, Cascades};
+use hustings_trace::internal::agents::Graph;
 
 use crate::evidence::agents::{LOSS_NOTE, SAMPLING_NOTE, is_sampled, json, not_found};
 use crate::evidence::input::Input;

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
 use hustings::status::{JobOrder, JobOrderStatus, Status};
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::admin::Target;
 use crate::terminal::output::stderr;

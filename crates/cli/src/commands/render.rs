@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use hustings_trace::render::{Chart, Part, Timeline, When};
+use hustings_trace::internal::render::{Chart, Part, Timeline, When};
 
 use crate::evidence::input::Input;
 use crate::verdict::{Verdict, reject_input};

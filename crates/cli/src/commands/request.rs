@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::agents::{self, Act, RequestDetails};
-use hustings_trace::printable;
+use hustings_trace::agents::{self, Act};
+use hustings_trace::internal::agents::RequestDetails;
+use hustings_trace::internal::printable;
 
 use crate::evidence::agents::{SAMPLING_NOTE, json, not_found, pluralize, requests_until_end};
 use crate::evidence::input::{Input, matches_trace_id};

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use hustings_trace::Name;
-use hustings_trace::agents::{Act, Loss, Request, TaskStats, requests};
-use hustings_trace::explain::{
+use hustings_trace::agents::{Act, Request, requests};
+use hustings_trace::internal::agents::{Loss, TaskStats};
+use hustings_trace::internal::explain::{
     self as trace, Histories, History, Moment, Objective, ObjectiveVerdict, Stats,
 };
 use serde_json::Value;

@@ -13,7 +13,7 @@ use std::io::{self, Write};
 use clap::Args;
 use hustings::NodeId;
 use hustings::status::Status;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use hustings_trace::explain::{self as trace, History, IntervalKind, Moment};
+use hustings_trace::internal::explain::{self as trace, History, IntervalKind, Moment};
 use serde_json::Value;
 
 use crate::evidence::histories::{

@@ -18,7 +18,7 @@ use hustings::internal::Order;
 use hustings::internal::grpc::status;
 use hustings::message::CallError;
 use hustings::status::Status;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use tokio::signal::ctrl_c;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep, timeout};

@@ -5,7 +5,8 @@ mod uncounted;
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::{BallotCast, Ballots, Checker, Name};
+use hustings_trace::internal::{BallotCast, Ballots};
+use hustings_trace::{Checker, Name};
 use serde_json::{Value, json};
 
 use crate::evidence::input::Input;

@@ -6,7 +6,8 @@
 
 pub(crate) mod json;
 
-use hustings_trace::agents::{self, Act, Cost, Costs, Kind, Notes, requests};
+use hustings_trace::agents::{self, Act, Kind, requests};
+use hustings_trace::internal::agents::{Cost, Costs, Notes};
 
 use super::input::CONVENTIONS;
 

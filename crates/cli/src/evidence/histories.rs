@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::explain::{Histories, History, Moment};
+use hustings_trace::internal::explain::{Histories, History, Moment};
 
 use super::input::{Input, warn};
 

@@ -20,8 +20,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use hustings_trace::agents::{Act, Notes};
-use hustings_trace::explain::{Histories, Moment, WorkerStates};
+use hustings_trace::agents::Act;
+use hustings_trace::internal::agents::Notes;
+use hustings_trace::internal::explain::{Histories, Moment, WorkerStates};
 use hustings_trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
 

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 
 mod address;
 mod client;

@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::terminal::passwords::Masked;
 

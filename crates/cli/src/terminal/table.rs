@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use unicode_width::UnicodeWidthStr;
 
 /// Prints rows with aligned columns. Control characters in cells are escaped.

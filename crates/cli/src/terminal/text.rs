@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use hustings_trace::explain::wrapped;
+use hustings_trace::internal::explain::wrapped;
 use unicode_width::UnicodeWidthStr;
 
 /// The most names that a list has before it counts the rest.

@@ -108,6 +108,7 @@ impl Outcome {
     ///
     /// # Errors
     /// Any error from `out`.
+    #[doc(hidden)]
     pub fn write(&self, format: Format, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::Text => write!(out, "{self}\n{}\n", self.overall(strict)),

@@ -8,7 +8,7 @@ use opentelemetry_sdk::trace::SpanData;
 use serde_json::{Value as Json, json};
 
 /// Encodes spans as one line of OTLP JSON. Use it to save the spans of a test for
-/// `hustings explain`, or to pass them to a [`trace::Reader`](crate::Reader).
+/// `hustings explain`, or to pass them to a [`Reader`](crate::Reader).
 #[must_use]
 pub fn to_json(spans: &[SpanData]) -> String {
     let spans: Vec<Json> = spans.iter().map(span).collect();

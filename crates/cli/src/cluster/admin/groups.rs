@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use hustings::internal::Order;
 use hustings::node::MembershipRefused;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use super::removal::change_group;
 use super::{AdminClient, CommandError};

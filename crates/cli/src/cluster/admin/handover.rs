@@ -11,7 +11,7 @@ use hustings::internal::grpc::status::OrderError;
 use hustings::message::CallError;
 use hustings::status::Status;
 use hustings::types::GroupId;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::runs::Run;

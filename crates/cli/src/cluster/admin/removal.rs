@@ -6,7 +6,7 @@ use std::time::Duration;
 use hustings::internal::Order;
 use hustings::node::MembershipRefused;
 use hustings::types::GroupId;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use tokio::time::{Instant, sleep};
 
 use super::{AdminClient, CommandError};

@@ -5,7 +5,7 @@ use hustings::NodeId;
 use hustings::message::Willingness;
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{FaultStatus, MemberStatus, Status};
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use super::disks;
 use super::problem::{Problem, inferred};

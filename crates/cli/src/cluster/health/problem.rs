@@ -3,7 +3,7 @@
 use hustings::NodeId;
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{ConditionStatus, Status};
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::survey::Group;
 use crate::terminal::text::untrusted_argument;

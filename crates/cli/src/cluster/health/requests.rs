@@ -1,7 +1,7 @@
 //! Says whether a leader with a `Requests` admits requests, and if not, why.
 
 use hustings::status::{RequestsStatus, Status};
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use super::{Problem, filled_in};
 use crate::cluster::survey::{Group, format_age};

@@ -1,7 +1,7 @@
 //! The words for the state of a group's jobs.
 
 use hustings::status::{JobStatus, Status};
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::health::requests;
 use crate::cluster::jobs::{self, active};

@@ -1,7 +1,7 @@
 //! `hustings sim graph`: checks that a leader emerges in every connectivity graph that allows one.
 //!
 //! A graph has several cases, which differ in the leader before the partition and in the nodes that
-//! lack its newest record. The library's `tools/sim/graph.rs` runs and judges them. This file selects the
+//! lack its newest record. The library's `sim/graph.rs` runs and judges them. This file selects the
 //! cases, and prints the results.
 
 use std::io::{self, Write};

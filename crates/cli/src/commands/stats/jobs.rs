@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use hustings_trace::Name;
-use hustings_trace::explain::{History, Moment, spoken};
-use hustings_trace::jobs::{Caveat, JobHistory, caveats, jobs};
+use hustings_trace::internal::explain::{History, Moment, spoken};
+use hustings_trace::internal::jobs::{Caveat, JobHistory, caveats, jobs};
 use serde_json::Value;
 
 use crate::terminal::table::table;

@@ -1,8 +1,8 @@
 //! The table of jobs in `hustings status`. `hustings job list` has the details.
 
 use hustings::status::JobStatus;
-use hustings_trace::explain::Moment;
-use hustings_trace::printable;
+use hustings_trace::internal::explain::Moment;
+use hustings_trace::internal::printable;
 use unicode_width::UnicodeWidthStr;
 
 use crate::cluster::survey::format_age;

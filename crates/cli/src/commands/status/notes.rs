@@ -1,8 +1,8 @@
 //! The notes of `hustings status`: facts that leave the verdict as it is.
 
 use hustings::status::{FailureStatus, Status};
-use hustings_trace::explain::Moment;
-use hustings_trace::printable;
+use hustings_trace::internal::explain::Moment;
+use hustings_trace::internal::printable;
 
 use super::jobs::relative;
 use crate::cluster::health::filled_in;

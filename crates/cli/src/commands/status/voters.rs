@@ -1,6 +1,6 @@
 //! The lines of `hustings status` about the voters and their links.
 
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 
 use crate::cluster::health::partial::Contact;
 use crate::cluster::health::voters::{

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hustings::NodeId;
-use hustings_trace::explain::Moment;
-use hustings_trace::printable;
+use hustings_trace::internal::explain::Moment;
+use hustings_trace::internal::printable;
 
 use super::{Fact, Topic, facts};
 use crate::cluster::summary::headline;

@@ -14,7 +14,7 @@ use hustings::internal::Order;
 use hustings::internal::grpc::Security;
 use hustings::status::ElectionStatus;
 use hustings::types::GroupId;
-use hustings_trace::explain::Status as GroupStatus;
+use hustings_trace::internal::explain::Status as GroupStatus;
 use ratatui::crossterm::event::KeyCode;
 use ratatui::text::Line;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};

@@ -154,7 +154,7 @@ fn status_and_watch_print_a_remedy_once_for_all_members() {
 
 #[test]
 fn a_line_of_a_later_day_has_its_date() {
-    use hustings_trace::explain::Moment;
+    use hustings_trace::internal::explain::Moment;
     let began = Moment::parse("2026-12-20T23:59:58.853", Moment(0)).expect("a time");
     let after = |seconds| change_log::timestamp(began.after(Duration::from_secs(seconds)), began);
 

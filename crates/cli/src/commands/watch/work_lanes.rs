@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use hustings::observer::Severity;
 use hustings::status::JobStatus;
-use hustings_trace::explain::Status as GroupStatus;
+use hustings_trace::internal::explain::Status as GroupStatus;
 
 use crate::cluster::health::Health;
 use crate::cluster::jobs;

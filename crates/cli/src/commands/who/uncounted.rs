@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use hustings_trace::{Ballot, BallotCast, Ballots, Fact, Name, Record, Source};
+use hustings_trace::internal::{BallotCast, Ballots};
+use hustings_trace::{Ballot, Fact, Name, Record, Source};
 
 /// The votes of one term, as their voters recorded them.
 pub(super) struct CastVotes {

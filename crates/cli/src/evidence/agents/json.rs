@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use hustings_trace::Name;
-use hustings_trace::agents::{
-    Act, Cascades, Edge, Graph, Kind, Node, RepeatedStep, Request, RequestDetails,
-};
+use hustings_trace::agents::{Act, Cascades, Kind, Request};
+use hustings_trace::internal::agents::{Edge, Graph, Node, RepeatedStep, RequestDetails};
 use serde_json::{Value, json};
 
 use super::CallTotals;

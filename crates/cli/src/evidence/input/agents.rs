@@ -1,7 +1,8 @@
 //! Reads the spans of LLM agents and their tasks, each as an `Act`, from files and trace backends.
 
-use hustings_trace::agents::{Act, Notes};
-use hustings_trace::explain::Moment;
+use hustings_trace::agents::Act;
+use hustings_trace::internal::agents::Notes;
+use hustings_trace::internal::explain::Moment;
 use hustings_trace::{Each, Flaw, Reader, Record};
 
 use super::scan::{Flaws, Scan};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings_trace::explain::{Histories, Moment};
+use hustings_trace::internal::explain::{Histories, Moment};
 use hustings_trace::{Each, Flaw, Record};
 
 use super::Input;

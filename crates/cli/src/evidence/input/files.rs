@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::read::MultiGzDecoder;
-use hustings_trace::{Each, Flaw, Reader, printable};
+use hustings_trace::internal::printable;
+use hustings_trace::{Each, Flaw, Reader};
 
 use super::format::{self, Format};
 use super::protobuf::Protobuf;

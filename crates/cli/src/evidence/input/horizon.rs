@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 use hustings_trace::{Fact, Name, Record};
 
 use super::selection::Window;

@@ -11,8 +11,8 @@ use std::time::UNIX_EPOCH;
 use hustings::internal::grpc::download;
 use hustings::internal::grpc::download::{Download, DownloadError};
 use hustings::message::CallError;
-use hustings_trace::explain::Moment;
-use hustings_trace::{printable, split_founding};
+use hustings_trace::internal::explain::Moment;
+use hustings_trace::internal::{printable, split_founding};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use hustings_trace::{Each, Flaw, Reader, Record, printable};
+use hustings_trace::internal::printable;
+use hustings_trace::{Each, Flaw, Reader, Record};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::files::{self, Visit};

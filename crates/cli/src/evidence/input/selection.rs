@@ -3,9 +3,11 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use hustings_trace::agents::{Act, Loss, Notes};
-use hustings_trace::explain::Moment;
-use hustings_trace::{Fact, Name, Record, printable, split_founding};
+use hustings_trace::agents::Act;
+use hustings_trace::internal::agents::{Loss, Notes};
+use hustings_trace::internal::explain::Moment;
+use hustings_trace::internal::{printable, split_founding};
+use hustings_trace::{Fact, Name, Record};
 
 /// The selected time range. `None` is unbounded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::time::Duration;
 
 use hustings::internal::backend_proxy;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use reqwest::blocking::Response;
 use reqwest::{Proxy, StatusCode, Url, redirect};
 use serde::de::DeserializeOwned;

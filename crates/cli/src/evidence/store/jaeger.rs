@@ -8,7 +8,7 @@ mod agents;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;

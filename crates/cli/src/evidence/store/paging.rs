@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 
 use super::Range;
 

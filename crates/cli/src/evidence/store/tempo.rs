@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use hustings::internal::registry::{SPAN_ATTRIBUTES, SPANS};
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};

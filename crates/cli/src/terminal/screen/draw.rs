@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};

@@ -2,7 +2,7 @@
 //! per time interval.
 
 use hustings::event::Role;
-use hustings_trace::printable;
+use hustings_trace::internal::printable;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings_trace::explain;
+use hustings_trace::internal::explain;
 use textwrap::{Options, WordSplitter};
 
 const GAP: usize = 2;

@@ -1,7 +1,7 @@
 //! Measures the stalls that cost a leader its lease. They give the advice on `tolerate_pauses`.
 //!
-//! The leader's log gives the same advice from the same events, in `member/driver/monitor/stalls.rs`.
-//! `trace` imports no other module, so `tests/testing/advice.rs` keeps the two equal.
+//! The leader's log gives the same advice from the same events, in the library's
+//! `member/driver/monitor/stalls.rs`. The two share no code, so a test keeps them equal.
 
 use std::time::Duration;
 

@@ -5,7 +5,6 @@ use textwrap::{Options, WordSeparator, WordSplitter};
 
 /// Wraps a report at words, and indents each continuation. A command stays on one line, so that it
 /// can be copied. For the CLI, and not part of the API.
-#[doc(hidden)]
 #[must_use]
 pub fn wrapped(text: &str, columns: usize) -> String {
     let wrap = |line: &str| {

@@ -28,7 +28,7 @@ const SPANS_MAX: usize = 4_000_000;
 ///
 /// ```
 /// use hustings_trace::Reader;
-/// use hustings_trace::explain::Histories;
+/// use hustings_trace::internal::explain::Histories;
 ///
 /// let (mut reader, mut histories) = (Reader::new(), Histories::default());
 /// reader.read("nothing", &b""[..], &mut |read| {

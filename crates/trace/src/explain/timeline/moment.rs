@@ -10,7 +10,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A moment by the wall clock, in nanoseconds since 1970.
 ///
 /// ```
-/// use hustings_trace::explain::Moment;
+/// use hustings_trace::Moment;
 ///
 /// let moment = Moment(1_797_765_238_853_866_526);
 /// assert_eq!(moment.to_string(), "2026-12-20 11:13:58.853");

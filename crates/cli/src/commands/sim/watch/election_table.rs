@@ -3,7 +3,7 @@
 use hustings::event::{Ballot, Outcome};
 use hustings::message::Verdict;
 use hustings::observer::explain::{Answered, Campaign, ElectionSummary, Round};
-use hustings_trace::explain::spoken;
+use hustings_trace::internal::explain::spoken;
 use ratatui::text::Line;
 
 use super::snapshot::{cause, granted};

@@ -11,7 +11,7 @@ use hustings::internal::JOURNAL_VERSION;
 use hustings::observer::journal::Run;
 use hustings::types::Time;
 use hustings_trace::Reader;
-use hustings_trace::render::{Part, Timeline};
+use hustings_trace::internal::render::{Part, Timeline};
 use serde_json::json;
 
 const PAGES_MAX: u32 = 1000;

@@ -11,7 +11,7 @@ use hustings::message::Verdict;
 use hustings::node::Node;
 use hustings::observer::explain::{Answered, Campaign, ElectionSummary, Round};
 use hustings::types::{NodeId, Time};
-use hustings_trace::explain::spoken;
+use hustings_trace::internal::explain::spoken;
 
 use crate::terminal::screen::lanes::{Mark, Sample};
 use crate::terminal::screen::text::{format_ms, join_names};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::message::CallError;
 use hustings::observer::ConditionKind;
 use hustings::status::Status;
-use hustings_trace::explain::wrapped;
+use hustings_trace::internal::explain::wrapped;
 use serde_json::{Value, json};
 
 use crate::cluster::summary::rounded;

@@ -1,0 +1,33 @@
+//! What the CLI and the tests of this repository need beyond the API. **It is not part of the
+//! API:** any release may change it.
+
+#![allow(missing_docs, reason = "each item is documented where it is defined")]
+
+pub use crate::check::Format;
+pub use crate::check::{BallotCast, Ballots};
+pub use crate::clocks::{Clocks, Offset, Offsets};
+pub use crate::name::printable;
+pub use crate::processes::split_founding;
+
+pub mod agents {
+    pub use crate::agents::costs::{Cost, Costs, Row};
+    pub use crate::agents::details::RequestDetails;
+    pub use crate::agents::graph::{Edge, Graph, Node};
+    pub use crate::agents::losses::Loss;
+    pub use crate::agents::notes::Notes;
+    pub use crate::agents::repeated::RepeatedStep;
+    pub use crate::agents::shares::Shares;
+    pub use crate::agents::stats::TaskStats;
+}
+
+pub mod explain {
+    pub use crate::explain::*;
+}
+
+pub mod jobs {
+    pub use crate::jobs::*;
+}
+
+pub mod render {
+    pub use crate::render::*;
+}
