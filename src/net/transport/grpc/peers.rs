@@ -176,7 +176,7 @@ impl PeerTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::transport::Inbox;
+    use crate::net::transport::AddressRule;
     use crate::net::transport::grpc::net::Net;
 
     fn name(name: &str) -> NodeId {
