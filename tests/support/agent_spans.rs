@@ -1,7 +1,8 @@
 //! Builds agent spans by hand. Times are in milliseconds.
 
 use hustings_trace::Reader;
-use hustings_trace::agents::{Act, Notes};
+use hustings_trace::agents::Act;
+use hustings_trace::internal::agents::Notes;
 use serde_json::{Value, json};
 
 pub const EPOCH_MS: u64 = 1_800_000_000_000;

@@ -5,7 +5,9 @@ use std::time::Duration;
 use hustings::Leadership;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
-use hustings_trace::explain::{Histories, History, ImpasseKind, Moment, impasses, states};
+use hustings_trace::internal::explain::{
+    Histories, History, ImpasseKind, Moment, impasses, states,
+};
 use hustings_trace::{Reader, Role};
 use tokio::time::sleep;
 

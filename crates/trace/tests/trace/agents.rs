@@ -7,7 +7,8 @@ use crate::support::agent_spans as spans;
 use std::time::Duration;
 
 use hustings_trace::Reader;
-use hustings_trace::agents::{Act, Costs, Graph, Kind, requests};
+use hustings_trace::agents::{Act, Kind, requests};
+use hustings_trace::internal::agents::{Costs, Graph};
 
 use crate::support::samples;
 

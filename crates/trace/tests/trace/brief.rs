@@ -1,6 +1,6 @@
 //! The text of `hustings why`, for incidents of three members with the default settings.
 
-use hustings_trace::explain::{Moment, Review, Wanted, review};
+use hustings_trace::internal::explain::{Moment, Review, Wanted, review};
 
 use super::incidents::{findings, history, records, whole};
 

@@ -4,7 +4,7 @@ mod incidents;
 mod plays;
 
 use hustings_trace::Reader;
-use hustings_trace::explain::{Cause, Explanation, Histories, Wanted, explain};
+use hustings_trace::internal::explain::{Cause, Explanation, Histories, Wanted, explain};
 use incidents::{INCIDENTS, Incident};
 use plays::play;
 

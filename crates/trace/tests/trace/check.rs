@@ -13,9 +13,9 @@
 //!
 //! `overall(true)` is the strict verdict, which needs evidence for every rule.
 
+use hustings_trace::internal::Format;
 use hustings_trace::{
-    Checker, Evidence, Fact, Format, Judgement, Outcome, Overall, Reader, Record, Report, Verdict,
-    Who,
+    Checker, Evidence, Fact, Judgement, Outcome, Overall, Reader, Record, Report, Verdict, Who,
 };
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Shifts and steps the wall clocks of recorded incidents. The reader must correct the times, so
 //! that `hustings why` still finds the same causes and the same gap in the work.
 
-use hustings_trace::explain::{Histories, History, Moment, Wanted, review};
+use hustings_trace::internal::explain::{Histories, History, Moment, Wanted, review};
 use hustings_trace::{Fact, Name, Record};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -175,7 +175,7 @@ fn a_failure_loop_keeps_the_estimates_of_earlier_days() {
     let first_day = election[0].wall.unwrap();
 
     // The clock of b is 3 s ahead, and is slewed back in the ten days before the loop.
-    let mut clocks = hustings_trace::Clocks::new();
+    let mut clocks = hustings_trace::internal::Clocks::new();
     for number in 0..2000 {
         for mut record in election.iter().cloned() {
             let later = match number {

@@ -1,6 +1,7 @@
 //! Clock offsets between nodes, estimated from their requests and replies.
 
-use hustings_trace::{Clocks, Record};
+use hustings_trace::Record;
+use hustings_trace::internal::Clocks;
 
 use crate::support::samples::{JOURNALS, SPANS, read};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings_trace::explain::{Histories, Moment, Review, Wanted, review, wrapped};
+use hustings_trace::internal::explain::{Histories, Moment, Review, Wanted, review, wrapped};
 use serde_json::Value;
 
 use crate::support::samples;

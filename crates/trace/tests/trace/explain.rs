@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use hustings_trace::agents::{Act, Kind, TaskStats, requests};
-use hustings_trace::explain::{
+use hustings_trace::agents::{Act, Kind, requests};
+use hustings_trace::internal::agents::TaskStats;
+use hustings_trace::internal::explain::{
     Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, review, spoken,
     states, stats,
 };

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use hustings_trace::Reader;
-use hustings_trace::explain::{Histories, History, Impasse, ImpasseKind, Moment, impasses, states};
+use hustings_trace::internal::explain::{
+    Histories, History, Impasse, ImpasseKind, Moment, impasses, states,
+};
 
 /// In nanoseconds since 1970.
 const BEGIN: u64 = 1_797_794_808_000_000_000;

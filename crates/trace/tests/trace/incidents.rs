@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings_trace::explain::{
+use hustings_trace::internal::explain::{
     Histories, History, IntervalKind, Objective, ObjectiveVerdict, Review, Status, Wanted, review,
     states, stats,
 };

@@ -27,7 +27,7 @@ use hustings::telemetry::Spans;
 use hustings::testing::{TestCluster, TestClusterBuilder};
 use hustings::types::GroupId;
 use hustings::{BoxError, Leadership, NodeId, StartError};
-use hustings_trace::explain::{Review, Status, Wanted, review};
+use hustings_trace::internal::explain::{Review, Status, Wanted, review};
 use hustings_trace::to_json;
 use hustings_trace::{Fact, Outcome, Overall, Reader, Record};
 use opentelemetry_sdk::error::OTelSdkResult;

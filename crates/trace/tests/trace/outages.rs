@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use hustings_trace::explain::{Histories, Moment, Review, Status, Wanted, review, stats};
+use hustings_trace::internal::explain::{Histories, Moment, Review, Status, Wanted, review, stats};
 use serde_json::{Value, json};
 
 use super::incidents::{findings, history, records, whole};

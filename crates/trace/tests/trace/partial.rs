@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hustings_trace::explain::{Moment, Review, Status, Wanted, review, stats};
+use hustings_trace::internal::explain::{Moment, Review, Status, Wanted, review, stats};
 use hustings_trace::{Fact, Record};
 
 use super::incidents::{findings, history, records, whole};

@@ -6,7 +6,7 @@ mod figures;
 mod jobs;
 
 use hustings_trace::agents::Act;
-use hustings_trace::render::{Chart, Nothing, Part, Timeline, When};
+use hustings_trace::internal::render::{Chart, Nothing, Part, Timeline, When};
 use hustings_trace::{Reader, Record};
 
 use crate::support::browser;

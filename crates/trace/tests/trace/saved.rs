@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 use hustings_trace::{Flaw, Reader, Record};
 use serde_json::{Value, json};
 

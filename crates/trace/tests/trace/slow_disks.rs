@@ -2,7 +2,7 @@
 
 use hustings::elector::ElectorBuilder;
 use hustings_trace::Reader;
-use hustings_trace::explain::{Histories, Wanted, review};
+use hustings_trace::internal::explain::{Histories, Wanted, review};
 use tokio::time::sleep;
 
 use crate::support::electors::node;

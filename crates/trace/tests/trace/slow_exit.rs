@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings_trace::explain::{IncidentKind, Status};
+use hustings_trace::internal::explain::{IncidentKind, Status};
 use hustings_trace::{Fact, Record, Role, Who};
 
 use super::incidents::{findings, history, records, whole};

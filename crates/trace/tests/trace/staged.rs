@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hustings_trace::explain::{Histories, Review, Wanted, review};
+use hustings_trace::internal::explain::{Histories, Review, Wanted, review};
 use hustings_trace::{Outcome, Overall};
 
 use super::incidents::findings;

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings_trace::explain::{Objective, ObjectiveVerdict, Status, Wanted, review, states, stats};
+use hustings_trace::internal::explain::{
+    Objective, ObjectiveVerdict, Status, Wanted, review, states, stats,
+};
 use hustings_trace::{Fact, Record};
 
 use super::incidents::{findings, history, records, whole};

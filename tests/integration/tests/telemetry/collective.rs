@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::agent::{Activity, AgentState};
 use hustings::elector::{CollectiveState, DiskState, STATUS_LEN_MAX, StatusError};
 use hustings::event::Role;
-use hustings_trace::explain::{History, ImpasseKind, impasses};
+use hustings_trace::internal::explain::{History, ImpasseKind, impasses};
 use opentelemetry::{Array, Value};
 use opentelemetry_sdk::trace::SpanData;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::agent::Agent;
 use hustings::elector::{ElectorBuilder, Leadership};
 use hustings::transport::memory::MemoryNetwork;
-use hustings_trace::explain::{Histories, Review, Wanted, review};
+use hustings_trace::internal::explain::{Histories, Review, Wanted, review};
 use hustings_trace::{Evidence, Reader, Record};
 use opentelemetry::trace::{Status, TracerProvider};
 use tracing::Instrument;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
 use hustings::types::NodeId;
-use hustings_trace::explain::{History, Wanted, explain};
+use hustings_trace::internal::explain::{History, Wanted, explain};
 use hustings_trace::{Checker, Evidence, Reader, Verdict};
 use opentelemetry_sdk::trace::SpanData;
 use tokio::time::sleep;

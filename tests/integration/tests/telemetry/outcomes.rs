@@ -6,7 +6,7 @@ use std::time::Duration;
 use hustings::elector::{ElectorBuilder, OnStall, WorkFailure, WorkState};
 use hustings::internal::{LeadershipInternals, WorkEnd, WorkEvent};
 use hustings::transport::memory::MemoryNetwork;
-use hustings_trace::explain::{Histories, History, Wanted, review};
+use hustings_trace::internal::explain::{Histories, History, Wanted, review};
 use hustings_trace::{Evidence, Fact, Reader};
 use opentelemetry::KeyValue;
 use opentelemetry::trace::Status;

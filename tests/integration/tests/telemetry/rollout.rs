@@ -12,7 +12,7 @@ use hustings::internal::ApplicationEvent::{
 };
 use hustings::internal::ElectorInternals;
 use hustings::transport::memory::MemoryNetwork;
-use hustings_trace::explain::{Wanted, review};
+use hustings_trace::internal::explain::{Wanted, review};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 

@@ -12,8 +12,9 @@ use hustings::observer::journal::Journal;
 use hustings::observer::{Notice, Observer, Propagator};
 use hustings::telemetry::{Metrics, Spans};
 use hustings::types::{GroupId, NodeId, TraceContext};
-use hustings_trace::render::{Part, Timeline};
-use hustings_trace::{Ballots, Checker, Evidence, Reader, Record, Verdict};
+use hustings_trace::internal::Ballots;
+use hustings_trace::internal::render::{Part, Timeline};
+use hustings_trace::{Checker, Evidence, Reader, Record, Verdict};
 use opentelemetry_sdk::trace::SpanData;
 
 use super::metrics::{Measured, Seen, sum};

@@ -12,7 +12,7 @@ use hustings::telemetry::{Metrics, Spans};
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{DiskId, GroupId, NodeId, TraceContext};
-use hustings_trace::explain::{Histories, Wanted, review};
+use hustings_trace::internal::explain::{Histories, Wanted, review};
 use hustings_trace::{Evidence, Fact, Reader, Record};
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use tokio::time::Instant;

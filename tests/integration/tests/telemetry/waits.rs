@@ -6,7 +6,7 @@ use hustings::config::Timing;
 use hustings::elector::ElectorBuilder;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
-use hustings_trace::explain::{Explanation, History, Wanted, explain};
+use hustings_trace::internal::explain::{Explanation, History, Wanted, explain};
 use opentelemetry_sdk::trace::SpanData;
 use tokio::time::sleep;
 

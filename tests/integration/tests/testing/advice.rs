@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hustings::testing::TestCluster;
 use hustings_trace::Reader;
-use hustings_trace::explain::{Histories, History, Wanted, review, stats};
+use hustings_trace::internal::explain::{Histories, History, Wanted, review, stats};
 use tokio::time::sleep;
 
 use super::jobs::{self, MS, SECOND};

@@ -8,7 +8,7 @@ use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::{NodeId, Timing};
-use hustings_trace::explain::{History, Wanted, review};
+use hustings_trace::internal::explain::{History, Wanted, review};
 use tokio::time::sleep;
 
 use crate::support::electors::node;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 use serde_json::{Value, json};
 
 use super::{CUTOFF, Stub, TENANT, now};

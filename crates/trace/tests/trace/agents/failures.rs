@@ -3,7 +3,8 @@
 //! The builders of `spans.rs` take `[trace, span, parent]` ids, and a start and an end in
 //! milliseconds. `of` names a span's task, and `led` the term of its leader.
 
-use hustings_trace::agents::{Act, RequestDetails, TaskStats, requests};
+use hustings_trace::agents::{Act, requests};
+use hustings_trace::internal::agents::{RequestDetails, TaskStats};
 
 use super::spans::{Span, agent, chat, read, span};
 

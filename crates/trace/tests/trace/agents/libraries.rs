@@ -2,7 +2,8 @@
 //! `samples/libraries/README.md`.
 
 use hustings_trace::Reader;
-use hustings_trace::agents::{Act, Costs, Graph, Kind, TaskStats, requests};
+use hustings_trace::agents::{Act, Kind, requests};
+use hustings_trace::internal::agents::{Costs, Graph, TaskStats};
 use serde_json::{Value, json};
 
 use crate::support::samples;

@@ -5,7 +5,8 @@
 //! line with the input and output tokens, and `chat` has a tenth as many output as input tokens.
 
 use hustings_trace::Reader;
-use hustings_trace::agents::{Act, Costs, Graph, TaskStats, requests};
+use hustings_trace::agents::{Act, requests};
+use hustings_trace::internal::agents::{Costs, Graph, TaskStats};
 use serde_json::{Value, json};
 
 use super::libraries::{edges, rows};

@@ -7,7 +7,8 @@
 use std::time::Duration;
 
 use hustings_trace::Reader;
-use hustings_trace::agents::{Request, TaskStats, requests};
+use hustings_trace::agents::{Request, requests};
+use hustings_trace::internal::agents::TaskStats;
 use serde_json::json;
 
 /// A span's name, its start and end in ms, and its attributes.

@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use hustings_trace::agents::{Costs, Graph, Request, RequestDetails, TaskStats, requests};
+use hustings_trace::agents::{Request, requests};
+use hustings_trace::internal::agents::{Costs, Graph, RequestDetails, TaskStats};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

@@ -1,6 +1,6 @@
 //! The states of workers that are no members.
 
-use hustings_trace::explain::{Moment, WorkerStates};
+use hustings_trace::internal::explain::{Moment, WorkerStates};
 
 use super::spans::{EPOCH_MS, Span, read, span};
 

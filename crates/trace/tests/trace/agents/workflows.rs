@@ -3,7 +3,8 @@
 //! The span builders take `[trace id, span id, parent id]`, and then the start and the end in
 //! milliseconds. The first argument of `chat` is its number of input tokens.
 
-use hustings_trace::agents::{Act, Cascades, Graph, Kind, Request, TaskStats, requests};
+use hustings_trace::agents::{Act, Cascades, Kind, Request, requests};
+use hustings_trace::internal::agents::{Graph, TaskStats};
 
 use super::libraries::{edges, rows};
 use super::spans::{Span, agent, chat, read, span};

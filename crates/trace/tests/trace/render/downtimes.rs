@@ -2,8 +2,8 @@
 //! the red label that gives the length of one. In the page's data it is `[from, to, text]`.
 
 use hustings_trace::Fact;
-use hustings_trace::explain::{Wanted, explain, spoken};
-use hustings_trace::render::Chart;
+use hustings_trace::internal::explain::{Wanted, explain, spoken};
+use hustings_trace::internal::render::Chart;
 use serde_json::Value;
 
 use super::figures::{both, list};

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings_trace::explain::{
+use hustings_trace::internal::explain::{
     Histories, History, IntervalKind, Moment, Wanted, eras, explain, spoken, stats,
 };
-use hustings_trace::render::{Chart, Part, Timeline};
+use hustings_trace::internal::render::{Chart, Part, Timeline};
 use hustings_trace::{Ballot, Fact, Reader, Record, Role, Source, Who};
 use serde_json::{Value, json};
 

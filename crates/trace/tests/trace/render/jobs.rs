@@ -1,6 +1,6 @@
 //! The lanes of jobs.
 
-use hustings_trace::render::Chart;
+use hustings_trace::internal::render::Chart;
 use hustings_trace::{Fact, Record};
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use hustings::elector::{Condition, ConditionKind};
 use hustings::observer::journal::Journal;
-use hustings_trace::explain::{History, Wanted, review};
+use hustings_trace::internal::explain::{History, Wanted, review};
 
 use super::*;
 

@@ -5,7 +5,7 @@ mod alone;
 mod selection;
 mod stage;
 
-use hustings_trace::explain::{Cause, Review, Wanted, explain};
+use hustings_trace::internal::explain::{Cause, Review, Wanted, explain};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

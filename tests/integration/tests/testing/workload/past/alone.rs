@@ -1,6 +1,6 @@
 //! The reports on a single member say nothing that applies only to several.
 
-use hustings_trace::explain::stats;
+use hustings_trace::internal::explain::stats;
 
 use super::stage::fits;
 use super::*;

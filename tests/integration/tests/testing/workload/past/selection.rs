@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use hustings_trace::Fact;
-use hustings_trace::explain::Moment;
+use hustings_trace::internal::explain::Moment;
 
 use super::*;
 

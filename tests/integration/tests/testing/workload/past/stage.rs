@@ -5,7 +5,9 @@ use std::fs;
 
 use hustings::config::Timing;
 use hustings::observer::journal::{BYTES_MAX, Journal};
-use hustings_trace::explain::{Histories, History, Moment, Review, Wanted, review, wrapped};
+use hustings_trace::internal::explain::{
+    Histories, History, Moment, Review, Wanted, review, wrapped,
+};
 use hustings_trace::{Fact, Reader, Record};
 use tempfile::TempDir;
 
