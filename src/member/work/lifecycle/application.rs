@@ -237,6 +237,7 @@ impl Application {
         command.is_running = false;
         command.exits += 1;
         command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone() });
+        let report = CommandExited { ran: Some(whole_millis(ran)), exit: exit.report() };
 
         let was_killed = self.holder_killed_at.take().is_some_and(|at| now < at + RECONNECT_TIME);
         self.health = if was_killed {
@@ -244,7 +245,7 @@ impl Application {
             CommandHealth::ExitedOnce { must_last: RECONNECT_TIME }
         } else if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
             // The next run must outlast this one, or the probe would pass between two crashes.
-            CommandHealth::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
+            CommandHealth::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit }
         } else if ran < STABLE_PERIOD {
             // It did not start properly, so the next run must get further than this one.
             CommandHealth::ExitedOnce { must_last: RECONNECT_TIME + ran }
@@ -252,7 +253,7 @@ impl Application {
             CommandHealth::ExitedOnce { must_last: RECONNECT_TIME }
         };
 
-        CommandExited { ran: Some(whole_millis(ran)), exit: exit.report() }.into()
+        report.into()
     }
 
     pub(super) fn command(&self) -> Option<CommandSummary> {
