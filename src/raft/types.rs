@@ -297,7 +297,6 @@ impl fmt::Display for Millis {
 
 /// A duration in nanoseconds, saturating.
 #[must_use]
-#[doc(hidden)]
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -46,7 +46,7 @@ pub struct Case {
     pub leader: usize,
     /// A bit mask of the nodes that lack the leader's newest record. The leader's own bit is 0.
     pub stale: u32,
-    /// The seed of delays, timeouts and the moment of the cut. Its [range](super#seeds) selects
+    /// The seed of delays, timeouts and the moment of the cut. Its range (`sim.rs`) selects
     /// the members' settings and distances.
     pub seed: u64,
 }

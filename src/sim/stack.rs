@@ -13,7 +13,7 @@
 //! their fitness, and drop futures at any await. Some seeds add each of these faults:
 //! - Threads stall for 1 ms to ten election timeouts, one by one or with the whole process.
 //! - Disks are slow, hang, fail, panic, or are lost once all other members are ready. In the seeds
-//!   with [mistakes](super#mistakes), a lost disk returns.
+//!   with mistakes (`sim.rs`), a lost disk returns.
 //! - Links are cut, and lose or duplicate messages. The inbox is flooded with replayed and forged
 //!   messages.
 //! - Processes are killed or shut down, and return. A member is added and removed.
@@ -38,7 +38,7 @@
 //!   address of a member that holds a record, or if it is a pod that can reach such a member.
 //! - A healthy follower is removed right after another one has crashed.
 //!
-//! In the seeds with [mistakes](super#mistakes), most actions are mistakes and their undoing. The
+//! In the seeds with mistakes (`sim.rs`), most actions are mistakes and their undoing. The
 //! operator then sometimes crashes the leader: if that counted a spare voter, another must lead.
 //!
 //! E1, F1, F2 and S1 are checked in each group. After each action every member must become ready
@@ -56,7 +56,7 @@
 //! - F1 and F2: fencing tokens grow, and a process loses one leadership before it gets the next.
 //!   S1: each term has one leader.
 //! - V1, V2, V6: a leader exists, is not replaced without cause, and is followed.
-//! - V15: in the [seeds](super#seeds) with real settings, the leader is lost at the end, and work
+//! - V15: in the seeds (`sim.rs`) with real settings, the leader is lost at the end, and work
 //!   resumes promptly.
 //! - V17: without faults, every voter of the leader's record regains its vote.
 //! - V13: work that would succeed gets to run. V14: no member reports work that does not run.

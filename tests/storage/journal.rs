@@ -431,7 +431,7 @@ fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     let size = sizes.iter().sum::<u64>();
     assert!(sizes.len() == 2 && size < BYTES_MAX + 1_000, "{sizes:?}");
 
-    let [former, newest] = [dir.path().join("n3.journal.1"), path].map(|file| summarize_file(file));
+    let [former, newest] = [dir.path().join("n3.journal.1"), path].map(summarize_file);
     assert_eq!([&former[0], &newest[0]], ["run n3/i1"; 2]);
     let events = [&former[1..], &newest[1..]].concat();
     let expected: Vec<_> = (501 - events.len()..=500).map(|at| format!("event {at}")).collect();

@@ -76,7 +76,6 @@ impl Settings {
     /// For `hustings run`, and not part of the API: records that `error` kept the member from
     /// starting, before it had a builder.
     #[cfg(feature = "service")]
-    #[doc(hidden)]
     pub(crate) async fn record_failed_start(&self, error: &crate::member::elector::BoxError) {
         let id = match self.statefulset.service {
             Some(_) => self.pod(),

@@ -209,7 +209,6 @@ impl ElectorBuilder {
     /// For tests: this member's clock counts `rate` nanoseconds in each million true ones. Beyond
     /// [`Timing::drift_ppm`] nothing is guaranteed.
     #[cfg(feature = "sim")]
-    #[doc(hidden)]
     pub(crate) fn clock_rate(mut self, rate: u32) -> Self {
         self.clock = Clock::rated(rate);
         self

@@ -137,7 +137,6 @@ impl Elector {
 
     /// Names jobs that this member would run, until `names` is dropped. Only for `hustings run`.
     #[cfg(feature = "jobs")]
-    #[doc(hidden)]
     pub(crate) fn declare_jobs(&self, names: &std::sync::Arc<std::collections::BTreeSet<String>>) {
         if !names.is_empty() {
             self.shared.handle.running_work.declare_jobs(names);

@@ -95,7 +95,6 @@ impl ElectorBuilder {
     /// For `hustings run`, and not part of the API: serves `/metrics` on the member's port. Call it
     /// after any `without_telemetry`, because the default telemetry otherwise feeds the page.
     #[cfg(feature = "service")]
-    #[doc(hidden)]
     pub(crate) fn serve_metrics(mut self) -> Result<Self, String> {
         let page = crate::telemetry::MetricsPage::start()
             .map_err(|error| format!("cannot start the thread for /metrics: {error}"))?;

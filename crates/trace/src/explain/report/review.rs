@@ -438,27 +438,7 @@ impl Review {
     }
 
     /// Returns what `hustings why --json` prints: the fields of [`Explanation::to_json`], plus the
-    /// state and the other findings. A field that ends in `_s` is in seconds. The main ones are:
-    ///
-    /// - `state`: the `status`, its `severity` (`page`, `ticket` or null), the `work`, and
-    ///   `applications_down`. Its `jobs` has the `conditions`, the `failures`, the due times that
-    ///   were `missed` or `lost`, the operators' `orders`, and the `paused` jobs.
-    /// - `replaced_at`: when a newer cluster of the same name replaced this one, or else null.
-    /// - `covers`: the period of the evidence, as `from` and `to`.
-    /// - `facts`: the rows of the tables `voters`, `links`, `jobs` and `changes`.
-    /// - `gap`: the time without work, which is between `min_s` and `max_s`. `max_s` is null if it
-    ///   has no bound, and `to` is null while the gap lasts. `job` is set if only that job failed.
-    ///   `requests` is true if it is a time in which no member admitted requests. While a leader
-    ///   admits none, `state.work.requests_refused` has its `state`, `since` and the check's `error`.
-    /// - `idle_jobs`: the jobs that stood still for longer than the gap, each with its `length_s`,
-    ///   and the `reason` `handover` or `turn`.
-    /// - `leaderless_min_s` and `leaderless_s`: the bounds of the time without a leader.
-    /// - `stretches`: the first 1,000 parts of the gap, each with `blocked_by`, its `cause`, and
-    ///   the evidence as `for`. `blocked_by` is `unobserved` where records are missing.
-    ///   `stretches_omitted` counts the rest.
-    /// - `steps` and `dropped_work`: the lines `Do:` and `Work dropped` of the text.
-    /// - `incidents`: the 200 longest other incidents, each with the `command` that explains it.
-    ///   `incidents_omitted` counts the rest.
+    /// state and the other findings. `docs/incidents.md` lists the main ones.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let none = || json!({ "cluster": &*self.cluster, "group": &*self.group, "cause": null });
