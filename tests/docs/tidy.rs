@@ -25,7 +25,7 @@ const WITH_OPENTELEMETRY: [&str; 4] = [
     "crates/cli/src/evidence/input/protobuf.rs",
 ];
 /// The folders of the driver beside its loop.
-const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
+const DRIVER_PARTS: [&str; 2] = ["policy", "monitor"];
 const EXPLAIN_STAGES: [&str; 3] = ["timeline", "diagnosis", "report"];
 
 #[test]
@@ -52,13 +52,13 @@ fn the_stages_of_an_explanation_import_only_earlier_ones() {
 #[test]
 fn only_the_loop_writes_the_peer_table() {
     let parts = DRIVER_PARTS.iter().flat_map(|part| sources(&format!("src/member/driver/{part}")));
-    none(parts.filter_map(|source| {
+    none(parts.chain(sources("src/member/work")).filter_map(|source| {
         let (line, _) = source.production().find(|(_, code)| code.contains("mut Peers"))?;
         Some(source.at(line, "borrows the peer table mutably"))
     }));
 
     let imports = imports_within("src", "member/driver", &DRIVER_PARTS);
-    assert!(imports["lease/guard"].contains("lease/lease_cell"), "imports are found");
+    assert!(imports["policy/maintenance"].contains("policy/standby"), "imports are found");
     for (unit, named) in imports.iter().filter(|(unit, _)| unit.contains('/')) {
         assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
     }
@@ -149,7 +149,7 @@ fn stray_telemetry(source: &Source) -> Vec<String> {
 
 // Source parsing.
 
-/// The units that each unit of `folder` imports, such as `group` and `lease/guard`. A file and its
+/// The units that each unit of `folder` imports, such as `group` and `policy/pace`. A file and its
 /// submodules count as one unit, and the files of each of `parts` as separate ones.
 fn imports_within(
     package: &str,

@@ -8,13 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::command::{OnStall, StartWhen};
-#[cfg(doc)]
-use crate::member::elector::ElectorBuilder;
 
-/// The default [`ElectorBuilder::drain_limit`]: how long work may take to stop.
+/// The default [`drain_limit`](crate::ElectorBuilder::drain_limit): how long work may take to stop.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
-/// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
-/// traced, which is one every 25 seconds at the default tolerance.
+/// The default of [`heartbeats_per_trace`](crate::ElectorBuilder::heartbeats_per_trace): one
+/// heartbeat round in this many is traced, which is one every 25 seconds at the default tolerance.
 pub const HEARTBEATS_PER_TRACE: u32 = 100;
 
 /// The options that all groups of a member share. They never change once it has started.

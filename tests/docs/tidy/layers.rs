@@ -6,8 +6,11 @@ const LAYERS: [&str; 8] = ["raft", "host", "observe", "net", "telemetry", "membe
 /// Files that are in no layer: the crate root and `internal`, which export them, and the manual.
 const OUTSIDE: [&str; 3] = ["lib", "internal", "guide"];
 /// Within a layer, the first of each pair does not import the second.
-const WITHIN: [(&str, &str); 2] =
-    [("member::driver", "member::elector"), ("app::", "app::service")];
+const WITHIN: [(&str, &str); 3] = [
+    ("member::driver", "member::elector"),
+    ("member::work", "member::elector"),
+    ("app::", "app::service"),
+];
 
 /// The offline checker must not share code, and so bugs, with what it verifies.
 const CHECKER: &str = "crates/trace/src";

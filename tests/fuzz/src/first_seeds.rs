@@ -11,7 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hustings::config::Timing;
+use hustings::event::{Event, EventKind};
 use hustings::internal::sim::story::Story;
+use hustings::internal::sim::{Cluster, Death, Detail};
 use hustings::internal::slot::{Owner, encode};
 use hustings::message::{
     Identity, Instance, LeaderHint, Reason, Reply, ReplyBody, Request, RequestBody, RequestId,
@@ -27,10 +30,12 @@ fn main() {
     write("wire_decode", messages());
     write("envelope", envelopes());
     write("frames", messages().iter().map(|message| frames(message)).collect());
+    write("journal_reader", lines());
     write("story_parser", stories());
     write("slot_recovery", slots());
     write("configuration", configurations());
     write("decode_then_step", lives());
+    words("journal_reader", lines());
     words("story_parser", stories());
 }
 
@@ -195,6 +200,67 @@ fn frames(message: &[u8]) -> Vec<u8> {
         frame(7, 0, &[]),
     ]
     .concat()
+}
+
+/// Returns a journal line for each kind of event that a simulated cluster emits under faults.
+fn lines() -> Vec<Vec<u8>> {
+    let mut seen = BTreeSet::new();
+    let mut lines = vec![
+        br#"{"v":1,"dropped":12}"#.to_vec(),
+        br#"{"v":1,"run":{"library":"0.1.0","protocol":1,"cluster":"c","founding":7,"group":"main","node":"a","disk":"00000000000000000000000000000005","incarnation":2,"wall_unix_ns":1700000000000000000,"at":5}}"#.to_vec(),
+    ];
+
+    for event in events_under_faults() {
+        let kind = serde_json::to_value(&event.kind).expect("an event");
+        let kind = kind["event"].as_str().expect("a name").to_owned();
+        let rare = matches!(&event.kind, EventKind::ElectionStarted { waited: Some(_), .. });
+        if seen.insert((kind, rare)) {
+            lines.push(
+                format!(
+                    "{{\"v\":1,\"event\":{}}}\n",
+                    serde_json::to_string(&event).expect("an event")
+                )
+                .into(),
+            );
+        }
+    }
+    lines
+}
+
+fn events_under_faults() -> Vec<Event> {
+    use hustings::node::Input;
+    let mut cluster =
+        Cluster::new(3, &["a", "b", "c"], &Timing::default(), Detail::Events).expect("names");
+    let second = Duration::from_secs(1);
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.run_for(second);
+
+    let leads = |cluster: &Cluster| (0..3).find(|at| cluster.is_exclusive(*at));
+    for fault in 0..8 {
+        let Some(leader) = leads(&cluster) else {
+            cluster.run_for(second);
+            continue;
+        };
+        match fault {
+            0 => cluster.input(leader, Input::Transfer(None)),
+            1 => cluster.input(leader, Input::Resign),
+            2 => cluster.input(leader, Input::Proclaim(Bytes::from_static(b"x"))),
+            3 => cluster.crash(leader, Death::Killed),
+            4 => cluster.pause(leader, second),
+            5 => cluster.wipe((leader + 1) % 3),
+            6 => cluster.fail_disk(leader),
+            _ => cluster.input(leader, Input::Shutdown),
+        }
+
+        cluster.run_for(second);
+        (0..3)
+            .filter(|at| cluster.node(*at).is_none())
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|at| cluster.start(at));
+        cluster.run_for(second);
+    }
+    cluster.events().to_vec()
 }
 
 /// Returns every third test story, without its expected output and shortened to 700 bytes.

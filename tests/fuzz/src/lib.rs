@@ -11,6 +11,7 @@ mod cursor;
 mod decode_then_step;
 mod envelope;
 mod frames;
+mod journal_reader;
 mod slot_recovery;
 mod story_parser;
 mod wire_decode;
@@ -32,6 +33,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "frames", check: frames::check },
     Target { name: "decode_then_step", check: decode_then_step::check },
     Target { name: "slot_recovery", check: slot_recovery::check },
+    Target { name: "journal_reader", check: journal_reader::check },
     Target { name: "story_parser", check: story_parser::check },
     Target { name: "configuration", check: configuration::check },
 ];

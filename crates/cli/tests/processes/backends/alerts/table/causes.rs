@@ -272,7 +272,7 @@ fn work(row: &str, stage: &mut Stage) {
 }
 
 /// Reports progress 15 times in 3 s, and then stops. Only work that has reported regularly can be
-/// silent, and that takes at least 5 reports over 2 s (`src/observe/gauges/pace.rs`).
+/// silent, and that takes at least 5 reports over 2 s (`src/member/work/running/pace.rs`).
 async fn fall_silent(lead: Leadership) -> Result<(), BoxError> {
     for _ in 0..15 {
         lead.alive();
