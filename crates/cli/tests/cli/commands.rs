@@ -174,10 +174,7 @@ fn sim_graph_prints_its_cases_and_a_verdict() {
 #[test]
 fn check_and_who_report_on_recorded_elections() {
     let sample = |node| {
-        format!(
-            "{}/../../crates/trace/tests/trace/samples/{node}.journal.gz",
-            env!("CARGO_MANIFEST_DIR")
-        )
+        format!("{}/../trace/tests/trace/samples/{node}.journal.gz", env!("CARGO_MANIFEST_DIR"))
     };
     let [a, b, c] = ["a", "b", "c"].map(sample);
     let (status, out, err) = run(&["check", "--strict", &a, &b, &c]);
@@ -198,10 +195,8 @@ fn check_and_who_report_on_recorded_elections() {
 /// The sample is the trace of a task whose leader was killed.
 #[test]
 fn request_costs_and_graph_report_on_a_recorded_task() {
-    let sample = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../crates/trace/tests/trace/samples/delegation.json.gz"
-    );
+    let sample =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../trace/tests/trace/samples/delegation.json.gz");
     let (status, out, err) = run(&["request", sample]);
     assert_eq!((status, &*err), (0, ""), "{out}");
     assert!(out.contains("resumed by another leader") && out.contains("\nTrace: "), "{out}");
@@ -226,7 +221,7 @@ fn request_costs_and_graph_report_on_a_recorded_task() {
     }
 
     let elections =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/trace/tests/trace/samples/a.journal.gz");
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../trace/tests/trace/samples/a.journal.gz");
     let (status, _, err) = run(&["graph", elections]);
     assert_eq!((status, err.contains("OpenInference")), (2, true), "{err}");
 }

@@ -110,7 +110,7 @@ fn json_fields_of_reports_are_kept() {
     report(&["why"], &[samples::path("incidents/stalled_until_drain_limit.journal.gz")]);
     report(&["state", "--diff", "2026-12-20T19:26:05Z"], &[file("deadlock.jsonl")]);
     for journals in ["journal-v2-jobs", "journal-v2-archive"] {
-        report(&["why"], &[file("../../storage/formats").join(journals)]);
+        report(&["why"], &[crate::support::root().join("tests/storage/formats").join(journals)]);
     }
 
     // One journal proves too little, and one whose term falls shows a violation.

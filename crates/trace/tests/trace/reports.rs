@@ -7,8 +7,9 @@ use crate::support::samples;
 
 #[test]
 fn stored_journals_keep_their_reasons() {
-    let files = ["a", "b", "c"]
-        .map(|node| format!("../../storage/formats/journal-v2-reasons/{node}.journal.gz"));
+    let files = ["a", "b", "c"].map(|node| {
+        format!("../../../../../tests/storage/formats/journal-v2-reasons/{node}.journal.gz")
+    });
 
     let (records, flaws) = samples::read(&files.each_ref().map(String::as_str));
 

@@ -148,7 +148,9 @@ fn assert_unprovable(outcome: &Outcome) {
 fn the_stored_archives_of_a_restart_loop_open() {
     let (mut reader, mut records) = (Reader::new(), Vec::new());
     for node in ["a", "b", "c"] {
-        let file = format!("../../storage/formats/journal-v2-thinned/{node}.journal.archive.gz");
+        let file = format!(
+            "../../../../../tests/storage/formats/journal-v2-thinned/{node}.journal.archive.gz"
+        );
         reader.read_file(samples::path(&file), &mut |read| records.push(read.expect("no flaw")));
     }
 
