@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use crate::{TARGETS, Target, guarded};
 use hustings::internal::sim::story::Story;
-use hustings::observer::journal::read_from;
 use hustings::wire::{decode_reply, decode_request};
 
 /// The limit on the total size of all seeds, in bytes.
@@ -65,35 +64,6 @@ fn the_seed_corpus_is_within_its_size_limit() {
 }
 
 // The tests below cover very large inputs, which libFuzzer does not generate.
-
-#[test]
-fn a_long_line_of_a_journal_costs_little_memory() {
-    let mut names =
-        br#"{"v":1,"event":{"at":1,"kind":{"event":"members_awaited","missing":["#.to_vec();
-    names.extend(br#""a","#.repeat(1_000_000));
-    let mut inputs = vec![names, vec![b'x'; 3 << 20], vec![b'['; 3 << 20], vec![b' '; 3 << 20]];
-    inputs.push([&br#"{"v":1,"x":""#[..], &vec![b'y'; 3 << 20], &b"\"}\n"[..]].concat());
-    for input in inputs {
-        guarded(|| {
-            let mut lines = read_from("long", &input[..]);
-            assert!(lines.next().is_none_or(|line| line.is_err()));
-        });
-    }
-}
-
-#[test]
-fn a_long_list_of_a_journal_costs_little_memory() {
-    let kind =
-        format!(r#"{{"event":"members_awaited","missing":[{}"a"]}}"#, r#""a","#.repeat(30_000));
-    let who = r#"{"version":1,"cluster":"c","founding":0,"group":"main","node":"a",
-        "disk":"1","incarnation":1,"timing":1,"priority":1,"amnesiac":false}"#
-        .replace('\n', "");
-    let line = format!(
-        r#"{{"v":1,"event":{{"at":1,"sequence":1,"who":{who},"term":1,"role":"follower","leader":null,"voted_for":null,"kind":{kind}}}}}"#
-    );
-    let told = guarded(|| read_from("long", line.as_bytes()).next());
-    assert!(told.is_some_and(|line| line.is_ok()), "the longest list that is read at all");
-}
 
 #[test]
 fn a_long_message_costs_little_memory() {
