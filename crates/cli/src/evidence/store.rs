@@ -10,6 +10,7 @@ mod address;
 mod client;
 mod jaeger;
 mod paging;
+mod secrets;
 mod tempo;
 
 use address::Address;

@@ -1,6 +1,5 @@
 //! HTTP requests to a trace backend (Jaeger or Tempo), with retries while it is overloaded.
 
-use std::cmp::Reverse;
 use std::error::Error;
 use std::fmt::Display;
 use std::io::Read;
@@ -13,6 +12,7 @@ use reqwest::{Proxy, StatusCode, Url, redirect};
 use serde::de::DeserializeOwned;
 
 use super::address::Address;
+use super::secrets;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -21,13 +21,12 @@ const ATTEMPTS: u32 = 5;
 const BACKOFF: Duration = Duration::from_millis(250);
 /// The limit on the sum of one request's waits between attempts.
 const WAITS_MAX: Duration = Duration::from_secs(60);
-/// A shorter value, such as the tenant `1`, would be masked within every number of an error.
-const SECRET_LEN_MIN: usize = 4;
 const REDIRECTS_MAX: usize = 10;
 /// Part of the error (status 500) with which Jaeger rejects a page size. A retry cannot help.
 pub(super) const SEARCH_DEPTH_ERROR: &str = "search depth";
-const HTTPS_REMEDY: &str = ". Check that the backend serves https there. If a CA of your own has \
-    signed its certificate, name that CA's file in SSL_CERT_FILE";
+const HTTPS_REMEDY: &str = ". Check that the backend serves https there, with a certificate that names \
+    this host and has CA:FALSE. If it is self-signed, or a CA of your own has signed it, name that \
+    signer's PEM file in SSL_CERT_FILE";
 const WEB_PAGE: &str = "the response is a web page, not JSON: give the backend's base address, \
                         without a page such as /search, or pass a login with --header";
 
@@ -155,18 +154,8 @@ impl Backend<'_> {
 
     /// Masks the values of `--header` and the credentials, which a backend's error may repeat.
     fn without_secrets(self, text: &str) -> String {
-        let sent =
-            self.client.headers.iter().map(|(_, value)| value).chain(&self.address.authorization);
-
-        // A value may have several parts, as in `Bearer KEY` or `session=KEY; theme=dark`.
-        let parts = sent.flat_map(|value| value.split([' ', '\t', ';', ',', '=', '"']));
-        let is_secret =
-            |part: &&str| part.len() >= SECRET_LEN_MIN && !["Basic", "Bearer"].contains(part);
-        let mut secrets = Vec::from_iter(parts.filter(is_secret));
-
-        // A short part must not break up a longer one that contains it.
-        secrets.sort_by_key(|secret| Reverse(secret.len()));
-        secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+        let headers = self.client.headers.iter().map(|(_, value)| value);
+        secrets::mask(text, headers.chain(&self.address.authorization))
     }
 
     /// Sends one request, through a proxy if the environment names one.
