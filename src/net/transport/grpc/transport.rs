@@ -9,7 +9,7 @@ use super::backoff::Pacing;
 use super::net::{Listener, Net};
 use super::peer::PeerContext;
 use super::peers::Peers;
-use super::{GrpcConfig, Security, loopback, server};
+use super::{GrpcConfig, loopback, server};
 use crate::host::debug::debug_in_one_line;
 use crate::host::sync::{Arc, Mutex};
 use crate::net::transport::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
@@ -128,7 +128,7 @@ impl GrpcTransport {
 impl Transport for GrpcTransport {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
         #[cfg(feature = "tls-no-provider")]
-        if let Security::Tls(tls) = &self.config.security {
+        if let super::Security::Tls(tls) = &self.config.security {
             tls.check(&self.config.node)?;
         }
 
@@ -141,7 +141,7 @@ impl Transport for GrpcTransport {
 
         let mut tasks = JoinSet::new();
         #[cfg(feature = "tls-no-provider")]
-        if let Security::Tls(tls) = &self.config.security {
+        if let super::Security::Tls(tls) = &self.config.security {
             tasks.spawn(tls.clone().watch(inbox.driver_gauges().clone()));
         }
         if let Some(warning) = loopback::warning(&self.config, address, &self.net) {
