@@ -9,7 +9,6 @@ use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::storage::FileStorage;
 use hustings::storage::Storage;
 use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, Term};
-use serde_json::Value;
 
 use crate::support::bench::node;
 
@@ -77,7 +76,7 @@ async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
         let text = std::fs::read_to_string(fixture(format).join("task.json")).expect("a fixture");
         let task: Task = serde_json::from_str(&text).expect("it loads");
 
-        let stored: Value = serde_json::from_str(&text).expect("JSON");
+        let stored: serde_json::Value = serde_json::from_str(&text).expect("JSON");
         let saved = serde_json::to_value(&task).expect("it saves");
         for (field, value) in stored.as_object().expect("an object") {
             assert_eq!(&saved[field], value, "{format}");
