@@ -35,7 +35,6 @@ mod cli {
     mod signals;
     mod state;
     mod tempo;
-    mod transports;
     mod trial;
     mod variables;
     mod verdict;
