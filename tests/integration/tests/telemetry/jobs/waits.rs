@@ -3,9 +3,6 @@
 
 use super::*;
 
-/// Due with the first daily run. Its period of ten minutes brings a retry after 30 s.
-const RETRIES_SOON: &str = "0,10 0 2 * *";
-
 #[tokio::test(start_paused = true)]
 pub(crate) async fn a_backoff_is_a_span_with_its_end() {
     let exported = Exported::default();
@@ -57,16 +54,16 @@ async fn an_ordered_run_holds_the_schedule_for_an_hour() {
     assert!(overdue.ends_with("waits for an ordered run"), "{overdue}");
 }
 
-/// The third and last attempt of `mail` waits for a *move*, a handover to another member. The run
-/// of `long` delays that handover for 200 s.
+/// The third and last attempt of `mail` waits for a *move*, a handover to another member. It is
+/// due after 600 s, and the run of `long` delays that handover for 200 s more.
 #[tokio::test(start_paused = true)]
 #[ignore = "slow: .ci/backends runs it"]
 async fn a_last_attempt_waits_for_a_move() {
-    let list = [lasting("long", "@daily", 200), Job::scheduled("mail", RETRIES_SOON, fail)];
+    let list = [lasting("long", "@daily", 800), Job::scheduled("mail", "@daily", fail)];
     let cluster = start(members(), list).await;
     go_to(&cluster, "2026-01-02T00:00:00Z").await;
 
-    assert_never(&cluster, JobOverdue, 150).await;
+    assert_never(&cluster, JobOverdue, 750).await;
     assert_eq!(jobs(&cluster, &cluster.leader().await).await[1].attempt, 2);
     assert_never(&cluster, JobOverdue, 60).await;
 }
@@ -93,22 +90,23 @@ async fn a_run_waits_for_a_victim_of_its_crashes() {
 mod long {
     use super::*;
 
-    /// The handover waits for the run of `long` to end. No other run or retry starts meanwhile.
+    /// The handover waits for the run of `long` to end. No other run starts meanwhile, nor the
+    /// retry that is due after 300 s.
     #[tokio::test(start_paused = true)]
     #[ignore = "slow: .ci/backends runs it"]
     async fn a_handover_holds_runs_and_retries() {
         let list = [
-            lasting("long", "@daily", 200),
+            lasting("long", "@daily", 500),
             lasting("sync", "2s", 0),
-            Job::scheduled("mail", RETRIES_SOON, fail),
+            Job::scheduled("mail", "@daily", fail),
         ];
-        let cluster = start(members().configure(|_, it| it.drain_limit(300 * SECOND)), list).await;
+        let cluster = start(members().configure(|_, it| it.drain_limit(600 * SECOND)), list).await;
         go_to(&cluster, "2026-01-02T00:00:00Z").await;
         let leader = cluster.leader().await;
 
         let elector = cluster.elector(&leader);
         tokio::spawn(async move { elector.resign().await });
-        assert_never(&cluster, JobOverdue, 150).await;
+        assert_never(&cluster, JobOverdue, 450).await;
         assert_eq!(jobs(&cluster, &leader).await[1].attempt, 1, "the retry is held");
 
         assert_never(&cluster, JobOverdue, 60).await;
