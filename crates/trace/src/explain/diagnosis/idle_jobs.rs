@@ -1,4 +1,4 @@
-//! Finds the jobs that stood still for longer than a gap, while other work ran: before it in a
+//! Finds the jobs that did not run for longer than a gap, while other work ran: before it in a
 //! handover, or after it for their turn.
 
 use std::collections::BTreeMap;

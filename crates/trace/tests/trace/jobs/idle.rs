@@ -1,4 +1,4 @@
-//! What `why` says of continuous jobs that stood still, or ran, while another job failed or worked.
+//! Tests how `why` reports continuous jobs that were idle or running while another job failed or ran.
 
 use serde_json::json;
 
