@@ -1,6 +1,5 @@
 //! Builds agent spans by hand. Times are in milliseconds.
 
-use hustings_trace::Reader;
 use hustings_trace::agents::Act;
 use hustings_trace::internal::agents::Notes;
 use serde_json::{Value, json};
@@ -88,7 +87,7 @@ impl Span {
 
 pub fn read(spans: &[Span]) -> (Vec<Act>, Notes) {
     let text = json!({ "spans": spans.iter().map(|span| &span.0).collect::<Vec<_>>() }).to_string();
-    let mut reader = Reader::new().with_notes();
+    let mut reader = Notes::reader();
     reader.read("spans", text.as_bytes(), &mut |read| drop(read.expect("it can be read")));
-    reader.take_acts_and_notes()
+    Notes::take_with_acts(&mut reader)
 }

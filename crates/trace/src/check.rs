@@ -143,18 +143,19 @@ impl Checker {
         self.groups.entry((cluster.clone(), group.clone())).or_default().add(record);
     }
 
-    /// Returns each group's votes in `term`, and the leader that they elect.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn ballots(&self, term: u64) -> Vec<Ballots> {
-        let of =
-            |((cluster, name), group): (&(Name, Name), &Group)| group.ballots(cluster, name, term);
-        self.groups.iter().filter_map(of).collect()
-    }
-
     /// Checks the rules, and returns one report per group.
     #[must_use]
     pub fn finish(self) -> Vec<Report> {
         self.groups.into_iter().map(|((cluster, name), group)| group.judge(cluster, name)).collect()
+    }
+}
+
+impl Ballots {
+    /// Returns each group's votes in `term`, and the leader that they elect.
+    #[must_use]
+    pub fn of(checker: &Checker, term: u64) -> Vec<Ballots> {
+        let of =
+            |((cluster, name), group): (&(Name, Name), &Group)| group.ballots(cluster, name, term);
+        checker.groups.iter().filter_map(of).collect()
     }
 }

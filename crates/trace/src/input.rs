@@ -69,6 +69,21 @@ pub struct Reader {
     in_container_log: bool,
 }
 
+impl Notes {
+    /// Returns a reader that collects the operations of agents, and their notes.
+    #[must_use]
+    pub fn reader() -> Reader {
+        let mut reader = Reader::new();
+        reader.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
+        reader
+    }
+
+    /// Removes and returns the agent operations that `reader` has read so far, and their notes.
+    pub fn take_with_acts(reader: &mut Reader) -> (Vec<Act>, Notes) {
+        reader.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
+    }
+}
+
 impl Reader {
     /// Returns a new reader.
     #[must_use]
@@ -86,21 +101,7 @@ impl Reader {
     /// Removes and returns the agent operations read so far, without duplicates. The result is
     /// empty unless [`Reader::with_acts`] was called before reading.
     pub fn take_acts(&mut self) -> Vec<Act> {
-        self.take_acts_and_notes().0
-    }
-
-    /// Like [`with_acts`](Reader::with_acts), and also remembers the [`Notes`] of agents.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_notes(mut self) -> Reader {
-        self.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
-        self
-    }
-
-    /// Removes and returns the agent operations read so far, and the [`Notes`] of `with_notes`.
-    #[doc(hidden)]
-    pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
-        self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
+        Notes::take_with_acts(self).0
     }
 
     /// Returns the number of spans and journal lines read, including those that gave no record.

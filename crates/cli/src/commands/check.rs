@@ -66,7 +66,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
         }
         Format::Json => {
             let mut text = Vec::new();
-            outcome.write(format, strict, &mut text)?;
+            format.write(&outcome, strict, &mut text)?;
             let mut report: Value = serde_json::from_slice(&text)?;
 
             // The checker's verdict does not know of missing journals.
@@ -74,7 +74,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
             writeln!(out, "{}", input.with_missing(None, report))?;
         }
         Format::Junit | Format::Github => {
-            outcome.write(format, strict, out)?;
+            format.write(&outcome, strict, out)?;
             input.warn_of_missing();
         }
     }

@@ -40,7 +40,7 @@ pub(crate) fn run(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
         return reject_input(out, &reason);
     }
 
-    let ballots = checker.ballots(term);
+    let ballots = Ballots::of(&checker, term);
     if ballots.is_empty() {
         let to: &mut dyn Write = if arguments.json { &mut stderr() } else { out };
         writeln!(to, "no votes for term {term} found in the input")?;

@@ -203,7 +203,7 @@ impl Input {
         let mut flaws = self.collect(&mut scan, None, target, add)?;
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
         self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
-        let (mut acts, mut notes) = scan.reader.take_acts_and_notes();
+        let (mut acts, mut notes) = Notes::take_with_acts(&mut scan.reader);
 
         // Filter agent spans by time only. A request that no leader accepted names no group, and
         // the calling command assigns it to one.
@@ -225,10 +225,10 @@ impl Input {
         &self,
         histories: &mut Histories,
     ) -> Result<WorkerStates, String> {
-        let mut scan = Scan::new(self, Reader::new().with_notes())?;
+        let mut scan = Scan::new(self, Notes::reader())?;
         scan.subjects.push(TraceKind::WorkerStates);
         let flaws = self.collect(&mut scan, None, histories, Histories::add)?;
-        let workers = scan.reader.take_acts_and_notes().1.workers;
+        let workers = Notes::take_with_acts(&mut scan.reader).1.workers;
 
         // Workers alone suffice, unless the members' records are missing because of a filter.
         let is_filtered = scan.selection.empty_reason().is_some();

@@ -65,6 +65,21 @@ pub enum Format {
     Github,
 }
 
+impl Format {
+    /// Writes `outcome` in this format. With `strict`, a rule that has no evidence does not pass.
+    ///
+    /// # Errors
+    /// Any error from `out`.
+    pub fn write(self, outcome: &Outcome, strict: bool, out: &mut dyn Write) -> io::Result<()> {
+        match self {
+            Format::Text => write!(out, "{outcome}\n{}\n", outcome.overall(strict)),
+            Format::Json => writeln!(out, "{}", outcome.to_json(strict)),
+            Format::Junit => outcome.write_junit(strict, out),
+            Format::Github => outcome.write_github(strict, out),
+        }
+    }
+}
+
 impl Outcome {
     /// Reads and checks files; `-` is standard input.
     pub fn of_files<P: AsRef<Path>>(files: impl IntoIterator<Item = P>) -> Outcome {
@@ -102,20 +117,6 @@ impl Outcome {
         let of_input = if is_usable { Overall::Holds } else { Overall::Unprovable };
         let judgements = self.reports.iter().flat_map(|report| &report.judgements);
         judgements.map(of_rule).fold(of_input, Overall::max)
-    }
-
-    /// Writes the report in `format`. With `strict`, a rule that has no evidence does not pass.
-    ///
-    /// # Errors
-    /// Any error from `out`.
-    #[doc(hidden)]
-    pub fn write(&self, format: Format, strict: bool, out: &mut dyn Write) -> io::Result<()> {
-        match format {
-            Format::Text => write!(out, "{self}\n{}\n", self.overall(strict)),
-            Format::Json => writeln!(out, "{}", self.to_json(strict)),
-            Format::Junit => self.write_junit(strict, out),
-            Format::Github => self.write_github(strict, out),
-        }
     }
 
     fn to_json(&self, strict: bool) -> Value {

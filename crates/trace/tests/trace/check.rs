@@ -13,7 +13,7 @@
 //!
 //! `overall(true)` is the strict verdict, which needs evidence for every rule.
 
-use hustings_trace::internal::Format;
+use hustings_trace::internal::{Ballots, Format};
 use hustings_trace::{
     Checker, Evidence, Fact, Judgement, Outcome, Overall, Reader, Record, Report, Verdict, Who,
 };
@@ -262,11 +262,11 @@ fn the_votes_name_the_leader_of_a_term() {
     for file in JOURNALS {
         reader.read_file(path(file), &mut |read| checker.add(&read.expect("a record")));
     }
-    let ballots = checker.ballots(3).remove(0);
+    let ballots = Ballots::of(&checker, 3).remove(0);
     assert_eq!((ballots.elected.len(), ballots.voters), (1, Some(3)));
     let told = ballots.to_string();
     assert!(told.starts_with("demo/main T3: b leads by 3 of 3 votes\n  a voted for b"), "{told}");
-    assert!(checker.ballots(9).is_empty());
+    assert!(Ballots::of(&checker, 9).is_empty());
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn a_strict_junit_report_fails_for_an_unreadable_file() {
     let mut keep = |read: Result<_, _>| outcome.flaws.extend(read.err());
     std::path::Path::new("no <such> file").read(&mut Reader::new(), &mut keep);
     let mut junit = Vec::new();
-    outcome.write(Format::Junit, true, &mut junit).expect("memory");
+    Format::Junit.write(&outcome, true, &mut junit).expect("memory");
     let junit = String::from_utf8(junit).expect("text");
     assert!(
         junit.contains("<failure message=\"unreadable\">") && !junit.contains("<such>"),
@@ -291,9 +291,9 @@ fn machine_readable_formats_report_the_same_violation() {
     }
     journals[2].clear();
     let outcome = Outcome { reports: vec![judge(&journals)], ..Outcome::default() };
-    let written = |format, strict| {
+    let written = |format: Format, strict| {
         let mut out = Vec::new();
-        outcome.write(format, strict, &mut out).expect("memory");
+        format.write(&outcome, strict, &mut out).expect("memory");
         String::from_utf8(out).expect("text")
     };
     let json: Value = serde_json::from_str(&written(Format::Json, false)).expect("JSON");

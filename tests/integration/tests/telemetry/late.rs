@@ -5,6 +5,7 @@ use std::time::Duration;
 use hustings::observer::journal::Journal;
 use hustings::testing::TestCluster;
 use hustings::types::NodeId;
+use hustings_trace::internal::Ballots;
 use hustings_trace::internal::explain::{History, Wanted, explain};
 use hustings_trace::{Checker, Evidence, Reader, Verdict};
 use opentelemetry_sdk::trace::SpanData;
@@ -135,7 +136,7 @@ async fn who_why_and_check_read_late_answers() {
 
     let mut checker = Checker::new();
     spans.read(&mut Reader::new(), &mut |read| checker.add(&read.expect("a span")));
-    let votes = checker.ballots(term).remove(0).votes;
+    let votes = Ballots::of(&checker, term).remove(0).votes;
     assert!(votes.iter().any(|it| *it.voter == *traced.leader.as_str() && it.confirmed));
     for judgement in checker.finish().iter().flat_map(|report| &report.judgements) {
         assert!(!matches!(judgement.verdict, Verdict::Violated { .. }), "{judgement:?}");

@@ -111,7 +111,7 @@ impl Recorded {
         self.records.each_ref().map(|records| {
             let mut checker = Checker::new();
             records.iter().for_each(|record| checker.add(record));
-            let ballots = checker.ballots(term).remove(0);
+            let ballots = Ballots::of(&checker, term).remove(0);
 
             for judgement in checker.finish().iter().flat_map(|report| &report.judgements) {
                 assert!(!matches!(judgement.verdict, Verdict::Violated { .. }), "{judgement:?}");

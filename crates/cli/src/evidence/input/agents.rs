@@ -22,7 +22,7 @@ impl Input {
 
     /// Like [`acts`](Input::acts), with plans and events. If a trace is given, it must be among them.
     pub(crate) fn acts_and_notes(&self, trace: Option<u128>) -> Result<(Vec<Act>, Notes), String> {
-        self.read_agents(Reader::new().with_notes(), trace)
+        self.read_agents(Notes::reader(), trace)
     }
 
     /// Reads all sources, applies the filters, and explains an empty result.
@@ -49,7 +49,7 @@ impl Input {
             Some(id) => self.read_trace_and_later_ones(id, reader, &mut on_read)?,
             None => self.stores.read_acts(self.range()?, reader, &mut on_read)?,
         }
-        let (mut acts, mut notes) = reader.take_acts_and_notes();
+        let (mut acts, mut notes) = Notes::take_with_acts(reader);
         let had_acts = !acts.is_empty();
 
         // `selection` remembers what it rejects, and the error then blames the filters. So give it
