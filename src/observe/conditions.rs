@@ -363,7 +363,7 @@ impl fmt::Display for Condition {
         f.write_str(self.words())?;
         for (at, peer) in self.peers.iter().enumerate() {
             f.write_str(if at == 0 { ": " } else { "; " })?;
-            if self.is_of_follower_disks() {
+            if self.is_of_follower_disks() || self.kind == ConditionKind::ReplicationStalled {
                 write!(f, "{}", peer.node)?;
             } else {
                 write!(f, "{peer}")?;

@@ -266,7 +266,7 @@ pub struct ConditionStatus {
     pub for_ms: u64,
     /// A description of the problem, with details of each affected node.
     pub message: String,
-    /// The suggested remedy.
+    /// The remedies for its kind. `hustings status` prints the one that fits the group's state.
     pub advice: String,
     /// The member's [`Severity::code`](crate::observer::Severity::code) for it.
     #[serde(default)]
@@ -277,6 +277,9 @@ pub struct ConditionStatus {
     /// The jobs that it concerns. Absent in JSON if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<String>,
+    /// The other nodes that it names. Absent in JSON if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<NodeId>,
 }
 
 /// An election, as one member saw it.

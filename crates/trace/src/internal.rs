@@ -9,6 +9,10 @@ pub use crate::clocks::{Clocks, Offset, Offsets};
 pub use crate::name::printable;
 pub use crate::processes::split_founding;
 
+pub mod advice {
+    pub use crate::advice::*;
+}
+
 pub mod agents {
     pub use crate::agents::costs::{Cost, Costs, Row};
     pub use crate::agents::details::RequestDetails;

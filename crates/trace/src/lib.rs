@@ -55,6 +55,7 @@
 //! Memory does not grow with the input: a record is emitted as soon as its cluster and its time are
 //! known, and at the latest when its file ends.
 
+mod advice;
 pub mod agents;
 mod check;
 mod clocks;

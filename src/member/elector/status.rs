@@ -290,6 +290,7 @@ fn condition_status(
         severity: Some(condition.severity.code().to_owned()),
         blocks_rollout: Some(condition.blocks_rollout),
         jobs: condition.jobs.clone(),
+        peers: condition.peers.iter().map(|peer| peer.node.clone()).collect(),
     }
 }
 

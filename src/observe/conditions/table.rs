@@ -1,4 +1,5 @@
-//! The table of conditions: each one's severity, its effect on a rollout, and its remedy.
+//! The table of conditions: each one's severity, its effect on a rollout, its remedy, and whom
+//! that concerns.
 //!
 //! The member applies this table, and every view shows the member's answer. A view reads the table
 //! itself only for a condition that it infers, or whose record has no rating. The remedies are in
@@ -8,6 +9,11 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
+
+use crate::raft::config::tolerance_for;
+
+/// No longer tolerance is advised: a successor that takes over in seconds costs less.
+const TOLERANCE_ADVISED_MAX: Duration = Duration::from_secs(10);
 
 /// From this offset, `clocks_differ` blocks a rollout: a new leader's runs could be overdue.
 pub(crate) const CLOCK_OFFSET_HARMFUL: Duration = Duration::from_secs(10);
@@ -56,6 +62,21 @@ enum Rollout {
     Proceeds,
 }
 
+/// Whom the remedy for a condition concerns. That is not always the member that reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// The member that reports it.
+    Reporter,
+    /// The peers that it names.
+    Peers,
+    /// That member and those peers, because either side may be at fault.
+    Both,
+    /// The leader, whoever reports it.
+    Leader,
+    /// All members, a job, or something that only the message names.
+    Group,
+}
+
 impl Severity {
     /// Returns the stable name, `ticket` or `page`, which is also the label of the shipped alerts.
     #[must_use]
@@ -74,7 +95,7 @@ pub fn parse_severity(code: &str) -> Severity {
 }
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $name:ident $code:literal $severity:ident $rollout:ident $words:literal,)*) => {
+    ($($(#[$doc:meta])* $name:ident $code:literal $severity:ident $rollout:ident $subject:ident $words:literal,)*) => {
         /// The kind of a condition: a lasting problem that an operator should know of.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
@@ -110,136 +131,144 @@ macro_rules! kinds {
                 Rollout::Waits == match self { $(ConditionKind::$name => Rollout::$rollout,)* }
             }
         }
+
+        impl Subject {
+            /// Returns whom the remedy for that kind concerns.
+            #[must_use]
+            pub fn of(kind: ConditionKind) -> Subject {
+                match kind { $(ConditionKind::$name => Subject::$subject,)* }
+            }
+        }
     };
 }
 
 kinds! {
     /// Bootstrap is waiting for members.
-    WaitsForMembers "waits_for_members" Page Waits
+    WaitsForMembers "waits_for_members" Page Waits Peers
         "waiting for all members: bootstrapping a cluster needs every one of them",
     /// The membership record does not list this node.
-    NotAMember "not_a_member" Ticket Waits
+    NotAMember "not_a_member" Ticket Waits Reporter
         "this node is not a member of the cluster: ask the leader to add it",
     /// The membership record lists another disk for this node, which therefore cannot vote. A
     /// leader reports it for followers on replaced disks, which are then the condition's peers. It
     /// blocks no rollout if such a disk is that of a second process, and the member itself votes.
-    DiskNotAdmitted "disk_not_admitted" Ticket Waits
+    DiskNotAdmitted "disk_not_admitted" Ticket Waits Reporter
         "this disk has no vote until a leader has admitted it",
     /// A write to this node's storage failed, so it does not vote.
-    StorageFailed "storage_failed" Page Waits
+    StorageFailed "storage_failed" Page Waits Reporter
         "a write to storage failed: this node does not vote",
     /// Too few voters answer.
-    NoQuorum "no_quorum" Page Waits
+    NoQuorum "no_quorum" Page Waits Peers
         "no quorum is reachable, so no leader can be elected",
     /// No leader is known, although a quorum answers. It is a ticket if other voters follow a
     /// leader, so that only the link to it is broken.
-    NoLeader "no_leader" Page Waits
+    NoLeader "no_leader" Page Waits Both
         "no leader is known",
     /// Round trips to other members are too long for the timing.
-    TooFar "too_far" Page Waits
+    TooFar "too_far" Page Waits Group
         "round trips between members are too long for the timing, so no leader is elected or keeps its lease",
     /// The disk of this node is slow.
-    StorageSlow "storage_slow" Ticket Waits
+    StorageSlow "storage_slow" Ticket Waits Reporter
         "the disk of this node is slow, and elections wait for it",
     /// Too few members still have their disks to give a member's new disk the right to vote.
-    DiskAdmissionImpossible "disk_admission_impossible" Page Waits
+    DiskAdmissionImpossible "disk_admission_impossible" Page Waits Group
         "too few members with their disks are left to admit a new disk",
     /// This node leads, but the application runs no work on it.
-    LeadsWithoutWork "leads_without_work" Page Waits
+    LeadsWithoutWork "leads_without_work" Page Waits Reporter
         "this node leads, and no work runs or waits here",
     /// The work of this leader is stalled.
-    WorkStalled "work_stalled" Page Waits
+    WorkStalled "work_stalled" Page Waits Reporter
         "the work of this leader has not reported progress within its timeout",
     /// Another member answers at a member's address, or this node receives requests for another
     /// member.
-    WrongAddress "wrong_address" Ticket Waits
+    WrongAddress "wrong_address" Ticket Waits Both
         "member addresses are mixed up, or several replicas have the same id",
     /// Requests or replies arrive from another cluster.
-    OtherCluster "other_cluster" Ticket Waits
+    OtherCluster "other_cluster" Ticket Waits Group
         "a node of another cluster answers at a member's address, or sends requests to this node",
     /// Requests or replies arrive from another cluster with the same name.
-    OtherBootstrap "other_bootstrap" Page Waits
+    OtherBootstrap "other_bootstrap" Page Waits Group
         "another cluster with the same name was bootstrapped separately",
     /// A member is configured with different timing.
-    OtherTiming "other_timing" Ticket Proceeds
+    OtherTiming "other_timing" Ticket Proceeds Group
         "members are configured with different timing, and use the leader's",
     /// The wall clock of a member is off by more than 50 ms. The protocol does not read it, so that
     /// elections and leases hold all the same. It blocks a rollout only from 10 s.
-    ClocksDiffer "clocks_differ" Ticket Waits
+    ClocksDiffer "clocks_differ" Ticket Waits Both
         "the wall clocks of members differ, so their logs and traces may appear out of order",
     /// A node that is not a member sends requests.
-    UnknownNode "unknown_node" Ticket Waits
+    UnknownNode "unknown_node" Ticket Waits Peers
         "a node that is not a member sends requests to this node",
     /// A message has an implausibly high term.
-    AbsurdTerm "absurd_term" Ticket Waits
+    AbsurdTerm "absurd_term" Ticket Waits Reporter
         "messages with implausibly high terms are arriving",
     /// The term numbers are exhausted.
-    TermExhausted "term_exhausted" Page Waits
+    TermExhausted "term_exhausted" Page Waits Group
         "term numbers are exhausted: bootstrap a new cluster",
     /// This node has no state, and another node holds the record of a cluster with this name.
-    ClusterExists "cluster_exists" Page Waits
+    ClusterExists "cluster_exists" Page Waits Reporter
         "this node has no state and does not bootstrap a cluster, because one exists",
     /// New certificate files failed validation.
-    CertificateRejected "certificate_rejected" Ticket Waits
+    CertificateRejected "certificate_rejected" Ticket Waits Reporter
         "the new certificate files were rejected, and the previous ones stay in use",
     /// A certificate in the chain of this node is near its expiry, or past it.
-    CertificateExpiring "certificate_expiring" Ticket Waits
+    CertificateExpiring "certificate_expiring" Ticket Waits Reporter
         "the certificate chain needs renewal",
     /// The work of this node failed, and that was not the only recent failure in the group.
-    WorkFailing "work_failing" Page Waits
+    WorkFailing "work_failing" Page Waits Reporter
         "the work keeps failing",
     /// A run of a scheduled job has used up its attempts, and no repeat or later run has succeeded.
-    JobGaveUp "job_gave_up" Page Proceeds
+    JobGaveUp "job_gave_up" Page Proceeds Group
         "a scheduled run gave up",
     /// A run of a scheduled job, or its retry, has not started in time.
-    JobOverdue "job_overdue" Page Waits
+    JobOverdue "job_overdue" Page Waits Leader
         "a scheduled run is overdue",
     /// A continuous job has failed twice, or a scheduled one in two runs, and has not recovered.
-    JobFailing "job_failing" Page Waits
+    JobFailing "job_failing" Page Waits Group
         "a job keeps failing",
     /// A job has run for a due time that is far ahead of a later leader's clock.
-    JobClock "job_clock" Page Proceeds
+    JobClock "job_clock" Page Proceeds Group
         "a job ran for a future time, so a leader's clock is or was wrong",
     /// This leader cannot read or extend the job table.
-    JobTable "job_table" Page Waits
+    JobTable "job_table" Page Waits Reporter
         "jobs do not run, because the job table is unusable",
     /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
-    CommandFailing "command_failing" Page Waits
+    CommandFailing "command_failing" Page Waits Reporter
         "the command keeps exiting",
     /// This member serves a socket or a `Service`, and no work has asked to lead for a long time.
-    WorkAbsent "work_absent" Page Waits
+    WorkAbsent "work_absent" Page Waits Reporter
         "no work waits here, so this member cannot take over",
     /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
-    CommitStalled "commit_stalled" Page Waits
+    CommitStalled "commit_stalled" Page Waits Reporter
         "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
     /// A voter answers this leader's heartbeats, but does not receive its records. The others do.
-    ReplicationStalled "replication_stalled" Page Waits
+    ReplicationStalled "replication_stalled" Page Waits Peers
         "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
     /// Work runs on although it was cancelled, or the tokio runtime of a `Service` is blocked. So
     /// its process cannot run the work again. A blocked runtime is a ticket until the work times out.
-    WorkStuck "work_stuck" Page Waits
+    WorkStuck "work_stuck" Page Waits Reporter
         "work is stuck and cannot be stopped: restart its process",
     /// Three or more attempts of a run have failed, and it has not given up yet.
-    JobRetrying "job_retrying" Ticket Proceeds
+    JobRetrying "job_retrying" Ticket Proceeds Group
         "a run keeps failing, and is still being retried",
     /// This member declares a job that the leader does not.
-    JobUndeclared "job_undeclared" Ticket Proceeds
+    JobUndeclared "job_undeclared" Ticket Proceeds Leader
         "this member declares a job that the leader does not run",
     /// The job table holds a pause or an ordered run, and the leader does not apply it.
-    JobOrderIgnored "job_order_ignored" Ticket Proceeds
+    JobOrderIgnored "job_order_ignored" Ticket Proceeds Leader
         "the leader does not apply an operator's order about a job",
     /// Work or a job that reported progress regularly has stopped reporting it, and still runs.
-    WorkSilent "work_silent" Ticket Proceeds
+    WorkSilent "work_silent" Ticket Proceeds Reporter
         "the work runs, but has stopped reporting progress",
     /// Due times of a scheduled job have passed without a run.
-    JobMissed "job_missed" Ticket Proceeds
+    JobMissed "job_missed" Ticket Proceeds Group
         "a job has missed due times",
     /// A job has been paused for an hour or more.
-    JobPaused "job_paused" Ticket Proceeds
+    JobPaused "job_paused" Ticket Proceeds Group
         "a job is still paused",
     /// A follower of this leader cannot reach another, although both run. It blocks a rollout only
     /// if no successor would be connected to a majority.
-    FollowersDisconnected "followers_disconnected" Ticket Waits
+    FollowersDisconnected "followers_disconnected" Ticket Waits Group
         "a link between running followers is broken",
 }
 
@@ -261,6 +290,22 @@ impl ConditionKind {
         without_links(&advice.replace('`', ""))
     }
 }
+
+/// Returns the tolerance that keeps a leader through such a pause, with its price. `None` if that
+/// price is too high.
+#[must_use]
+pub fn pause_advice(pause: Duration) -> Option<String> {
+    let seconds = tolerance_for(pause).filter(|it| *it <= TOLERANCE_ADVISED_MAX)?.as_secs();
+    Some(format!(
+        "to keep the leader through such a pause, set `tolerate_pauses` to {seconds}s on all \
+         members; each crash then costs about {} s without work",
+        seconds + 1
+    ))
+}
+
+/// What to say in place of [`pause_advice`].
+pub const PAUSE_TOO_LONG: &str =
+    "find the cause: a tolerance for such a pause would delay every failover as long";
 
 fn without_links(markdown: &str) -> String {
     let mut plain = String::new();

@@ -7,6 +7,7 @@
 mod disks;
 pub(crate) mod partial;
 mod problem;
+mod remedies;
 pub(crate) mod requests;
 pub(crate) mod voters;
 
@@ -22,7 +23,8 @@ use hustings_trace::internal::explain::Status as GroupStatus;
 use hustings_trace::internal::printable;
 use serde_json::{Value, json};
 
-pub(crate) use self::problem::{OVERRUN_REMEDY, Problem, describe_rating, filled_in, remedy};
+pub(crate) use self::problem::{Problem, describe_rating};
+pub(crate) use self::remedies::{filled_in, remedy};
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
 
@@ -51,6 +53,7 @@ impl Health {
         problems.extend(outside_view(group));
         problems.extend(missing_successor(group));
         problems.extend(mixed_versions(group));
+        problem::share_remedies(group, &mut problems);
         problems.sort_by_key(|problem| Reverse((problem.severity, problem.blocks_rollout)));
 
         let unseen = group.absent().into_iter().filter(|_| group.partial.is_some());
@@ -148,14 +151,13 @@ fn leadership(group: &Group) -> Option<Problem> {
         }
 
         let text = format!("no leader is known to {}", partial::sources(group));
-        return Some(Problem::outage("no_leader", None, text).with_remedy(
-            "If this lasts, start or reconnect the missing voters. --elections shows why a voter refuses.",
-        ));
+        return Some(problem::inferred(group, ConditionKind::NoLeader, None, text));
     }
 
     Some(Problem::outage("several_leaders", None, several_leaders(group)?).with_remedy(
         "Run the command again: leadership may have changed during the query. If this persists, these are separate \
-         clusters with the same name. Keep the one with the highest term; stop the other clusters' members, empty their data directories, and add them again.",
+         clusters with the same name. Keep the one with the highest term; stop the other clusters' members, empty their data directories, and add them again. \
+         What only they knew of the jobs is then lost.",
     ))
 }
 
@@ -222,7 +224,7 @@ fn unreachable(group: &Group, node: &NodeId) -> Problem {
         None => format!("{node} cannot be asked: its address is unknown"),
     };
     Problem::outage("unreachable", Some(node), printable(&text).into_owned())
-        .with_remedy(partial::UNREACHABLE_REMEDY)
+        .with_remedy(&partial::unreachable_remedy(group))
 }
 
 /// A leader can start no work until a quorum has stored its first record. If it cannot commit, it
@@ -274,7 +276,7 @@ fn missing_successor(group: &Group) -> Option<Problem> {
     let kind = ConditionKind::FollowersDisconnected;
     let is_new = voters::lacks_successor(group) && !voters::leader_reports_no_successor(group);
     let text = format!("{}, so that none of them could take over", kind.words());
-    is_new.then(|| problem::inferred(kind, None, text))
+    is_new.then(|| problem::inferred(group, kind, None, text))
 }
 
 /// Every rolling upgrade passes through mixed versions, so they are only mentioned.

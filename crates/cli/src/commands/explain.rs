@@ -5,11 +5,11 @@ mod arguments;
 use std::io::{self, Write};
 
 use clap::Args;
-use hustings_trace::internal::explain::{self as trace, History, Moment, Review, Wanted};
+use hustings_trace::internal::explain::{self as trace, History, Moment, Review, Status, Wanted};
 
 use crate::evidence::histories::{ReportArgs, group_name, note_left_out, read_lean_histories};
 use crate::evidence::input::warn;
-use crate::terminal::text::fitted;
+use crate::terminal::text::{fitted, is_taller_than_terminal};
 use crate::verdict::Verdict;
 
 /// The arguments that select an incident.
@@ -64,10 +64,12 @@ pub(super) fn print(
     let typed = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     let evidence = arguments::of_evidence(typed, trace);
 
+    let mut printed = String::new();
     for (at, review) in explained.iter_mut().enumerate() {
         review.set_arguments(&evidence);
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
+        review.set_target(input.target(&cluster, &group).unwrap_or_default());
         let scope = Some((&*cluster, &*group));
         let missing = input.missing(scope);
         review.note_missing_journals(missing.iter().map(|it| (it.node(), it.to_string())));
@@ -78,12 +80,8 @@ pub(super) fn print(
         }
         let gap = if at > 0 { "\n" } else { "" };
         let text = if brief { review.brief() } else { review.to_string() };
-        let mut text =
-            text.replace("Do: `hustings explain`", &format!("Do: `hustings explain {evidence}`"));
-        if let Some(target) = input.target(&cluster, &group) {
-            text = arguments::with_target(&text, &target);
-        }
         writeln!(out, "{gap}{}", fitted(&text))?;
+        printed += &format!("{gap}{text}\n");
         if review.explanation.is_none() {
             input.note_missing(scope, out)?;
         }
@@ -110,6 +108,13 @@ pub(super) fn print(
         if !explanations.any(|it| (&it.cluster, &it.group) == (&history.cluster, &history.group)) {
             note_left_out(history, arguments.asked.json, out)?;
         }
+    }
+
+    // The notes below a report, and the prompt, take rows too.
+    if is_taller_than_terminal(&(printed + "\n\n\n")) && !arguments.asked.json {
+        explained.sort_by_key(|review| review.state.status != Status::Healthy);
+        let verdicts = Vec::from_iter(explained.iter().map(Review::verdict_line));
+        writeln!(out, "\n{}", fitted(&verdicts.join("\n")))?;
     }
     Ok(Verdict::Success)
 }

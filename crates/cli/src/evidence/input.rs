@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use clap::Args;
 use hustings_trace::agents::Act;
+use hustings_trace::internal::advice::Target;
 use hustings_trace::internal::agents::Notes;
 use hustings_trace::internal::explain::{Histories, Moment, WorkerStates};
 use hustings_trace::{Each, Flaw, Reader, Record};
@@ -334,14 +335,15 @@ impl Input {
     }
 
     /// Returns the arguments with which an admin command reaches a group, if a member was asked.
-    pub(crate) fn target(&self, cluster: &str, group: &str) -> Option<String> {
+    pub(crate) fn target(&self, cluster: &str, group: &str) -> Option<Target> {
         let live = self.live().ok()?.borrow();
         let (address, has_others) = live.address_in(&format!("{cluster}/{group}"))?;
-        let mut target = untrusted_argument(address)?;
-        if has_others || self.group.is_some() {
-            target += &format!(" --group {}", untrusted_argument(group)?);
-        }
-        Some(target + &self.reach.tls_flag())
+        let group = match has_others || self.group.is_some() {
+            true => Some(untrusted_argument(group)?),
+            false => None,
+        };
+        let address = untrusted_argument(address);
+        Some(Target { address, group, tls: self.reach.tls_flag(), evidence: None })
     }
 
     fn addresses(&self) -> Vec<String> {

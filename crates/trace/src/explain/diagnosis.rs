@@ -13,6 +13,7 @@ pub(super) mod health;
 pub(super) mod idle_jobs;
 pub(super) mod impasse;
 pub(super) mod jobs;
+mod leaders;
 pub(super) mod links;
 pub(super) mod lost_steps;
 pub(super) mod member_faults;

@@ -400,7 +400,7 @@ fn review_lines(review: &Review, duration: String) -> Option<Value> {
     for line in &causes {
         let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
         lines.extend((!text.is_empty()).then(|| (label, text.to_owned())));
-        lines.extend(line.remedy.clone().map(|remedy| ("Do", remedy)));
+        lines.extend(line.remedy.as_ref().map(|remedy| ("Do", remedy.to_string())));
     }
     lines.push(("Duration", duration));
     lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));

@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use crate::raft::config::{Timing, tolerance_for};
+use crate::observe::conditions::table::{PAUSE_TOO_LONG, pause_advice};
+use crate::raft::config::Timing;
 use crate::raft::event::{Event, EventKind, LeadershipEnd, Revocation};
 use crate::raft::node::Node;
 use crate::raft::types::{Millis, Term, Time};
@@ -89,13 +90,7 @@ impl Stalls {
 
 /// Returns the advice for a pause of this length.
 pub(super) fn remedy(pause: Duration) -> String {
-    let Some(tolerance) = tolerance_for(pause) else {
-        return "no value of `tolerate_pauses` covers such a pause".to_owned();
-    };
-    format!(
-        "to keep the leader through such a pause, set `tolerate_pauses` to {}s on all members",
-        tolerance.as_secs()
-    )
+    pause_advice(pause).unwrap_or_else(|| PAUSE_TOO_LONG.to_owned())
 }
 
 fn rounded(duration: Duration) -> Millis {

@@ -10,8 +10,8 @@ use hustings_trace::internal::printable;
 use super::disks;
 use super::problem::{Problem, inferred};
 use crate::cluster::survey::{Group, format_age};
+use crate::terminal::text::listed;
 
-pub(super) const UNREACHABLE_REMEDY: &str = "Start that member, or repair the network to it.";
 pub(super) const UNREADY_REMEDY: &str =
     "If this lasts, repair the other problems first, and then read that member's log.";
 
@@ -66,7 +66,15 @@ pub(super) fn problem(group: &Group, node: &NodeId) -> Option<Problem> {
     };
 
     let text = format!("{by} has not heard from {node} {silence}");
-    Some(Problem::outage("unreachable", Some(node), text).with_remedy(UNREACHABLE_REMEDY))
+    Some(Problem::outage("unreachable", Some(node), text).with_remedy(&unreachable_remedy(group)))
+}
+
+/// Returns one remedy for all members that do not answer, or that the reporter does not hear.
+pub(super) fn unreachable_remedy(group: &Group) -> String {
+    let is_lost = |node: &&NodeId| group.partial.is_none() || contact(group, node) == Contact::Lost;
+    let nodes = Vec::from_iter(group.absent().into_iter().filter(is_lost).map(NodeId::as_str));
+    let object = if nodes.len() == 1 { "it" } else { "them" };
+    format!("Start {}, or repair the network to {object}.", printable(&listed(&nodes)))
 }
 
 fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
@@ -75,22 +83,25 @@ fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {
     let text = match disk.as_str() {
         "amnesiac" => {
             // The general remedy is to wait, and the leader's condition has a better one.
-            let mut problem = inferred(ConditionKind::DiskNotAdmitted, Some(node), without_vote);
+            let mut problem =
+                inferred(group, ConditionKind::DiskNotAdmitted, Some(node), without_vote);
             problem.remedy.take_if(|_| disks::leader_reports_replaced(group));
             return Some(problem);
         }
-        "failed" => return Some(inferred(ConditionKind::StorageFailed, Some(node), without_vote)),
+        "failed" => {
+            return Some(inferred(group, ConditionKind::StorageFailed, Some(node), without_vote));
+        }
         _ if !member.voter => format!("{node} is not a voter yet"),
         _ if member.willingness.as_deref() == Some("work_running") => {
             format!("{node} still runs work of an earlier term: restart it if that lasts")
         }
-        _ => return reported_condition(member),
+        _ => return reported_condition(group, member),
     };
     Some(Problem::unsettled("unready", node, text).with_remedy(UNREADY_REMEDY))
 }
 
 /// Returns the condition that the member has reported to its leader.
-fn reported_condition(member: &MemberStatus) -> Option<Problem> {
+fn reported_condition(group: &Group, member: &MemberStatus) -> Option<Problem> {
     let node = &member.node;
     if let Some(FaultStatus { kind: code, detail, .. }) = &member.fault
         && let Some(kind) = [ConditionKind::CommandFailing, ConditionKind::WorkAbsent]
@@ -98,7 +109,7 @@ fn reported_condition(member: &MemberStatus) -> Option<Problem> {
             .find(|kind| kind.code() == code)
     {
         let text = format!("{node} cannot take over the work: [{code}] {}", printable(detail));
-        let mut problem = inferred(kind, Some(node), text);
+        let mut problem = inferred(group, kind, Some(node), text);
 
         // Nothing depends on the application of a drained member, which rates its condition so too.
         if member.willingness.as_deref() == Some(Willingness::Drained.code()) {
@@ -109,7 +120,7 @@ fn reported_condition(member: &MemberStatus) -> Option<Problem> {
 
     let jobs = printable(member.undeclared_jobs.as_deref()?);
     let text = format!("{node} declares a job that the leader does not run ({jobs})");
-    Some(inferred(ConditionKind::JobUndeclared, Some(node), text))
+    Some(inferred(group, ConditionKind::JobUndeclared, Some(node), text))
 }
 
 #[cfg(test)]
@@ -128,7 +139,9 @@ mod tests {
                 "fault": { "kind": "command_failing", "detail": "exit status 3" },
             });
 
-            let problem = reported_condition(&serde_json::from_value(member).unwrap()).unwrap();
+            let problem =
+                reported_condition(&Group::default(), &serde_json::from_value(member).unwrap())
+                    .unwrap();
 
             assert_eq!((problem.severity.unwrap(), problem.blocks_rollout), rating);
         }

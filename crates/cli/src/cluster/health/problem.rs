@@ -3,13 +3,21 @@
 use hustings::NodeId;
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{ConditionStatus, Status};
-use hustings_trace::internal::printable;
+use hustings_trace::internal::{advice, printable};
 
+use super::remedies::{filled_in, remedy, situation};
 use crate::cluster::survey::Group;
-use crate::terminal::text::untrusted_argument;
 
-pub(crate) const OVERRUN_REMEDY: &str =
-    "After an `overrun`, make the job faster or its period longer.";
+/// The conditions that keep a member from voting, or from knowing a leader.
+const BARS_READINESS: [ConditionKind; 7] = [
+    ConditionKind::ClusterExists,
+    ConditionKind::DiskNotAdmitted,
+    ConditionKind::NoLeader,
+    ConditionKind::NoQuorum,
+    ConditionKind::NotAMember,
+    ConditionKind::StorageFailed,
+    ConditionKind::WaitsForMembers,
+];
 
 /// A member's condition, or a problem that only shows from outside. Its texts are escaped.
 #[derive(Debug, Clone, Default)]
@@ -56,7 +64,7 @@ impl Problem {
             severity: Some(severity),
             blocks_rollout,
             text: printable(&condition.message).into_owned(),
-            remedy: Some(printable(&remedy(group, status, condition)).into_owned()),
+            remedy: Some(remedy(group, status, condition)),
             for_ms: Some(condition.for_ms),
         }
     }
@@ -72,61 +80,51 @@ pub(crate) fn describe_rating(severity: Option<Severity>, blocks_rollout: bool) 
     Vec::from_iter(words.chain(blocks_rollout.then_some("blocks a rollout"))).join(", ")
 }
 
-/// Returns the member's advice for a condition, and what else its status calls for.
-pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus) -> String {
-    let advice = filled_in(group, &condition.advice, &condition.jobs);
-
-    if has_overrun(status, condition) {
-        return format!("{advice} {OVERRUN_REMEDY}");
-    }
-    advice
-}
-
-/// Completes the commands in a remedy: `ADDRESS`, and `NAME` if it concerns one job.
-pub(crate) fn filled_in(group: &Group, remedy: &str, jobs: &[String]) -> String {
-    let Some(target) = target(group) else { return remedy.to_owned() };
-    let name = if let [job] = jobs { untrusted_argument(job) } else { None };
-
-    let parts = remedy.split("ADDRESS NAME").map(|part| part.replace("ADDRESS", &target));
-    Vec::from_iter(parts).join(&format!("{target} {}", name.as_deref().unwrap_or("NAME")))
-}
-
-/// Returns the arguments with which an admin command reaches the group from here.
-fn target(group: &Group) -> Option<String> {
-    // Any member that knows the leader will do, but behind a forwarded port only the leader.
-    let reporter = group.reporter()?;
-    let is_fit = |status: &&Status| match group.partial {
-        Some(_) => status.node == reporter.node,
-        None => status.leader == reporter.leader,
-    };
-    let mut members = group.statuses.values().filter(is_fit);
-    let mut target = members.find_map(|it| untrusted_argument(group.reached_at.get(&it.node)?))?;
-
-    // Without the flag, a command goes to the member's first group.
-    if group.statuses.values().any(|status| status.groups.len() > 1) {
-        target += &format!(" --group {}", untrusted_argument(reporter.group.as_str())?);
-    }
-    Some(target + &group.tls_flag)
-}
-
-/// Whether the condition is `job_missed`, and one of its jobs last missed a due time because the
-/// run before was still running.
-fn has_overrun(status: &Status, condition: &ConditionStatus) -> bool {
-    const MISSES: [&str; 4] = ["overrun", "retrying", "downtime", "delayed"];
-    let jobs = status.jobs.iter().filter(|job| condition.jobs.contains(&job.name));
-    let mut last_misses =
-        jobs.filter_map(|job| job.lost.iter().rfind(|loss| MISSES.contains(&&*loss.reason)));
-    condition.kind == ConditionKind::JobMissed.code()
-        && last_misses.any(|miss| miss.reason == "overrun")
-}
-
 /// Gives a condition the default rating of its kind, since its member cannot be asked or has not
 /// raised it yet.
-pub(super) fn inferred(kind: ConditionKind, node: Option<&NodeId>, text: String) -> Problem {
+pub(super) fn inferred(
+    group: &Group,
+    kind: ConditionKind,
+    node: Option<&NodeId>,
+    text: String,
+) -> Problem {
+    let advice = advice::remedy(&situation(group, kind, node.map(NodeId::as_str)));
     Problem {
         severity: Some(kind.severity()),
         blocks_rollout: kind.blocks_rollout(),
-        remedy: Some(kind.advice()),
+        remedy: Some(filled_in(group, &advice)),
         ..Problem::outage(kind.code(), node, text)
+    }
+}
+
+/// Gives each problem that follows from another the remedy of that one.
+pub(super) fn share_remedies(group: &Group, problems: &mut [Problem]) {
+    let all = problems.to_vec();
+    let find = |code: &str| all.iter().find(|it| it.code == code && it.remedy.is_some());
+    let has_leader = group.leader().is_some();
+
+    let cause_of = |kind| {
+        let root = advice::root(kind, has_leader, &|kind| find(kind.code()).is_some());
+        let is_of_election = matches!(root, ConditionKind::NoLeader | ConditionKind::NoQuorum);
+        let absent = find("unreachable").filter(|_| is_of_election && !has_leader);
+        absent.or_else(|| find(root.code()).filter(|_| root != kind))
+    };
+    for problem in &mut *problems {
+        let cause = ConditionKind::from_code(&problem.code).and_then(cause_of);
+        cause.into_iter().for_each(|cause| problem.remedy.clone_from(&cause.remedy));
+    }
+
+    // A member is not ready, or knows no leader, because of a condition of its own or of the group.
+    let all = problems.to_vec();
+    for problem in problems.iter_mut().filter(|it| ["unready", "other_leader"].contains(&&*it.code))
+    {
+        let bars = |it: &&Problem| match ConditionKind::from_code(&it.code) {
+            Some(kind) if BARS_READINESS.contains(&kind) => {
+                it.node.is_none() || it.node == problem.node
+            }
+            _ => false,
+        };
+        let cause = all.iter().filter(bars).max_by_key(|it| it.node.is_some());
+        cause.into_iter().for_each(|cause| problem.remedy.clone_from(&cause.remedy));
     }
 }

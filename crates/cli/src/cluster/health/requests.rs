@@ -1,18 +1,15 @@
 //! Says whether a leader with a `Requests` admits requests, and if not, why.
 
 use hustings::status::{RequestsStatus, Status};
+use hustings_trace::internal::advice::{self, Advice, Command};
 use hustings_trace::internal::printable;
 
 use super::{Problem, filled_in};
 use crate::cluster::survey::{Group, format_age};
 
 pub(crate) const JOB: &str = "requests";
-pub(crate) const CHECK_REMEDY: &str = "Repair what the error names, such as the way to a database. \
-    Requests are admitted again as soon as the leader's health check passes.";
-const STOPPING_REMEDY: &str = "Wait for them. To shorten such a wait, lower `Requests::finish_within`, \
-    and end long streams when their guard's `lost` returns.";
-const STARTING_REMEDY: &str = "Run the command again. If this persists, check that `Requests::job` is among the jobs, \
-    and see what it waits for in `hustings job list ADDRESS`.";
+const STOPPING_REMEDY: &str = "wait for them. To shorten such a wait, lower `Requests::finish_within`, \
+    which cuts off longer ones, and end long streams when their guard's `lost` returns.";
 
 /// Returns the state of a member that leads and admits no requests.
 pub(crate) fn refusal(status: &Status) -> Option<&RequestsStatus> {
@@ -38,12 +35,16 @@ pub(super) fn problem(group: &Group) -> Option<Problem> {
     let error = printable(requests.error.as_deref().unwrap_or_default());
 
     let (reason, remedy) = match requests.state.as_str() {
-        "check_failing" => (&*format!("the leader's health check fails: {error}"), CHECK_REMEDY),
-        "check_flapping" => (&*format!("the leader's health check flaps: {error}"), CHECK_REMEDY),
-        "stopping" => ("the open ones must end first", STOPPING_REMEDY),
-        "paused" => ("job requests is paused", "Run `hustings job resume ADDRESS NAME`."),
-        "starting" => ("the leader has not begun to admit them", STARTING_REMEDY),
-        _ => ("job requests does not run", STARTING_REMEDY),
+        "check_failing" => {
+            (&*format!("the leader's health check fails: {error}"), advice::repair_check())
+        }
+        "check_flapping" => {
+            (&*format!("the leader's health check flaps: {error}"), advice::repair_check())
+        }
+        "stopping" => ("the open ones must end first", STOPPING_REMEDY.into()),
+        "paused" => ("job requests is paused", advice::resume(Some(JOB), false)),
+        "starting" => ("the leader has not begun to admit them", starting_remedy()),
+        _ => ("job requests does not run", starting_remedy()),
     };
 
     let text = match requests.state.as_str() {
@@ -54,8 +55,16 @@ pub(super) fn problem(group: &Group) -> Option<Problem> {
     Some(Problem {
         for_ms: Some(requests.gap_began_ago_ms),
         blocks_rollout: requests.state != "paused",
-        ..problem.with_remedy(&filled_in(group, remedy, &[JOB.to_owned()]))
+        ..problem.with_remedy(&filled_in(group, &remedy))
     })
+}
+
+fn starting_remedy() -> Advice {
+    Advice::new(
+        "run the command again. If this persists, check that `Requests::job` is among the jobs, \
+         and see what it waits for in ",
+    ) + Command::on_group("job list")
+        + "."
 }
 
 /// Describes the last time without answers, if the leader admits requests.

@@ -5,18 +5,12 @@ use std::collections::BTreeSet;
 use hustings::NodeId;
 
 use super::{jobs, rounded};
-use crate::cluster::health::{
-    Health, OVERRUN_REMEDY, Problem, describe_rating, filled_in, requests,
-};
+use crate::cluster::health::{Health, Problem, describe_rating};
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
 
 const FAILING: [&str; 3] = ["work_failing", "job_failing", "job_retrying"];
-const FAILING_REMEDY: &str = "If this began with a deploy, roll it back. Otherwise repair what the error names. \
-     `hustings job pause ADDRESS NAME` stops the job.";
 const LOSING: [&str; 2] = ["job_gave_up", "job_missed"];
-const LOSING_REMEDY: &str = "`hustings job list ADDRESS` has the due times. \
-     After the repair, repeat a run with `hustings job retry ADDRESS NAME`.";
 
 /// Returns the entries, the worst first. Problems with the same code or remedy share one.
 pub(crate) fn entries(group: &Group, health: &Health) -> Vec<String> {
@@ -36,7 +30,7 @@ pub(crate) fn entries(group: &Group, health: &Health) -> Vec<String> {
 }
 
 /// Failing jobs raise up to five conditions, whose messages lack the error or repeat it. Gives them
-/// two remedies, and the texts of the job table: its errors, and its lost runs.
+/// the texts of the job table: its errors, and its lost runs.
 fn restate_failing_jobs(group: &Group, problems: &mut Vec<Problem>) {
     let table = crate::cluster::jobs::of(group);
     let errors = jobs::errors(group);
@@ -45,25 +39,14 @@ fn restate_failing_jobs(group: &Group, problems: &mut Vec<Problem>) {
 
     let failing = table.iter().filter(|job| job.error.is_some()).map(|job| job.name.clone());
     let failing = Vec::from_iter(failing);
-    let pausable = Vec::from_iter(failing.iter().filter(|job| *job != requests::JOB).cloned());
-    let failing_remedy = match pausable.is_empty() {
-        true => requests::CHECK_REMEDY.to_owned(),
-        false => filled_in(group, FAILING_REMEDY, &pausable),
-    };
-    let mut losing_remedy = filled_in(group, LOSING_REMEDY, &jobs::losers(table));
-    if table.iter().any(|job| job.lost.last().is_some_and(|loss| loss.reason == "overrun")) {
-        losing_remedy += &format!(" {OVERRUN_REMEDY}");
-    }
 
     for problem in &mut *problems {
         if FAILING.contains(&&*problem.code) {
-            problem.remedy = Some(failing_remedy.clone());
             if adds_nothing(group, problem, &failing) {
                 problem.text.clear();
             }
         } else if let Some(lost) = jobs::lost(table).filter(|_| LOSING.contains(&&*problem.code)) {
-            (problem.node, problem.text, problem.remedy) =
-                (None, lost, Some(losing_remedy.clone()));
+            (problem.node, problem.text) = (None, lost);
         }
     }
 

@@ -42,20 +42,6 @@ pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option
     kept.join(" ")
 }
 
-/// Puts `target` in place of `ADDRESS` in the commands that a report's remedies suggest.
-pub(super) fn with_target(report: &str, target: &str) -> String {
-    let is_command = |words: &str| words.chars().all(|c| matches!(c, 'a'..='z' | '-' | ' '));
-    let complete = |part: &str| match part.split_once(" ADDRESS") {
-        Some((command, rest)) if is_command(command) => format!("{command} {target}{rest}"),
-        _ => part.to_owned(),
-    };
-    let line = |line: &str| match line.trim_start().starts_with("Do: ") {
-        true => Vec::from_iter(line.split("hustings ").map(complete)).join("hustings "),
-        false => line.to_owned(),
-    };
-    report.split_inclusive('\n').map(line).collect()
-}
-
 /// Replaces the user of a backend's address too, because it may be a token.
 fn with_placeholders(address: &str) -> String {
     let address = address_without_password(address);
@@ -69,16 +55,6 @@ fn with_placeholders(address: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_commands_of_remedies_get_the_address() {
-        let error = "Cause: `hustings x ADDRESS` failed.\n";
-        let report = |at: &str| {
-            let commands = format!("hustings resign {at}, or `hustings job retry {at} ADDRESS`");
-            format!("{error}  Do: {commands}. See `hustings status`. It has an ADDRESS.")
-        };
-        assert_eq!(with_target(&report("ADDRESS"), "a:1"), report("a:1"));
-    }
 
     #[test]
     fn the_evidence_is_repeated_as_text_and_without_secrets() {

@@ -1,6 +1,7 @@
 //! The notes of `hustings status`: facts that leave the verdict as it is.
 
 use hustings::status::{FailureStatus, Status};
+use hustings_trace::internal::advice::Command;
 use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 
@@ -18,7 +19,7 @@ pub(super) fn of_jobs(group: &Group, entries: &[String], now: Moment) -> Vec<Str
 
     let last = table.iter().flat_map(|job| &job.lost).map(|loss| &loss.due).max();
     if let Some((lost, last)) = jobs::lost(table).filter(is_new).zip(last) {
-        let list = filled_in(group, "`hustings job list ADDRESS`", &[]);
+        let list = filled_in(group, &Command::on_group("job list").into());
         lines.push(format!("{lost}, the last due {}: see {list}", relative(last, now)));
     }
 

@@ -71,6 +71,10 @@ pub(crate) enum Remedy {
     CheckTransport,
     /// The remedy in the table of conditions, for these members.
     Of(ConditionKind, Vec<Name>),
+    /// The same for a fault that lasts, and has shown only on the present leader.
+    OfLeader(ConditionKind),
+    /// So many leaders in a row were shut down.
+    FindRestarter(usize),
     AlreadyRemoved,
     AddVoter,
     ShortenDowntime,

@@ -1,14 +1,14 @@
 //! Measures the stalls that cost a leader its lease. They give the advice on `tolerate_pauses`.
 //!
-//! The leader's log gives the same advice from the same events, in the library's
-//! `member/driver/monitor/stalls.rs`. The two share no code, so a test keeps them equal.
+//! The leader's log gives the same advice, from its own measurement in the library's
+//! `member/driver/monitor/stalls.rs`. A test keeps the two equal.
 
 use std::time::Duration;
 
 use crate::Fact;
 use crate::explain::timeline::{Era, Event, History, Moment, TIMEOUT_DEFAULT};
 
-pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
+const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
 
 /// Returns an upper bound on each stall that cost a lease in this time range.
 pub(crate) fn costly(

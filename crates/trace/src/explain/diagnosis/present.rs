@@ -1,4 +1,4 @@
-//! Relates the problems that hold at the end of the evidence to each other, and to an incident.
+//! Relates the problems that hold at the end of the evidence to an incident.
 
 use std::time::Duration;
 
@@ -7,28 +7,13 @@ use super::episode::Episode;
 use super::health::Health;
 use super::verdict::Verdict;
 use crate::Name;
-use crate::explain::timeline::{History, Moment, OrderAction, Reported};
-use hustings::internal::conditions::ConditionKind::{
-    self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobOverdue, LeadsWithoutWork,
-    NoLeader, NoQuorum, NotAMember, UnknownNode, WorkFailing,
-};
+use crate::explain::timeline::{History, Moment, OrderAction};
+use hustings::internal::conditions::ConditionKind::DiskNotAdmitted;
 
 /// A condition that is raised this soon after a fault may be its result, as a missed run is.
 const REPORTED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Health {
-    /// Returns the condition whose remedy also ends `condition`, or else `condition` itself.
-    pub(crate) fn root_of<'c>(&'c self, condition: &'c Reported) -> &'c Reported {
-        let root = match ConditionKind::from_code(&condition.code) {
-            Some(JobFailing) => WorkFailing,
-            Some(JobOverdue) => LeadsWithoutWork,
-            Some(UnknownNode) => NotAMember,
-            Some(DiskNotAdmitted | NoLeader | NoQuorum) => DiskAdmissionImpossible,
-            _ => return condition,
-        };
-        self.reported.iter().rfind(|it| it.is(root)).unwrap_or(condition)
-    }
-
     /// Returns when the first present condition or pause began that came after the end of
     /// `episode`. A fault is not over while one of its members is missing, or lacks its vote.
     pub(crate) fn problem_after(

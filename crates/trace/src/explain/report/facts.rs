@@ -9,6 +9,7 @@ mod voters;
 use serde_json::Value;
 
 use super::lines::{Form, Line};
+use crate::advice::Advice;
 use crate::explain::diagnosis::health::Health;
 use crate::explain::timeline::history::History;
 use crate::explain::timeline::moment::Moment;
@@ -31,14 +32,14 @@ pub(super) struct Table {
     summary: Vec<Line>,
     /// Whether it shows a problem that holds at the end of the evidence, and its remedy.
     pub(super) is_present: bool,
-    pub(super) remedy: Option<String>,
+    pub(super) remedy: Option<Advice>,
 }
 
 #[derive(Debug, Clone)]
 struct Row {
     cells: Vec<String>,
     json: Value,
-    remedy: Option<String>,
+    remedy: Option<Advice>,
     /// The lines below the row.
     details: Vec<Line>,
 }
@@ -61,6 +62,11 @@ impl Facts {
             jobs,
             lost,
         }
+    }
+
+    /// Returns the code of what the scheduler has recorded that `job` waits for.
+    pub(super) fn wait_of(&self, job: &str) -> Option<&str> {
+        self.jobs.rows.iter().find(|row| row.json["job"] == job)?.json["waits_for"].as_str()
     }
 
     pub(super) fn to_json(&self) -> Value {

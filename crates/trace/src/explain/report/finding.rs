@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::words::list;
+use crate::advice::Advice;
 use crate::explain::diagnosis::{Cause, Doubt, Fault};
 use crate::explain::timeline::{Moment, iso};
 use crate::{Name, plain};
@@ -31,7 +32,7 @@ pub struct Finding {
     /// If the cause is unknown: those that the evidence does not exclude.
     pub candidates: Vec<Cause>,
     /// The recommended action.
-    pub advice: String,
+    pub advice: Advice,
 }
 
 impl Finding {
@@ -46,7 +47,7 @@ impl Finding {
     pub fn to_json(&self) -> Value {
         let mut json = self.diagnosis.to_json();
         json["at"] = iso(self.at).into();
-        json["advice"] = self.advice.clone().into();
+        json["advice"] = self.advice.to_string().into();
         json["candidates"] = self.candidates.iter().map(|cause| cause.code()).collect();
         json
     }
@@ -72,7 +73,7 @@ impl Diagnosis {
             "about": self.about.iter().map(|name| &**name).collect::<Vec<_>>(),
             "for": self.support,
             "against": self.against,
-            "advice": self.advice(),
+            "advice": self.advice().to_string(),
         })
     }
 
@@ -115,7 +116,7 @@ impl Diagnosis {
 
     /// Returns the recommended action.
     #[must_use]
-    pub fn advice(&self) -> String {
+    pub fn advice(&self) -> Advice {
         let who = match (self.cause, &*self.about) {
             (_, []) => "the members".to_owned(),
             (Cause::OneWayCut, [from, to]) => format!("from {from} to {to}"),

@@ -5,18 +5,17 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::{as_step, check_advice, table_advice};
+use super::remedies::{ask_status, table_advice};
 use super::words::{grouped, list, short_list};
+use crate::advice::{self, Advice, Case, Situation};
 use crate::explain::diagnosis::{DownApplications, Health, Status};
 use crate::explain::timeline::{Reported, iso, spoken};
 use crate::{Name, plain, printable};
-use hustings::internal::conditions::{
-    ConditionKind, FOLLOWER_DISK_ADVICE, REQUESTS_JOB, SECOND_PROCESS_ADVICE, Severity,
-};
+use hustings::internal::conditions::{ConditionKind, Severity};
 
 impl Health {
     /// Returns the remedy for a problem that only the status line shows, as when the records stop.
-    pub(super) fn advice(&self) -> Option<String> {
+    pub(super) fn advice(&self) -> Option<Advice> {
         let advice = match (self.status, self.silent_for) {
             (Status::Stopped, _) if !self.failed.is_empty() && self.is_alone => {
                 "fix that failure, and restart the member."
@@ -28,13 +27,11 @@ impl Health {
                 "start the member when the service is needed again."
             }
             (Status::Stopped, _) => "start the members when the service is needed again.",
-            (_, Some(_)) if self.is_alone => {
-                "run `hustings status`: if this evidence is current, the member is down or has \
-                 stopped recording."
-            }
             (_, Some(_)) => {
-                "run `hustings status`: if this evidence is current, every member is down or has \
-                 stopped recording."
+                let who = if self.is_alone { "the" } else { "every" };
+                return Some(ask_status(&format!(
+                    ": if this evidence is current, {who} member is down or has stopped recording."
+                )));
             }
             // Release 0.1.1 has no condition for an application that is down.
             _ if !self.down.0.is_empty() && self.reported.is_empty() => {
@@ -42,18 +39,18 @@ impl Health {
             }
             _ => return self.work.refusal.as_ref()?.advice(),
         };
-        Some(advice.to_owned())
+        Some(Advice::new(advice))
     }
 
     /// Returns the remedy for voters that are stopped or silent.
-    pub(super) fn advice_on_absent(&self, absent: &[Name], has_quorum: bool) -> Option<String> {
+    pub(super) fn advice_on_absent(&self, absent: &[Name], has_quorum: bool) -> Option<Advice> {
         let holds = |kind| self.reported.iter().any(|it| it.is(kind));
         if self.status == Status::Stopped || holds(ConditionKind::DiskAdmissionImpossible) {
             return None;
         }
 
         if self.is_alone {
-            return Some(format!("bring {} back.", list(absent)));
+            return Some(Advice::new(format!("bring {} back.", list(absent))));
         }
 
         let reason = match has_quorum {
@@ -64,30 +61,71 @@ impl Health {
             }
             false => "an election starts as soon as a quorum is running",
         };
-        Some(format!("bring {} back: {reason}.", list(absent)))
+        Some(Advice::new(format!("bring {} back: {reason}.", list(absent))))
     }
 
-    pub(super) fn remedy_for(&self, condition: &Reported) -> Option<String> {
-        if condition.is_of_second_process {
-            return Some(as_step(SECOND_PROCESS_ADVICE.to_owned(), condition.affected()));
-        }
-        if condition.is_of_follower_disks {
-            return Some(as_step(FOLLOWER_DISK_ADVICE.to_owned(), condition.affected()));
-        }
+    /// Returns the condition whose remedy also ends `condition`, or else `condition` itself.
+    pub(super) fn root_of<'c>(&'c self, condition: &'c Reported) -> &'c Reported {
+        let newest = |kind| self.reported.iter().rfind(|it| it.is(kind));
+        let kind = ConditionKind::from_code(&condition.code);
+        let root =
+            kind.map(|it| advice::root(it, self.leader.is_some(), &|it| newest(it).is_some()));
+        root.filter(|_| root != kind).and_then(newest).unwrap_or(condition)
+    }
 
-        if condition.is(ConditionKind::JobFailing) && condition.jobs() == [REQUESTS_JOB] {
-            return Some(check_advice());
-        }
-
+    /// `wait` is the code of what the scheduler waits for, if the condition concerns one job.
+    pub(super) fn remedy_for(&self, condition: &Reported, wait: Option<&str>) -> Option<Advice> {
         let kind = ConditionKind::from_code(&condition.code)?;
-        // The member that reports a difference need not be the one that is wrong.
-        let nodes = match kind {
-            ConditionKind::ClocksDiffer => self.wrong_clock.as_slice(),
-            ConditionKind::OtherCluster | ConditionKind::FollowersDisconnected => &[],
-            _ if is_of_job_table(&condition.code) => &[],
-            _ => &self.conditions[&condition.code],
-        };
-        Some(table_advice(kind, nodes))
+        let alike = self.reported.iter().filter(|it| {
+            it.code == condition.code && it.is_of_follower_disks == condition.is_of_follower_disks
+        });
+        let peers = alike.clone().filter_map(|it| it.details.as_ref()).flat_map(|it| &it.peers);
+
+        Some(advice::remedy(&Situation {
+            peers: peers.map(|it| &**it).collect(),
+            jobs: condition.jobs().iter().map(|it| &**it).collect(),
+            leader: self.leader.as_ref().map(|(leader, _)| &**leader),
+            case: self.case_of(kind, condition, wait),
+            ..Situation::new(kind, alike.map(|it| &*it.node))
+        }))
+    }
+
+    fn case_of<'c>(
+        &'c self,
+        kind: ConditionKind,
+        condition: &Reported,
+        wait: Option<&'c str>,
+    ) -> Case<'c> {
+        use ConditionKind::{ClocksDiffer, JobOverdue, JobPaused, LeadsWithoutWork};
+        let has_failed = condition.jobs().iter().any(|job| self.has_failed(job));
+        let is_blocked = condition.details.as_ref().is_some_and(|it| !it.blocked_jobs.is_empty());
+
+        match kind {
+            _ if condition.is_of_second_process => Case::SecondProcess,
+            _ if condition.is_of_follower_disks => Case::FollowerDisk,
+            ClocksDiffer => self.wrong_clock.as_deref().map_or(Case::Usual, Case::WrongClock),
+            LeadsWithoutWork if self.drained.contains(&condition.node) => {
+                Case::Standby(self.drained.first().map(|it| &**it))
+            }
+            JobPaused if has_failed => Case::Failed,
+            JobOverdue => match wait {
+                Some(code) => Case::Waits(code),
+                None if is_blocked && has_failed => Case::Failed,
+                None if is_blocked => Case::StillRuns,
+                None => Case::Usual,
+            },
+            _ => Case::Usual,
+        }
+    }
+
+    /// Returns the remedy for these paused jobs, if there are any.
+    pub(super) fn advice_on_pauses(&self, jobs: &[&Name]) -> Option<Advice> {
+        let job = Some(&***jobs.first()?).filter(|_| jobs.len() == 1);
+        Some(advice::resume(job, jobs.iter().any(|job| self.has_failed(job))))
+    }
+
+    fn has_failed(&self, job: &Name) -> bool {
+        self.jobs.failures.get(job).is_some_and(|it| it.cleared.is_none())
     }
 
     /// Returns the newest report of each condition, by code. A replaced disk comes before a new
@@ -157,6 +195,12 @@ impl fmt::Display for Health {
 }
 
 impl Health {
+    /// `DEGRADED (page)`
+    pub(super) fn rating(&self) -> String {
+        let severity = self.severity().map(|it| format!(" ({})", it.code())).unwrap_or_default();
+        format!("{}{severity}", self.status.code().to_uppercase())
+    }
+
     /// Writes the state without its conditions and its full stop.
     pub(super) fn summarize(&self, f: &mut dyn fmt::Write) -> fmt::Result {
         if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
@@ -167,8 +211,7 @@ impl Health {
             )?;
         }
 
-        let severity = self.severity().map(|it| format!(" ({})", it.code())).unwrap_or_default();
-        write!(f, "{}{severity}: ", self.status.code().to_uppercase())?;
+        write!(f, "{}: ", self.rating())?;
         if self.status == Status::Stopped {
             return match &*self.failed {
                 [] if self.is_alone => f.write_str("the member shut down cleanly"),

@@ -5,17 +5,16 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::lines::Line;
-use super::remedies::{LET_RUNS_FINISH, table_advice};
+use super::remedies::LET_RUNS_FINISH;
 use super::words::{grouped, short_list};
+use crate::advice::{self, Advice, Command, Losses};
 use crate::explain::diagnosis::{Failure, JobProblems, NEAR};
 use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
 use crate::{JobAttempt, Name, OrderBy, plain, printable};
-use hustings::internal::conditions::ConditionKind;
 
 const LINES_MAX: usize = 8;
 /// The most errors of jobs that the short form quotes. It counts the jobs with others.
 const ERRORS_MAX: usize = 3;
-const AFTER_OVERRUN: &str = " After an `overrun`, make the job faster or its period longer.";
 
 impl JobProblems {
     pub(crate) fn to_json(&self, conditions: &Value) -> Value {
@@ -51,7 +50,10 @@ impl JobProblems {
 
         for series in lost.chunk_by(|one, next| one.is_like(next) && is_past(one) == is_past(next))
         {
-            let remedy = repeat.as_ref().filter(|it| series.contains(it)).map(LostRuns::advice);
+            let remedy = repeat
+                .as_ref()
+                .filter(|it| series.contains(it))
+                .map(|it| advice_on_losses(&[it], 1));
             let text = format!("    Lost: {}.", describe_losses(series, now));
             lines.push(Line::new(text).with_remedy(remedy));
         }
@@ -123,8 +125,7 @@ impl JobProblems {
             .filter(|it| it.needs_retry() && !it.is_past(last_success(&it.job), from));
         let remedy = match &*Vec::from_iter(open) {
             [] => None,
-            [only] if only.count == 1 => Some(only.advice()),
-            all => Some(advice_on_losses(all)),
+            all => Some(advice_on_losses(all, total(all.iter().copied()))),
         };
         Some(Line::new(text + ".").with_remedy(remedy))
     }
@@ -141,7 +142,7 @@ impl Failure {
         text.extend(cleared.map(|at| format!(" Cleared at {}.", at.shown(now))));
 
         let needs_time = self.is_planned_stop() && !self.is_past(incident);
-        Line::new(text).with_remedy(needs_time.then(|| LET_RUNS_FINISH.to_owned()))
+        Line::new(text).with_remedy(needs_time.then(|| Advice::new(LET_RUNS_FINISH)))
     }
 
     fn is_planned_stop(&self) -> bool {
@@ -153,15 +154,22 @@ impl Failure {
     }
 }
 
-fn advice_on_losses(all: &[&LostRuns]) -> String {
-    let job = if all.iter().all(|it| it.job == all[0].job) { &all[0].job } else { "NAME" };
-    let mut text = format!(
-        "`hustings explain` has the due times, and `hustings job retry ADDRESS {job} --due TIME` repeats one."
-    );
-    if all.iter().any(|it| matches!(it.reason, JobOutcome::Interrupted | JobOutcome::PlannedStop)) {
-        text += " If planned stops cut runs off, raise `drain_limit`.";
-    }
-    text + if all.iter().any(|it| it.reason == JobOutcome::Overrun) { AFTER_OVERRUN } else { "" }
+/// Returns the command for the last of these runs if `count` is 1, and else that for all.
+fn advice_on_losses(all: &[&LostRuns], count: u64) -> Advice {
+    // Release 0.1.2 records neither the due times that it missed, nor the reason.
+    let reasons = all.iter().map(|it| if it.due.is_some() { it.reason.code() } else { "overrun" });
+    let due = all
+        .last()
+        .and_then(|last| last.due.iter().flatten().rfind(|due| !last.made_up.contains(*due)));
+
+    let losses = Losses {
+        jobs: all.iter().map(|it| &*it.job).collect(),
+        reasons: reasons.collect(),
+        count,
+        due: due.map(|it| &**it),
+        is_uncertain: all.iter().any(|it| it.is_uncertain),
+    };
+    advice::repeat(&losses, Command::on_evidence("explain"))
 }
 
 fn total<'l>(losses: impl IntoIterator<Item = &'l LostRuns>) -> u64 {
@@ -200,27 +208,6 @@ impl LostRuns {
     /// Whether it came before the incident, and the job has succeeded since. It then has no remedy.
     fn is_past(&self, last_success: Option<Moment>, incident: Moment) -> bool {
         incident.since(self.at) > NEAR && last_success.is_some_and(|at| at > self.at)
-    }
-
-    /// Returns the table's remedy, with the command for the last of these runs.
-    pub(super) fn advice(&self) -> String {
-        use JobOutcome::{Crashed, Failed, Interrupted, PlannedStop, TimedOut};
-        let gave_up =
-            matches!(self.reason, Crashed | Failed | Interrupted | PlannedStop | TimedOut);
-        let kind = if gave_up { ConditionKind::JobGaveUp } else { ConditionKind::JobMissed };
-
-        let due = self.due.iter().flatten().rfind(|due| !self.made_up.contains(*due));
-        let due = due.map(|due| format!(" --due {due}")).unwrap_or_default();
-        let doubt = if self.is_uncertain {
-            " It may have done its work: check, then add --force."
-        } else {
-            ""
-        };
-
-        // Release 0.1.2 records neither the due times that it missed, nor the reason.
-        let may_overrun = self.reason == JobOutcome::Overrun || self.due.is_none();
-        let overrun = if may_overrun { AFTER_OVERRUN } else { "" };
-        table_advice(kind, &[]).replace("NAME", &format!("{}{due}", self.job)) + doubt + overrun
     }
 
     fn to_json(&self) -> Value {

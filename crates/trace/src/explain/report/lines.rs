@@ -2,6 +2,8 @@
 
 use std::collections::HashSet;
 
+use crate::advice::{Advice, Target};
+
 /// The report of `hustings why`, which has each list in its short form, or that of `explain`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
@@ -12,7 +14,7 @@ pub(crate) enum Form {
 #[derive(Debug, Clone)]
 pub(crate) struct Line {
     pub(crate) text: String,
-    pub(crate) remedy: Option<String>,
+    pub(crate) remedy: Option<Advice>,
 }
 
 impl Line {
@@ -20,7 +22,7 @@ impl Line {
         Line { text: text.into(), remedy: None }
     }
 
-    pub(super) fn with_remedy(self, remedy: impl Into<Option<String>>) -> Line {
+    pub(super) fn with_remedy(self, remedy: impl Into<Option<Advice>>) -> Line {
         Line { remedy: remedy.into(), ..self }
     }
 }
@@ -30,16 +32,13 @@ impl Line {
 pub(super) fn remove_repeated_remedies<'l>(lines: impl Iterator<Item = &'l mut Line>) {
     let mut seen = HashSet::new();
     for line in lines {
-        line.remedy.take_if(|remedy| {
-            let of_table = remedy.strip_prefix("on ").and_then(|rest| rest.split_once(": "));
-            !seen.insert(of_table.map_or(remedy.as_str(), |(_, rest)| rest).to_owned())
-        });
+        line.remedy.take_if(|remedy| !seen.insert(remedy.anywhere()));
     }
 }
 
 /// Prints each remedy below its line, and indented further.
-pub(super) fn as_text(lines: &[Line]) -> String {
-    let print = |Line { text, remedy }: &Line| match remedy {
+pub(super) fn as_text(lines: &[Line], target: &Target) -> String {
+    let print = |Line { text, remedy }: &Line| match remedy.as_ref().map(|it| it.text(target)) {
         Some(remedy) if text.is_empty() => format!("Do: {remedy}"),
         Some(remedy) => {
             let indent = text.len() - text.trim_start_matches(' ').len();
@@ -51,14 +50,7 @@ pub(super) fn as_text(lines: &[Line]) -> String {
 }
 
 /// Joins remedies into one paragraph.
-pub(super) fn as_sentences(remedies: &[String]) -> String {
+pub(super) fn as_sentences(remedies: &[Advice], target: &Target) -> String {
     let Some((first, rest)) = remedies.split_first() else { return "nothing.".to_owned() };
-    let mut text = first.clone();
-    for remedy in rest {
-        let mut letters = remedy.chars();
-        text.push(' ');
-        text.extend(letters.next().map(|first| first.to_ascii_uppercase()));
-        text.extend(letters);
-    }
-    text
+    rest.iter().fold(first.text(target), |text, it| format!("{text} {}", it.sentence(target)))
 }

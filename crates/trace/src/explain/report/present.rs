@@ -4,18 +4,20 @@ use std::cmp::Reverse;
 
 use super::finding::Finding;
 use super::lines::{Form, Line, remove_repeated_remedies};
+use super::remedies::ask_status;
 use super::review::Review;
 use super::signs::describe_condition;
 use super::words::grouped;
 use crate::OrderBy;
+use crate::advice::Advice;
 use crate::explain::diagnosis::{Cause, Fault};
 use crate::explain::timeline::Reported;
 use hustings::internal::conditions::ConditionKind::{
-    self, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused,
+    self, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused, JobRetrying,
     LeadsWithoutWork, NoLeader, NoQuorum, WaitsForMembers, WorkFailing,
 };
 
-pub(super) const ASK_STATUS: &str = "run `hustings status`, which asks each member what is wrong.";
+pub(super) const ASKS_EACH: &str = ", which asks each member what is wrong.";
 
 impl Review {
     /// A remedy follows the last of the lines that share it.
@@ -106,7 +108,7 @@ impl Review {
     }
 
     /// Prefers the more exact remedy of a fact or of the cause to the condition's general one.
-    fn remedy_of(&self, condition: &Reported, form: Form) -> String {
+    fn remedy_of(&self, condition: &Reported, form: Form) -> Advice {
         let (root, facts) = (self.state.root_of(condition), &self.facts);
         let cause = self.present_cause();
         let advice = |fault: &Fault| Finding::of(fault, self.state.at).advice;
@@ -122,13 +124,14 @@ impl Review {
             Some(NoLeader | NoQuorum | WaitsForMembers) => absent.or(cause.map(advice)),
             Some(JobOverdue) if self.state.leader.is_none() => absent.or(cause.map(advice)),
             Some(DiskNotAdmitted) => absent,
-            Some(JobFailing | WorkFailing) => {
+            Some(JobFailing | JobRetrying | WorkFailing) => {
                 cause.filter(|it| it.cause == Cause::WorkFailed).map(advice)
             }
             Some(LeadsWithoutWork) => cause.map(advice),
             _ => None,
         };
-        exact.or_else(|| self.state.remedy_for(root)).unwrap_or_else(|| ASK_STATUS.to_owned())
+        let wait = root.jobs().iter().find_map(|job| facts.wait_of(job));
+        exact.or_else(|| self.state.remedy_for(root, wait)).unwrap_or_else(|| ask_status(ASKS_EACH))
     }
 
     fn present_cause(&self) -> Option<&Fault> {

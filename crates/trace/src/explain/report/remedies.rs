@@ -3,127 +3,129 @@
 //! Each `Cause` has general advice. The diagnosis sets a `Remedy` other than `General` if the
 //! evidence supports something more specific, which then replaces it.
 
-use std::time::Duration;
-
 use super::words::list;
 use crate::Name;
+use crate::advice::{self, Advice, Case, Command, Situation};
 use crate::explain::diagnosis::cause::Cause;
 use crate::explain::diagnosis::fault::{Doubt, Fault, Remedy};
 use crate::explain::diagnosis::lost_steps::LostStep;
-use crate::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
-use hustings::internal::conditions::{ConditionKind, REQUESTS_ADVICE, REQUESTS_JOB};
-
-/// The upper limit of the setting `tolerate_pauses`.
-const TOLERANCE_MAX: Duration = Duration::from_secs(300);
+use hustings::internal::conditions::{ConditionKind, REQUESTS_JOB};
 
 pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
-    and the platform's grace period above that, and signal only the member's own process.";
+    and the platform's grace period above that, and signal only the member's own process. \
+    A deploy may then wait that long.";
 const ADD_VOTER: &str = "add a third voter, which can be a witness: with two, stopping either \
     stops the work.";
 const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `/ready/work` \
     before the next.";
 pub(super) const FINISH_REQUESTS_SOONER: &str = "to shorten a handover's wait for open requests, \
-    lower `Requests::finish_within`, and end long streams when their guard's `lost` returns.";
+    lower `Requests::finish_within`, which cuts off longer ones, and end long streams when their \
+    guard's `lost` returns.";
 const USE_SCHEDULE: &str = "read the work's log if it should keep running, or else declare it \
     as a scheduled job.";
 const ADD_EVIDENCE: &str = "add journals or spans of that time, or check the time: it is read \
     as UTC.";
 const CHECK_TRANSPORT: &str = "the transport is the application's own: check its broker or \
     server, and the members' logs for a blocked runtime. Then check the network.";
+const RAISE_TIMEOUTS: &str = "raise `tolerate_pauses` on all members, or `heartbeat` if you set \
+    the timing yourself: `hustings stats` suggests a value. Each failover then takes longer. Or \
+    reduce the latency between the members.";
+const COMPARE_ROUND_TRIPS: &str = "if this happens often, compare the round trips and the disk \
+    writes in `hustings stats`.";
 const WAIT_UNTIL_READY: &str = "wait until a restarted member is ready before you stop the \
     next.";
 
 impl Cause {
     /// Returns the advice for the members `about`, which `who` names in a sentence.
-    pub(crate) fn advice(self, about: &[Name], who: &str) -> String {
-        let advice = match self {
-            Cause::ColdStart | Cause::Planned => "this event needs no action.",
-            Cause::Crash => {
-                "find out why {} exited: check the process log, the kernel log (out of memory) and \
-                 the orchestrator's events."
+    pub(crate) fn advice(self, about: &[Name], who: &str) -> Advice {
+        let of = |kind, case| advice::remedy(&Situation { case, ..situation(kind, about) });
+        let words = match self {
+            Cause::ColdStart | Cause::Planned => "this event needs no action.".to_owned(),
+            Cause::Crash => format!(
+                "find out why {who} exited: check the process log, the kernel log (out of memory) \
+                 and the orchestrator's events."
+            ),
+            Cause::RestartLoop => format!(
+                "find out why {who} keeps exiting: check its log, exit code, memory limit and \
+                 liveness probe."
+            ),
+            Cause::Paused => format!(
+                "find out what paused {who}: a suspended VM, a debugger, a snapshot, a long \
+                 garbage collection or CPU throttling."
+            ),
+            Cause::StarvedCpu => format!(
+                "give {who} more CPU, or move other workloads off the host: check throttling and \
+                 steal time."
+            ),
+            Cause::OneWayCut => format!("check firewalls, security groups and routes {who}."),
+            Cause::Cut => {
+                format!("check the network of {who}: interface, switch, firewall and routes.")
             }
-            Cause::RestartLoop => {
-                "find out why {} keeps exiting: check its log, exit code, memory limit and liveness \
-                 probe."
+            Cause::FlappingLink => format!(
+                "look for an intermittent fault in the network of {who}: cable, interface or \
+                 overloaded proxy. Meanwhile, keep leadership off that link with `hustings drain`."
+            ),
+            Cause::ShortTimeouts => RAISE_TIMEOUTS.to_owned(),
+            Cause::SplitVote => COMPARE_ROUND_TRIPS.to_owned(),
+            Cause::NoQuorum => {
+                format!("bring {who} back: an election starts as soon as a quorum is running.")
             }
-            Cause::Paused => {
-                "find out what paused {}: a suspended VM, a debugger, a snapshot, a long garbage \
-                 collection or CPU throttling."
+            Cause::Unknown => format!(
+                "check whether {who} can be reached (`hustings status`), and run this command \
+                 again with the journals of all members."
+            ),
+            Cause::LostDisk => format!(
+                "find out why the data directory of {who} did not survive the restart, and keep \
+                 it on a persistent volume."
+            ),
+            Cause::Misconfigured => format!(
+                "compare the cluster name, peer addresses, certificates and timing of {who} with \
+                 those of the other members."
+            ),
+            Cause::WorkStalled => format!(
+                "find out what the work on {who} waited for. If a step may take that long, set a \
+                 higher `work_timeout`; work that hangs is then replaced later."
+            ),
+            Cause::StartFailed => {
+                format!("correct what the error of {who} names, and start it again.")
             }
-            Cause::StarvedCpu => {
-                "give {} more CPU, or move other workloads off the host: check throttling and steal time."
-            }
-            Cause::OneWayCut => "check firewalls, security groups and routes {}.",
-            Cause::Cut => "check the network of {}: interface, switch, firewall and routes.",
-            Cause::FlappingLink => {
-                "look for an intermittent fault in the network of {}: cable, interface or overloaded \
-                 proxy. Meanwhile, `hustings transfer` moves leadership off that link."
-            }
-            Cause::ShortTimeouts => {
-                "raise `tolerate_pauses` on all members, or `heartbeat` if you set the timing \
-                 yourself: `hustings stats` suggests a value. Or reduce the latency between them."
-            }
-            Cause::SplitVote => {
-                "if this happens often, compare the round trips and the disk writes in `hustings stats`."
-            }
-            Cause::NoQuorum => "bring {} back: an election starts as soon as a quorum is running.",
-            Cause::Unknown => {
-                "check whether {} can be reached (`hustings status`), and run this command again \
-                 with the journals of all members."
-            }
-            Cause::LostDisk => {
-                "find out why the data directory of {} did not survive the restart, and keep it on a \
-                 persistent volume."
-            }
-            Cause::Misconfigured => {
-                "compare the cluster name, peer addresses, certificates and timing of {} with those of \
-                 the other members."
-            }
-            Cause::WorkStalled => {
-                "find out what the work on {} waited for. If a step may take that long, set a \
-                 higher `work_timeout`."
-            }
-            Cause::WorkFinished => {
-                "to run a command again, use `hustings resign`, or `--restart always` for every \
-                 exit. A program that embeds the member must start its work again."
-            }
-            Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
-            Cause::NoWorker => return table_advice(ConditionKind::WorkAbsent, about),
-            Cause::WorkFailed => return table_advice(ConditionKind::WorkFailing, about),
-            Cause::SlowDisk => return table_advice(ConditionKind::StorageSlow, about),
-            Cause::FailedDisk => return table_advice(ConditionKind::StorageFailed, about),
-            Cause::CommitStalled => return table_advice(ConditionKind::CommitStalled, about),
+            Cause::WorkFinished => return of(ConditionKind::LeadsWithoutWork, Case::Finished),
+            Cause::Drained => return undrain(about.first()),
+            Cause::NoWorker => return of(ConditionKind::WorkAbsent, Case::Usual),
+            Cause::WorkFailed => return of(ConditionKind::WorkFailing, Case::Usual),
+            Cause::SlowDisk => return of(ConditionKind::StorageSlow, Case::Usual),
+            Cause::FailedDisk => return of(ConditionKind::StorageFailed, Case::Usual),
+            Cause::CommitStalled => return of(ConditionKind::CommitStalled, Case::Usual),
             Cause::CertificateExpired => {
-                return table_advice(ConditionKind::CertificateExpiring, about);
+                return of(ConditionKind::CertificateExpiring, Case::Usual);
             }
-            Cause::WorkSilent => return table_advice(ConditionKind::WorkSilent, about),
-            Cause::JobLost => return table_advice(ConditionKind::JobMissed, about),
-            Cause::JobUndeclared => return table_advice(ConditionKind::JobUndeclared, about),
-            Cause::JobPaused => return resume_advice(REQUESTS_JOB),
-            Cause::StartFailed => "correct what the error of {} names, and start it again.",
+            Cause::WorkSilent => return of(ConditionKind::WorkSilent, Case::Usual),
+            Cause::JobLost => return of(ConditionKind::JobMissed, Case::Usual),
+            Cause::JobUndeclared => return of(ConditionKind::JobUndeclared, Case::Usual),
+            Cause::JobPaused => return advice::resume(Some(REQUESTS_JOB), false),
         };
-        advice.replace("{}", who)
+        Advice::new(words)
     }
 }
 
 impl Fault {
     /// Returns the advice for this fault. `general` is that of its cause, with the members filled
     /// in.
-    pub(crate) fn advice(&self, general: String) -> String {
+    pub(crate) fn advice(&self, general: Advice) -> Advice {
         let members = list(&self.members);
-        match &self.remedy {
+        let words = match &self.remedy {
             Remedy::General => {
                 let check = self.doubts.first().and_then(Doubt::describe_check);
                 let check = check.map(|check| match &*self.members {
                     [] => format!("to find the cause, {check}."),
                     _ => format!("to find out what happened to {members}, {check}."),
                 });
-                check.or_else(|| self.advice_for_next_time()).unwrap_or(general)
+                return check.or_else(|| self.advice_for_next_time()).map_or(general, Advice::new);
             }
             Remedy::AddVoter => ADD_VOTER.to_owned(),
             Remedy::ShortenDowntime => SHORTEN_DOWNTIME.to_owned(),
             Remedy::LetRunsFinish => LET_RUNS_FINISH.to_owned(),
-            Remedy::RepairCheck => check_advice(),
+            Remedy::RepairCheck => return advice::repair_check(),
             Remedy::FinishRequestsSooner => FINISH_REQUESTS_SOONER.to_owned(),
             Remedy::UseSchedule => USE_SCHEDULE.to_owned(),
             Remedy::AddEvidence => ADD_EVIDENCE.to_owned(),
@@ -178,12 +180,25 @@ impl Fault {
                 "start {members} with a data directory (`--data`) in place of `--volatile`."
             ),
             Remedy::CheckTransport => CHECK_TRANSPORT.to_owned(),
-            Remedy::Of(kind, nodes) => table_advice(*kind, nodes),
+            Remedy::Of(kind, nodes) => return table_advice(*kind, nodes),
+            Remedy::OfLeader(kind) => return self.advice_on_leader(*kind),
+            Remedy::FindRestarter(count) => format!(
+                "find out what stops each leader: {count} in a row were shut down, and no \
+                 follower. Look for a liveness probe that fails while the work runs."
+            ),
             Remedy::AlreadyRemoved => format!(
                 "check the host of {members} if you need to know why it went: it has been \
                  removed since."
             ),
-        }
+        };
+        Advice::new(words)
+    }
+
+    /// Returns the remedy of a condition, for a fault of the present leader alone.
+    fn advice_on_leader(&self, kind: ConditionKind) -> Advice {
+        let leader = self.members.first().map(|it| &**it);
+        let case = Case::FailsOnlyOnLeader;
+        advice::remedy(&Situation { leader, case, ..situation(kind, &self.members) })
     }
 
     /// Whether its advice is only a way to find the cause.
@@ -218,34 +233,21 @@ impl Fault {
     }
 }
 
-/// Returns the remedy in the table of conditions, as a step for these members.
-pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> String {
-    as_step(kind.advice(), nodes)
+/// Returns the remedy for a condition of these members, of which nothing more is known.
+pub(crate) fn table_advice(kind: ConditionKind, nodes: &[Name]) -> Advice {
+    advice::remedy(&situation(kind, nodes))
 }
 
-pub(super) fn resume_advice(job: &str) -> String {
-    // The table's other remedy is to remove the job.
-    if job == REQUESTS_JOB {
-        return format!("run `hustings job resume ADDRESS {job}`.");
-    }
-    table_advice(ConditionKind::JobPaused, &[]).replace("NAME", job)
+pub(super) fn undrain(node: Option<&Name>) -> Advice {
+    let case = Case::Standby(node.map(|it| &**it));
+    advice::remedy(&Situation { case, ..Situation::new(ConditionKind::LeadsWithoutWork, []) })
 }
 
-pub(super) fn check_advice() -> String {
-    as_step(REQUESTS_ADVICE.to_owned(), &[])
+/// Asks the members, which `reason` continues.
+pub(super) fn ask_status(reason: &str) -> Advice {
+    Advice::new("run ") + Command::on_cluster("status") + reason
 }
 
-pub(super) fn as_step(mut advice: String, nodes: &[Name]) -> String {
-    advice.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
-    if nodes.is_empty() { advice } else { format!("on {}: {advice}", list(nodes)) }
-}
-
-pub(crate) fn pause_advice(pause: Duration) -> String {
-    if pause >= TOLERANCE_MAX {
-        return "no value of `tolerate_pauses` covers such a pause".to_owned();
-    }
-    let seconds = (pause.as_secs() + 1).max(TOLERANCE_RECOMMENDED.as_secs());
-    format!(
-        "to keep the leader through such a pause, set `tolerate_pauses` to {seconds}s on all members"
-    )
+fn situation(kind: ConditionKind, reporters: &[Name]) -> Situation<'_> {
+    Situation::new(kind, reporters.iter().map(|it| &**it))
 }

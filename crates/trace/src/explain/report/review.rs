@@ -12,6 +12,7 @@ use super::facts::Facts;
 use super::finding::{Diagnosis, Finding};
 use super::lines::{Form, as_sentences, as_text};
 use super::period::Period;
+use crate::advice::{Advice, Target};
 use crate::explain::diagnosis::{
     Cause, Check, DroppedWork, Episode, Fault, Health, IdleJob, IncidentContext, NEAR, Remedy,
     Sign, Status, Surroundings, Verdict, episodes, just_met, nearest,
@@ -58,6 +59,7 @@ pub struct Review {
     pub(super) cuts_loop: bool,
     /// The advice to add evidence, if the records cannot show that all was well.
     pub(super) missing_evidence: Option<String>,
+    pub(super) target: Target,
 }
 
 /// Diagnoses the incident that `wanted` selects, such as an election or a member's fault. To get
@@ -195,6 +197,7 @@ impl<'h> Reviewer<'h> {
             replaced_at: history.replaced_at,
             cuts_loop: cuts_loop(history, episode),
             missing_evidence: None,
+            target: Target::default(),
         };
 
         if let Some(episode) = episode {
@@ -203,6 +206,7 @@ impl<'h> Reviewer<'h> {
                 let mut verdict = Verdict::of(history, episode);
                 let around =
                     verdict.look_around(history, &self.episodes, episode, review.is_newest);
+                verdict.look_at_leaders(history, episode, &self.state);
                 (verdict, around)
             });
             (review.verdict, review.around) = known.clone();
@@ -306,6 +310,12 @@ impl Review {
     /// report prints them in the command for each of the other incidents.
     pub fn set_arguments(&mut self, arguments: &str) {
         self.period.arguments = printable(arguments).into_owned();
+        self.target.evidence = Some(arguments.to_owned());
+    }
+
+    /// Sets the member to which the commands of the remedies go.
+    pub fn set_target(&mut self, target: Target) {
+        self.target = Target { evidence: self.target.evidence.take(), ..target };
     }
 
     /// For the CLI, and not part of the API: adds a note for each member that sent no journal.
@@ -366,10 +376,10 @@ impl Review {
     /// Returns the remedies for the incident and the current state, in the order of their facts.
     #[must_use]
     pub fn advice(&self) -> String {
-        as_sentences(&self.steps())
+        as_sentences(&self.steps(), &self.target)
     }
 
-    fn steps(&self) -> Vec<String> {
+    fn steps(&self) -> Vec<Advice> {
         self.lines(Form::Full).into_iter().filter_map(|line| line.remedy).collect()
     }
 
@@ -394,6 +404,18 @@ impl Review {
         self.text(Form::Short)
     }
 
+    /// Returns the line with the group's status, without its details.
+    #[must_use]
+    pub fn verdict_line(&self) -> String {
+        let Review { cluster, group, state, .. } = self;
+        let status =
+            if self.replaced_at.is_some() { "REPLACED".to_owned() } else { state.rating() };
+        let silence = if state.silent_for.is_some() { "NO SIGN OF LIFE; last known: " } else { "" };
+        let codes = Vec::from_iter(state.conditions.keys().map(Name::to_string)).join(", ");
+        let separator = if codes.is_empty() { "" } else { ": " };
+        format!("{cluster}/{group}: {silence}{status}{separator}{codes}")
+    }
+
     /// Whether it found only starts and planned changes.
     pub(crate) fn is_routine(&self) -> bool {
         self.verdict.all().all(Fault::is_routine) && self.around.dropped.is_empty()
@@ -401,7 +423,7 @@ impl Review {
 
     /// Prints the lines, and adds the vote, the notes and the other incidents.
     fn text(&self, form: Form) -> String {
-        let mut lines = vec![as_text(&self.lines(form))];
+        let mut lines = vec![as_text(&self.lines(form), &self.target)];
         if self.is_nothing_to_do() && self.replaced_at.is_none() {
             lines.push("Do: nothing.".to_owned());
         }
@@ -468,7 +490,7 @@ impl Review {
         json["replaced_at"] = self.replaced_at.map(iso).into();
         json["facts"] = self.facts.to_json();
         json["advice"] = self.advice().into();
-        json["steps"] = self.steps().into();
+        json["steps"] = self.steps().iter().map(|step| step.text(&self.target)).collect();
         self.verdict.add_stretches_to(&mut json, self.state.at);
         self.period.add_to(&mut json);
         json["nothing_to_do"] = self.is_nothing_to_do().into();

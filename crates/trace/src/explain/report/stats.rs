@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::remedies::pause_advice;
 use crate::agents::{Request, TaskStats};
 use crate::explain::diagnosis::pauses;
 use crate::explain::timeline::{
@@ -14,6 +13,7 @@ use crate::explain::timeline::{
 };
 use crate::folding::Measure;
 use crate::{Ballot, Fact, Name};
+use hustings::internal::conditions::{PAUSE_TOO_LONG, pause_advice};
 
 /// The statistics of one group.
 #[derive(Debug, Clone)]
@@ -325,7 +325,7 @@ impl Stats {
             "leases lost to stalls: {}, the longest of up to {}; {}",
             stalls.len(),
             spoken(longest),
-            pause_advice(longest)
+            pause_advice(longest).as_deref().unwrap_or(PAUSE_TOO_LONG)
         ))
     }
 
@@ -346,12 +346,15 @@ impl Stats {
             format!(
                 "{measured}: too long for an election timeout of {timeout_ms} ms; set \
                  `tolerate_pauses` to {}s on all members. If you set the timing yourself, use a \
-                 heartbeat interval of {} ms (the setting `heartbeat`)",
+                 heartbeat interval of {} ms (the setting `heartbeat`). Either makes each failover take longer",
                 (trip * 5).as_secs() + 1,
                 heartbeat_ms_for(trip)
             )
         } else if trip > timeout * 3 / 4 {
-            format!("{measured}, but most were quick; {}", pause_advice(trip))
+            format!(
+                "{measured}, but most were quick; {}",
+                pause_advice(trip).as_deref().unwrap_or(PAUSE_TOO_LONG)
+            )
         } else {
             format!("{measured}: the election timeout of {timeout_ms} ms is long enough")
         }

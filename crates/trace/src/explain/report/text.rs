@@ -2,10 +2,11 @@
 
 use super::finding::Finding;
 use super::lines::{Form, Line, remove_repeated_remedies};
-use super::present::ASK_STATUS;
-use super::remedies::pause_advice;
+use super::present::ASKS_EACH;
+use super::remedies::ask_status;
 use super::review::Review;
 use super::words::grouped;
+use crate::advice::Advice;
 use crate::explain::diagnosis::cause::Cause;
 use crate::explain::diagnosis::episode::OUTAGE_MIN;
 use crate::explain::diagnosis::fault::{Fault, Remedy};
@@ -15,6 +16,7 @@ use crate::explain::diagnosis::sign::Sign;
 use crate::explain::timeline::lost_runs::LostRuns;
 use crate::explain::timeline::moment::{Moment, spoken};
 use crate::sorting::OrderBy;
+use hustings::internal::conditions::pause_advice;
 
 const READ_LONGER: &str =
     "read a longer period: this one begins or ends in a loop that the journals have thinned.";
@@ -41,7 +43,7 @@ impl Review {
         // "No incident" means little without the period.
         let is_void = self.outside.or(self.replaced_at).is_some();
         if form == Form::Full || self.cuts_loop || is_void || self.is_routine() {
-            let remedy = (self.cuts_loop && !is_void).then(|| READ_LONGER.to_owned());
+            let remedy = (self.cuts_loop && !is_void).then(|| Advice::new(READ_LONGER));
             lines.push(Line::new(self.period.heading()).with_remedy(remedy));
         }
 
@@ -52,9 +54,11 @@ impl Review {
         lines.extend(incident);
 
         remove_repeated_remedies(lines.iter_mut());
-        if self.state.is_alone {
+        if self.state.is_alone && self.target.address.is_none() {
             let remedies = lines.iter_mut().filter_map(|line| line.remedy.as_mut());
-            remedies.filter(|it| it.contains("ADDRESS")).for_each(|it| it.push_str(NEEDS_PORT));
+            for remedy in remedies.filter(|it| it.needs_address()) {
+                *remedy = remedy.clone() + NEEDS_PORT;
+            }
         }
         self.without_outdated_remedies(lines)
     }
@@ -150,13 +154,13 @@ impl Review {
         let hides_stall = !shows_stall && self.verdict.all().any(is_stall);
         if let Some(pause) = self.around.pause.filter(|_| !hides_stall) {
             let fact = Line::new(format!("A stall of up to {} cost a lease.", spoken(pause)));
-            lines.push(fact.with_remedy(pause_advice(pause) + "."));
+            lines.push(fact.with_remedy(pause_advice(pause).map(|it| Advice::new(it + "."))));
         }
 
         // A lost lease has the remedy of its cause.
         for group in grouped(&self.around.dropped, |it| (it.advice(), in_full.then_some(it.term))) {
             let work = group[0];
-            let remedy = (!work.has_lost_lease()).then(|| work.advice().to_owned());
+            let remedy = (!work.has_lost_lease()).then(|| Advice::new(work.advice()));
             let has_own_gap =
                 work.gap.as_ref().map(|it| it.from) != self.gap.as_ref().map(|it| it.from);
             let mut fact = work.describe(has_own_gap || self.gap.is_none(), now);
@@ -180,17 +184,17 @@ impl Review {
     }
 
     /// Returns what to do if no line has a remedy, but the evidence does not show that all is well.
-    fn last_remedy(&self) -> Option<String> {
+    fn last_remedy(&self) -> Option<Advice> {
         let state = &self.state;
         let check = match state.status {
             Status::Healthy => None,
             Status::Unknown => {
-                Some("run `hustings status`: the evidence does not show whether all members run.")
+                Some(ask_status(": the evidence does not show whether all members run."))
             }
-            _ => Some(ASK_STATUS),
+            _ => Some(ask_status(ASKS_EACH)),
         };
         let of_work = state.work.advice().filter(|_| state.leader.is_some());
-        of_work.or(check.map(str::to_owned)).or_else(|| self.missing_evidence.clone())
+        of_work.or(check).or_else(|| self.missing_evidence.clone().map(Advice::new))
     }
 
     /// The gap of work that has died begins at its last progress, which may be long before.

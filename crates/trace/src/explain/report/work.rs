@@ -5,8 +5,9 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use super::remedies::{FINISH_REQUESTS_SOONER, check_advice, resume_advice};
+use super::remedies::FINISH_REQUESTS_SOONER;
 use super::words::{grouped, short_list};
+use crate::advice::{self, Advice, Command};
 use crate::explain::diagnosis::{DroppedWork, IdleJob, IdleReason, Refusal, WorkState, WorkStatus};
 use crate::explain::timeline::{
     Gap, History, Moment, Reason, RequestsState, Stretch, Work, iso, spoken,
@@ -31,13 +32,15 @@ impl History {
 
 impl WorkStatus {
     /// Returns advice if the work is absent or slow to stop, whatever the cause.
-    pub(crate) fn advice(&self) -> Option<String> {
+    pub(crate) fn advice(&self) -> Option<Advice> {
         match self.state {
             _ if self.is_slow_to_stop() => Some(
-                "wait for the handover, which ends when the work returns or reaches `drain_limit`. `hustings job list ADDRESS` shows the runs that it waits for.".to_owned(),
+                Advice::new("wait for the handover, which ends when the work returns or reaches `drain_limit`. ")
+                    + Command::on_group("job list")
+                    + " shows the runs that it waits for.",
             ),
             WorkState::Absent => Some(
-                "no work ran when the evidence ends: run this command again in a few seconds, or read a longer time.".to_owned(),
+                "no work ran when the evidence ends: run this command again in a few seconds, or read a longer time.".into(),
             ),
             _ => None,
         }
@@ -56,11 +59,11 @@ impl WorkStatus {
 }
 
 impl Refusal {
-    pub(super) fn advice(&self) -> Option<String> {
+    pub(super) fn advice(&self) -> Option<Advice> {
         match self.serving.state {
-            _ if self.serving.is_of_check() => Some(check_advice()),
-            RequestsState::Paused => Some(resume_advice(REQUESTS_JOB)),
-            RequestsState::Stopping => Some(FINISH_REQUESTS_SOONER.to_owned()),
+            _ if self.serving.is_of_check() => Some(advice::repair_check()),
+            RequestsState::Paused => Some(advice::resume(Some(REQUESTS_JOB), false)),
+            RequestsState::Stopping => Some(FINISH_REQUESTS_SOONER.into()),
             _ => None,
         }
     }
@@ -262,7 +265,8 @@ impl DroppedWork {
             }
             true => {
                 "set `drain_limit` above the longest job, and the platform's grace period above \
-                 that; work that waits between jobs must stop waiting when it is asked to stop."
+                 that; a handover may then wait that long. Work that waits between jobs must stop \
+                 waiting when it is asked to stop."
             }
             false => "remove the cause for which the lease was lost.",
         }

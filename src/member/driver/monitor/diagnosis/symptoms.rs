@@ -170,7 +170,7 @@ impl Symptoms {
         findings.extend(self.membership(now, node, peers, holders));
         findings.extend(self.storage_failure());
         findings.extend(self.slowness(node));
-        findings.extend(self.stalled_replication(node));
+        findings.extend(self.stalled_replication(node, peers));
         findings.extend(self.leaderlessness(node, peers));
         findings.extend(self.distance(node, peers, holders));
         if self.disk_admission_impossible {
@@ -217,7 +217,7 @@ impl Symptoms {
         Some(Finding::new(ConditionKind::StorageFailed).with_detail(detail))
     }
 
-    fn stalled_replication(&self, node: &Node) -> Option<Finding> {
+    fn stalled_replication(&self, node: &Node, peers: &Peers) -> Option<Finding> {
         if self.unreplicated.is_empty() {
             return None;
         }
@@ -226,12 +226,12 @@ impl Symptoms {
         let seconds = node.commit_timeout().as_secs();
         let detail = format!("no record has reached {} for over {seconds} s", voters.join(", "));
 
-        let kind = if self.is_commit_stalled {
-            ConditionKind::CommitStalled
-        } else {
-            ConditionKind::ReplicationStalled
-        };
-        Some(Finding::new(kind).with_detail(detail))
+        if self.is_commit_stalled {
+            return Some(Finding::new(ConditionKind::CommitStalled).with_detail(detail));
+        }
+        let states = self.unreplicated.iter().map(|it| peers.state_with(it, PeerCause::Answers));
+        let finding = Finding::new(ConditionKind::ReplicationStalled).about(states.collect());
+        Some(finding.with_detail(detail))
     }
 
     fn failing_work(&self) -> Option<Finding> {

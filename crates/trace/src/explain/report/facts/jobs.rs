@@ -6,7 +6,6 @@ use serde_json::json;
 
 use super::{Line, Row, Table, when};
 use crate::explain::diagnosis::health::{Health, Status};
-use crate::explain::report::remedies::resume_advice;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::history::History;
 use crate::explain::timeline::moment::{Moment, iso};
@@ -46,8 +45,7 @@ pub(super) fn table(history: &History, state: &Health, from: Moment) -> (Table, 
     let mut summary = state.jobs.summarize_failures(title, from, state.at);
 
     let paused = &state.jobs.paused;
-    let remedy =
-        paused.first().map(|job| resume_advice(if paused.len() == 1 { job } else { "NAME" }));
+    let remedy = state.advice_on_pauses(&Vec::from_iter(paused));
     let held = jobs.iter().filter_map(|(name, job)| Some((*name, job.hold(name, state)?)));
     for group in grouped(held, |(_, hold)| hold.clone()) {
         let (names, (first, hold)) = (short_list(group.iter().map(|(name, _)| name)), &group[0]);
@@ -144,7 +142,7 @@ impl Job<'_> {
             "waits_until": self.wait.as_ref().and_then(|wait| wait.until),
         });
         Row {
-            remedy: is_paused.then(|| resume_advice(name)),
+            remedy: state.advice_on_pauses(&[name]).filter(|_| is_paused),
             details: state.jobs.lines(name, self.last_success, from, state.at),
             ..Row::new(vec![name.to_string(), success, wait], json)
         }

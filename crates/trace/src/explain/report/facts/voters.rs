@@ -7,7 +7,9 @@ use serde_json::json;
 use super::changes::without_range;
 use super::links::Break;
 use super::{Line, Row, Table, when};
+use crate::advice::Advice;
 use crate::explain::diagnosis::health::Health;
+use crate::explain::report::remedies::undrain;
 use crate::explain::report::words::{grouped, short_list};
 use crate::explain::timeline::codes::Problem;
 use crate::explain::timeline::history::History;
@@ -18,8 +20,6 @@ use crate::{Fact, Name, Peer, printable};
 use hustings::internal::conditions::ConditionKind::{
     DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
 };
-
-const UNDRAIN: &str = "run `hustings undrain` on a drained member whose application is healthy.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Presence {
@@ -35,7 +35,7 @@ struct Member<'h> {
     /// `None` if the evidence does not show when that began.
     since: Option<Moment>,
     note: String,
-    remedy: Option<String>,
+    remedy: Option<Advice>,
     /// Something answers at its address, so its silence does not show that it is down.
     may_run: bool,
 }
@@ -77,7 +77,7 @@ pub(super) fn table(
 
         if state.drained.contains(member.node) && member.note.is_empty() {
             "drained".clone_into(&mut member.note);
-            member.remedy = state.work.needs_action().then(|| UNDRAIN.to_owned());
+            member.remedy = state.work.needs_action().then(|| undrain(state.drained.first()));
         }
     }
 
