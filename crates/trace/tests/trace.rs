@@ -3,6 +3,7 @@
 use hustings_test_support as support;
 
 mod trace {
+    mod advice;
     mod agent_states;
     mod agents;
     mod brief;

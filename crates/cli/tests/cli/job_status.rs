@@ -36,7 +36,7 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
 
     until("the value is refused", || has(ConditionKind::JobTable)).await;
     let (exit, out, _) = ask(&["status", &address]).await;
-    assert!(exit == 1 && out.contains("--clear-jobs"), "{out}");
+    assert!(exit == 1 && out.contains("another group") && !out.contains("--clear-jobs"), "{out}");
     let (exit, _, err) = ask(&["resign", "--clear-jobs", &address]).await;
     assert_eq!(exit, 0, "{err}");
 

@@ -40,7 +40,7 @@ pub fn repeat(losses: &Losses<'_>, list: Command) -> Advice {
         let retry = if job.is_some() { retry.operand(job, "NAME") } else { retry };
         Advice::new(format!("{when}repeat the runs with "))
             + retry.flag("--all")
-            + ", or one with `--due`. "
+            + ". "
             + list
             + " has the due times."
     };
@@ -148,7 +148,7 @@ fn failing(it: &Situation<'_>) -> Advice {
             Advice::new(
                 "if this began with a deploy, roll it back. Otherwise repair what the error names. ",
             ) + order("job pause")
-                + " stops the job, and skips its due times."
+                + " skips its runs meanwhile."
         }
     }
 }

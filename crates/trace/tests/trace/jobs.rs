@@ -7,6 +7,7 @@ mod complete;
 mod edges;
 mod facts;
 mod idle;
+mod remedies;
 mod requests;
 mod selection;
 mod undone;
@@ -152,7 +153,7 @@ async fn an_applications_value_is_not_summarized_and_why_reports_it() {
     sleep(10 * SECOND).await;
 
     assert!(!group.journal()[before..].contains("omitted"));
-    group.assert_degraded(&["10 bytes of an application", "--clear-jobs"]);
+    group.assert_degraded(&["10 bytes of an application", "run the jobs in another group"]);
 }
 
 #[tokio::test(start_paused = true)]

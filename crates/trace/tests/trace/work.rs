@@ -20,7 +20,7 @@ fn each_gap_has_its_cause_its_length_and_its_remedy() {
     for (sample, cause, status, seconds, remedy) in [
         ("bad_deploy.spans", "work_failed m1 m2 m3", Degraded, 22.1, "roll it back"),
         ("child_exits_0.spans", "work_finished m1", Degraded, 24.6, "`--restart always`"),
-        ("all_drained.journal", "drained m1 m2 m3", Degraded, 16.0, "`hustings undrain`"),
+        ("all_drained.journal", "drained m1 m2 m3", Degraded, 16.0, "undrain ADDRESS m1`"),
         ("certificates_expire.journal", "certificate_expired m1 m2 m3", Leaderless, 11.2, "renew"),
         ("rolling_restart.journal", "planned m1", Healthy, 0.1, "nothing."),
         ("survivors_process_dead.journal", "unknown m3", Degraded, 2.6, "why its process ended"),

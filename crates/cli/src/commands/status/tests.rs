@@ -2,6 +2,7 @@
 
 mod complete;
 mod disks;
+mod remedies;
 mod requests;
 mod screen;
 mod voters;

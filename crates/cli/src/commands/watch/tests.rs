@@ -8,7 +8,7 @@ use super::*;
 
 const NODES: [&str; 3] = ["planner-0", "planner-1", "planner-2"];
 pub(crate) const REMEDY: &str =
-    "Read the work's own log on this member. If the failures began with a deploy, roll it back.";
+    "and restart a process that keeps a broken connection. Its log has more.";
 
 /// The members lead in turn. The work runs in `term`, and failed with `error` in each earlier one.
 pub(crate) fn attempt(term: u64, error: &str) -> Survey {

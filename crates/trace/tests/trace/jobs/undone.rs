@@ -145,7 +145,10 @@ async fn the_first_step_ends_a_hang() {
     sleep(20 * SECOND).await;
 
     for review in group.reviews() {
-        assert!(review.to_json()["steps"][0].to_string().contains("resign ADDRESS"), "{review}");
+        assert!(
+            review.to_json()["steps"][0].to_string().contains("job cancel ADDRESS report"),
+            "{review}"
+        );
     }
 }
 

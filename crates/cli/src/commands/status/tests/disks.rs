@@ -27,7 +27,7 @@ fn seeing_b(node: &str, field: &str, value: &str) -> Value {
 fn reporting_leader() -> Value {
     let mut a = seeing_b("a", "disk", "amnesiac");
     a["conditions"] = json!([
-        {"kind": "disk_not_admitted", "for_ms": 0, "message": "b cannot vote", "advice": "Restart b.",
+        {"kind": "disk_not_admitted", "for_ms": 0, "message": "b cannot vote", "advice": "", "peers": ["b"],
          "severity": "ticket", "blocks_rollout": true}
     ]);
     a
@@ -63,7 +63,10 @@ fn a_leader_that_reports_a_follower_still_counts_and_has_the_only_remedy() {
     let views =
         [(status_of(all.map(five)), "spare 1"), (status_of([reporting_leader()]), "spare 0")];
     for (text, spare) in views {
-        assert!(text.contains(spare) && text.contains("Restart b."), "{text}");
+        assert!(
+            text.contains(spare) && text.contains("Do: On b: stop any second process"),
+            "{text}"
+        );
         assert!(!text.contains("Wait"), "{text}");
     }
 }

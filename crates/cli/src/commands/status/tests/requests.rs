@@ -1,9 +1,9 @@
 //! Tests of what `status` says of a service that serves requests.
 
+use hustings::internal::conditions::REQUESTS_ADVICE;
 use serde_json::{Value, json};
 
 use super::screen::{condition, job, printed, survey};
-use crate::cluster::health::requests::CHECK_REMEDY;
 
 fn requests(term: u64, state: &str, cause: &str, gap: (u64, Option<u64>)) -> Value {
     json!({
@@ -33,7 +33,7 @@ fn a_check_that_fails_on_all_members_has_its_error_and_no_harmful_remedy() {
 
         let (mut job, mut failing) = (job("requests"), condition("job_failing"));
         (job["error"], job["failures"]) = ("no database".into(), 2.into());
-        (failing["jobs"], failing["advice"]) = (json!(["requests"]), CHECK_REMEDY.into());
+        (failing["jobs"], failing["advice"]) = (json!(["requests"]), REQUESTS_ADVICE.into());
         (status["jobs"], status["conditions"]) = (json!([job]), json!([failing]));
     }));
 

@@ -139,7 +139,7 @@ fn a_suggested_command_reaches_the_group_and_has_no_hostile_address() {
         address.clone_into(group.reached_at.values_mut().next().expect("an address"));
         " --tls ops".clone_into(&mut group.tls_flag);
 
-        let command = format!("hustings job resume {expected} --group main --tls ops report,");
+        let command = format!("hustings job resume {expected} --group main --tls ops report`");
         for text in [printed(&survey), ChangeLog::default().lines(&survey, Duration::ZERO).concat()]
         {
             assert!(text.contains(&command), "{command}: {text}");

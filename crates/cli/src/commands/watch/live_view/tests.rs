@@ -213,7 +213,11 @@ fn a_hung_job_is_not_green_and_has_the_first_of_a_hundred_lanes() {
 
     let screen = drawn(&view, 80, 24).join(" ");
     let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
-    for text in [r"work █▒ j\u{1b}99 █x j\u{1b}0 ██", "Jobs not shown: 9", REMEDY] {
+    for text in [
+        r"work █▒ j\u{1b}99 █x j\u{1b}0 ██",
+        "Jobs not shown: 9",
+        "end it with `hustings job cancel",
+    ] {
         assert!(screen.contains(text), "{text}: {screen}");
     }
 }

@@ -78,9 +78,6 @@ fn member_status(row: &Row, stage: &Stage, node: &str) -> Agreement {
 }
 
 fn status(row: &Row, stage: &Stage) -> Agreement {
-    const FOLDED: [&str; 5] =
-        ["work_failing", "job_failing", "job_retrying", "job_gave_up", "job_missed"];
-
     let output = cli(stage, "status").output().expect("it runs");
     let text = String::from_utf8_lossy(&output.stdout);
 
@@ -93,11 +90,10 @@ fn status(row: &Row, stage: &Stage) -> Agreement {
         !line.starts_with(' ') && after_code.is_some_and(|it| it.1.starts_with(&rating))
     };
 
-    // `status` completes the commands, and has its own two remedies while jobs keep failing.
-    let advice = advice(row);
-    let has_advice =
-        advice.split("ADDRESS").all(|it| text.contains(it.trim_start_matches(" NAME")))
-            || (FOLDED.contains(&row.kind()) && text.contains("Do: If this began with a deploy"));
+    // `status` chooses its own remedy from the members' answers.
+    let mut entry = text.lines().skip_while(|line| !has_rating(line)).skip(1);
+    let has_advice = entry.find(|it| !it.starts_with("  ") || it.starts_with("  Do: "));
+    let has_advice = has_advice.is_some_and(|it| it.starts_with("  Do: "));
     let has_parts = text.contains(&format!("\n  {} ({})", row.verdict, row.worst))
         && text.lines().any(has_rating)
         && has_advice

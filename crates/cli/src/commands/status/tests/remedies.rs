@@ -1,0 +1,85 @@
+//! Tests that `status` prints the one remedy that fits, for the member that it concerns.
+
+use serde_json::{Value, json};
+
+use super::screen::{condition, job, printed, survey};
+
+fn remedies(change: impl Fn(&mut Value)) -> Vec<String> {
+    let text = printed(&survey(change));
+    text.lines().filter_map(|line| Some(line.strip_prefix("  Do: ")?.to_owned())).collect()
+}
+
+#[test]
+fn a_stray_node_is_stopped_and_not_the_voters_that_report_it() {
+    let all = remedies(|status| {
+        status["conditions"] = json!([condition("unknown_node")]);
+        status["conditions"][0]["peers"] = json!(["n4"]);
+    });
+
+    let expected = "Stop n4, or add it with `hustings add-member 127.0.0.1:7301 n4 HOST:PORT`.";
+    assert!(all.len() == 1 && all[0].starts_with(expected), "{all:?}");
+}
+
+#[test]
+fn two_emptied_disks_have_one_remedy() {
+    let all = remedies(|status| {
+        (status["role"], status["leader"]) = ("follower".into(), Value::Null);
+        (status["ready"], status["unready"]) = (false.into(), "no leader".into());
+        let own =
+            if status["node"] == "n1" { "disk_admission_impossible" } else { "disk_not_admitted" };
+        status["conditions"] = json!([own, "no_leader", "job_overdue"].map(condition));
+    });
+
+    assert!(all.len() == 1 && all[0].starts_with("Reattach a lost disk"), "{all:?}");
+}
+
+#[test]
+fn work_is_moved_only_if_no_other_member_has_failed_and_one_is_able() {
+    for (failed_on, drained, moves) in
+        [("n1", "", true), ("n1 n3", "", false), ("n1", "n2", true), ("n1", "n2 n3", false)]
+    {
+        let all = remedies(|status| {
+            let node = status["node"].as_str().expect("a name").to_owned();
+            let own = json!({"failed_ago_ms": failed_on.contains(&node).then_some(1_000)});
+            status["work"] = json!({"state": "waiting", "failures": 0, "jobs": {"report": own}});
+            status["drained"] = drained.contains(&node).into();
+            status["conditions"] = json!([condition("job_failing")]);
+            status["jobs"] = json!([job("report")]);
+            status["jobs"][0]["error"] = "no route".into();
+        });
+
+        assert_eq!(all[0].contains("`hustings transfer 127.0.0.1:7301`"), moves, "{all:?}");
+    }
+}
+
+#[test]
+fn the_jobs_are_discarded_only_if_every_application_runs_and_declares_none() {
+    for (application, jobs, discards) in [
+        ("ready", json!({}), true),
+        ("absent", json!({}), false),
+        ("ready", json!({"report": {}}), false),
+    ] {
+        let all = remedies(|status| {
+            status["work"] = json!({"state": "waiting", "failures": 0, "application": "ready"});
+            if status["node"] == "n3" {
+                (status["work"]["application"], status["work"]["jobs"]) =
+                    (application.into(), jobs.clone());
+            }
+            status["conditions"] = json!([condition("job_overdue")]);
+            status["jobs"] = json!([job("report")]);
+        });
+
+        assert_eq!(all.concat().contains("--clear-jobs"), discards, "{all:?}");
+    }
+}
+
+#[test]
+fn the_wrong_clock_is_that_which_differs_from_all_others() {
+    let all = remedies(|status| {
+        status["conditions"] = json!([condition("clocks_differ")]);
+        let peers = if status["node"] == "n1" { json!(["n2", "n3"]) } else { json!(["n1"]) };
+        status["conditions"][0]["peers"] = peers;
+    });
+
+    assert!(all.len() == 1 && all[0].starts_with("On n1: repair time"), "{all:?}");
+}
