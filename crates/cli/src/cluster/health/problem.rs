@@ -114,17 +114,12 @@ pub(super) fn share_remedies(group: &Group, problems: &mut [Problem]) {
         cause.into_iter().for_each(|cause| problem.remedy.clone_from(&cause.remedy));
     }
 
-    // A member is not ready, or knows no leader, because of a condition of its own or of the group.
+    // A member may be unready, or know no leader, because of a condition of its own.
     let all = problems.to_vec();
-    for problem in problems.iter_mut().filter(|it| ["unready", "other_leader"].contains(&&*it.code))
-    {
-        let bars = |it: &&Problem| match ConditionKind::from_code(&it.code) {
-            Some(kind) if BARS_READINESS.contains(&kind) => {
-                it.node.is_none() || it.node == problem.node
-            }
-            _ => false,
-        };
-        let cause = all.iter().filter(bars).max_by_key(|it| it.node.is_some());
+    let is_result = |it: &&mut Problem| ["unready", "other_leader"].contains(&&*it.code);
+    for problem in problems.iter_mut().filter(is_result) {
+        let mut own = all.iter().filter(|it| it.node == problem.node);
+        let cause = own.find(|it| BARS_READINESS.iter().any(|kind| kind.code() == it.code));
         cause.into_iter().for_each(|cause| problem.remedy.clone_from(&cause.remedy));
     }
 }

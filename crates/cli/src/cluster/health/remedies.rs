@@ -165,20 +165,27 @@ fn fails_only_on_leader(group: &Group, jobs: &BTreeSet<&str>) -> bool {
         && others.any(is_able)
 }
 
-/// The two conditions of lost runs share one remedy too.
+/// The two conditions of lost runs share one remedy too, for the jobs that either names.
 fn of_lost_runs(group: &Group, kind: ConditionKind) -> Option<Advice> {
-    if ![ConditionKind::JobGaveUp, ConditionKind::JobMissed].contains(&kind) {
+    const LOSING: [&str; 2] = ["job_gave_up", "job_missed"];
+    const MISSES: [&str; 4] = ["overrun", "retrying", "downtime", "delayed"];
+    if !LOSING.contains(&kind.code()) {
         return None;
     }
+    let conditions = group.statuses.values().flat_map(|status| &status.conditions);
+    let named = conditions.filter(|it| LOSING.contains(&&*it.kind)).flat_map(|it| &it.jobs);
+    let named = BTreeSet::from_iter(named);
 
     let mut losses = Losses::default();
-    for job in jobs::of(group).iter().filter(|job| job.declared) {
-        for loss in &job.lost {
-            losses.jobs.insert(&job.name);
-            losses.reasons.insert(&loss.reason);
-            losses.count = losses.count.saturating_add(loss.count);
-            losses.is_uncertain |= loss.uncertain;
-        }
+    for job in jobs::of(group).iter().filter(|job| named.contains(&job.name)) {
+        // Of the reasons for due times that never started, only the last one still holds.
+        let (misses, runs): (Vec<_>, Vec<_>) =
+            job.lost.iter().map(|loss| &*loss.reason).partition(|it| MISSES.contains(it));
+        losses.reasons.extend(runs.into_iter().chain(misses.last().copied()));
+
+        losses.jobs.insert(&job.name);
+        losses.count = job.lost.iter().fold(losses.count, |sum, it| sum.saturating_add(it.count));
+        losses.is_uncertain |= job.lost.iter().any(|loss| loss.uncertain);
     }
     (losses.count > 0).then(|| advice::repeat(&losses, Command::on_group("job list")))
 }
