@@ -14,6 +14,8 @@ OTLP files (JSON or protobuf), Jaeger or Tempo downloads, or container logs with
 any of these. Directories, gzip, zstd and tar work too; - is stdin";
 
 const FOOTER: &str = "\
+Without an address, a command asks the members in HUSTINGS_PEERS, and takes HUSTINGS_TLS for --tls.
+
 Exit status:
   0  success
   1  a check failed, the cluster is unhealthy, or a command was not carried out

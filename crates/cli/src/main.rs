@@ -7,11 +7,13 @@
 //! It uses `hustings` and `hustings-trace`, each through its API and its module `internal`. Read
 //! `commands.rs` first. The commands share three parts, which import no command: `evidence` reads
 //! journals and traces, `cluster` asks the members and judges their health, and `terminal` writes.
+//! `default_address` completes a command line that has no address, before it is parsed.
 
 #![warn(clippy::mod_module_files, clippy::too_many_lines)]
 
 mod cluster;
 mod commands;
+mod default_address;
 mod evidence;
 mod help;
 mod terminal;
@@ -21,6 +23,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
+use hustings_trace::internal::printable;
 
 use commands::{Command, run};
 use terminal::{output, passwords};
@@ -40,7 +43,15 @@ fn main() -> ExitCode {
         return code;
     }
 
-    let matches = command().try_get_matches();
+    let words = match default_address::complete(std::env::args_os().collect(), command) {
+        Ok(words) => words,
+        Err(error) => {
+            let _ = writeln!(output::stderr(), "error: {}", printable(&error.reason));
+            return verdict::exit_code(Ok(error.verdict));
+        }
+    };
+
+    let matches = command().try_get_matches_from(words);
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         // Escape the error: it quotes an argument, which may be an untrusted file name.
@@ -59,5 +70,6 @@ fn main() -> ExitCode {
 }
 
 fn command() -> clap::Command {
-    passwords::mask_arguments(help::apply(Arguments::command()))
+    let command = default_address::describe(help::apply(Arguments::command()), "hustings");
+    passwords::mask_arguments(command)
 }

@@ -10,6 +10,7 @@ mod cli {
     mod broker;
     mod certificates;
     mod commands;
+    mod default_address;
     mod drain;
     mod files;
     mod formats;
@@ -17,6 +18,7 @@ mod cli {
     mod help;
     mod jaeger;
     mod job_orders;
+    mod job_retry_all;
     mod job_stats;
     mod job_status;
     mod layout;

@@ -4,7 +4,8 @@ use super::{Source, none, only, sources};
 
 const CLI: &str = "crates/cli/src";
 /// Each part imports only those before it.
-const PARTS: [&str; 6] = ["terminal", "verdict", "cluster", "evidence", "commands", "help"];
+const PARTS: [&str; 7] =
+    ["terminal", "verdict", "cluster", "evidence", "default_address", "commands", "help"];
 /// The same within `cluster`: asking, then judging, then the words for the result.
 const CLUSTER: [&str; 9] = [
     "survey",

@@ -2,11 +2,12 @@
 //!
 //! Each becomes an `Order`, which a member executes in `member/elector/admin_commands.rs`. Any member's
 //! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
-//! `--all-groups`, `admin/removal.rs` the removal of a leader, and `admin/handover.rs` the wait for
-//! the leader's work.
+//! `--all-groups`, `admin/removal.rs` the removal of a leader, `admin/handover.rs` the wait for
+//! the leader's work, and `admin/refusal.rs` a refusal that names several reasons.
 
 mod groups;
 pub(crate) mod handover;
+pub(crate) mod refusal;
 mod removal;
 pub(crate) mod runs;
 
@@ -32,7 +33,7 @@ use crate::verdict::Verdict;
 const REPLY_MAX: Duration = Duration::from_secs(55);
 
 /// The member and the group to which an admin command is sent.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Target {
     /// The HOST:PORT of a current member.
     pub(crate) address: String,
@@ -155,14 +156,20 @@ impl<'a> AdminClient<'a> {
             }
         };
 
-        let address = address.to_owned();
-        done.map_err(|error| match error {
-            OrderError::Call(error) if was_not_sent(&error) => {
-                CommandError::NotSent(format!("{address}: {error}"))
+        match done {
+            Ok(done) => Ok(done),
+            Err(OrderError::Call(error)) if was_not_sent(&error) => {
+                Err(CommandError::NotSent(format!("{address}: {error}")))
             }
-            OrderError::Call(error) => CommandError::Unanswered { address, error },
-            refused => CommandError::Refused { address, reason: refused.to_string() },
-        })
+            Err(OrderError::Call(error)) => {
+                Err(CommandError::Unanswered { address: address.to_owned(), error })
+            }
+            Err(refused) => {
+                let client = AdminClient { address, ..*self };
+                let reason = refusal::narrowed(&client, order, group, refused.to_string()).await;
+                Err(CommandError::Refused { address: address.to_owned(), reason })
+            }
+        }
     }
 
     /// Returns the address of the leader that `status` names, after checking that it replies there.

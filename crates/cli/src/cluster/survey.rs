@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use clap::Args;
@@ -29,7 +29,7 @@ pub(crate) struct ConnectionArgs {
     timeout: Option<Duration>,
     /// Connect with mutual TLS, using ca.crt, tls.crt and tls.key in this directory.
     #[arg(long, value_name = "DIR", help_heading = "Connection")]
-    tls: Option<PathBuf>,
+    pub(crate) tls: Option<PathBuf>,
 }
 
 impl ConnectionArgs {
@@ -68,11 +68,16 @@ impl ConnectionArgs {
 
 /// Parses a duration such as `2s`, or a bare number as milliseconds.
 fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+    // A command line is parsed more than once.
+    static NOTE: Once = Once::new();
+
     if let Ok(milliseconds) = text.parse() {
         // Such a number was probably meant as seconds, and healthy members would seem to be down.
         if milliseconds <= 60 {
             let note = format!("--timeout {text} is in milliseconds; write {text}s for seconds");
-            let _ = writeln!(crate::terminal::output::stderr(), "hustings: {note}");
+            NOTE.call_once(|| {
+                let _ = writeln!(crate::terminal::output::stderr(), "hustings: {note}");
+            });
         }
         return Ok(Duration::from_millis(milliseconds));
     }

@@ -10,7 +10,7 @@ use hustings::internal::grpc::status;
 use hustings::internal::grpc::status::OrderError;
 use hustings_trace::internal::printable;
 
-use crate::cluster::admin::{AdminClient, handover, was_not_sent};
+use crate::cluster::admin::{AdminClient, handover, refusal, was_not_sent};
 use crate::cluster::survey::ConnectionArgs;
 use crate::terminal::output::stderr;
 use crate::verdict::Verdict;
@@ -62,14 +62,14 @@ impl Target {
     async fn execute(&self, order: &Order, security: &Security) -> Result<String, String> {
         let address = self.resolve_address(security).await?;
         let client = AdminClient::new(&address, security, self.reach.timeout());
-        handover::send(&client, order, None).await.map_err(|error| match error {
-            OrderError::Call(error) if !was_not_sent(&error) => {
-                format!(
-                    "{address}: {error}. The outcome is unknown: it is safe to repeat the command"
-                )
+        let reason = match handover::send(&client, order, None).await {
+            Ok(done) => return Ok(done),
+            Err(OrderError::Call(error)) if !was_not_sent(&error) => {
+                format!("{error}. The outcome is unknown: it is safe to repeat the command")
             }
-            error => format!("{address}: {error}"),
-        })
+            Err(error) => refusal::narrowed(&client, order, None, error.to_string()).await,
+        };
+        Err(format!("{address}: {reason}"))
     }
 
     /// Returns the address of the member to drain, after checking that this member replies there.

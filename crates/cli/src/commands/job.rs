@@ -1,12 +1,14 @@
 //! `hustings job`: lists a group's jobs, and gives an operator's *orders* about one of them.
 //!
-//! `job/cluster.rs` carries an order through changes of the leader, and `job/list.rs` prints jobs.
+//! `job/cluster.rs` carries an order through changes of the leader, `job/list.rs` prints jobs, and
+//! `job/retry_all.rs` repeats all lost runs.
 
 mod cluster;
 mod list;
+mod retry_all;
 
 use std::io::{self, Write};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
 use hustings::status::{JobOrder, JobOrderStatus, Status};
@@ -41,19 +43,7 @@ pub(crate) enum Command {
         wait: bool,
     },
     /// Repeat a lost run, with its due time and fresh attempts.
-    Retry {
-        #[command(flatten)]
-        order: OrderArgs,
-        /// The run's due time, as `job list` prints it [default: the latest lost run].
-        #[arg(long, value_name = "TIME", value_parser = parse_due)]
-        due: Option<SystemTime>,
-        /// Repeat the run even if it may have done its work.
-        #[arg(long)]
-        force: bool,
-        /// Wait until the run has ended, and exit by its outcome.
-        #[arg(long)]
-        wait: bool,
-    },
+    Retry(Retry),
     /// Keep a job from starting until it is resumed.
     Pause(OrderArgs),
     /// Let a paused job run again.
@@ -85,11 +75,49 @@ pub(crate) struct OrderArgs {
     json: bool,
 }
 
+#[derive(Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct Retry {
+    #[command(flatten)]
+    to: Target,
+    /// The job's name [default with --all: every job].
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// The run's due time, as `job list` prints it [default: the latest lost run].
+    #[arg(long, value_name = "TIME", value_parser = parse_due)]
+    due: Option<SystemTime>,
+    /// Repeat each lost run that `job list` shows, the oldest first, and wait for each.
+    #[arg(long, conflicts_with_all = ["due", "id"])]
+    all: bool,
+    /// Repeat the run even if it may have done its work.
+    #[arg(long)]
+    force: bool,
+    /// Wait until the run has ended, and exit by its outcome.
+    #[arg(long)]
+    wait: bool,
+    /// The order's id. Repeated with the same id, an order takes effect once [default: random].
+    #[arg(long, value_name = "ID")]
+    id: Option<String>,
+    /// Print the order's record as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    /// The command was not carried out, or its outcome is unknown.
+    /// The command was not carried out.
     #[error("{0}")]
     NotDone(String),
+    #[error(
+        "a leader may have committed the order, so the outcome is unknown: it is safe to repeat \
+         the command with --id {id}. The last try: {cause}"
+    )]
+    Unconfirmed { id: String, cause: String },
+    #[error(
+        "order {id} was committed, but no member has reported it for {waited:?}. Its outcome is \
+         unknown: check `hustings job list`"
+    )]
+    Unreported { id: String, waited: Duration },
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -98,22 +126,28 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
     match execute(&command, out).await {
         Ok(verdict) => Ok(verdict),
         Err(Failure::Io(error)) => Err(error),
-        Err(Failure::NotDone(reason)) => {
-            let _ = writeln!(stderr(), "error: {}", printable(&reason));
+        Err(failure) => {
+            let _ = writeln!(stderr(), "error: {}", printable(&failure.to_string()));
             Ok(Verdict::Failed)
         }
     }
 }
 
 async fn execute(command: &Command, out: &mut dyn Write) -> Result<Verdict, Failure> {
+    let of_retry;
     let (arguments, mut order, mut due, wait) = match command {
         Command::List { to, name, json } => {
             return list::run(to, name.as_deref(), *json, out).await;
         }
         Command::Run { order, wait } => (order, JobOrder::run(&order.name), None, *wait),
-        Command::Retry { order, due, force, wait } => {
-            let retry = JobOrder::retry(&order.name);
-            (order, if *force { retry.force() } else { retry }, *due, *wait)
+        Command::Retry(retry) => {
+            let Retry { to, name: Some(name), all: false, id, json, .. } = retry else {
+                return retry_all::run(retry, out).await;
+            };
+            of_retry =
+                OrderArgs { to: to.clone(), name: name.clone(), id: id.clone(), json: *json };
+            let order = JobOrder::retry(name);
+            (&of_retry, if retry.force { order.force() } else { order }, retry.due, retry.wait)
         }
         Command::Pause(order) => (order, JobOrder::pause(&order.name), None, false),
         Command::Resume(order) => (order, JobOrder::resume(&order.name), None, false),

@@ -88,8 +88,11 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
         }
     }
     for group in survey.groups.values().filter(|group| group.partial.is_some()) {
+        let group_verdict = Health::of(group).to_json();
         for node in group.absent() {
-            writeln!(out, "{}", members::to_json(group, node))?;
+            let mut line = members::to_json(group, node);
+            line["group_verdict"] = group_verdict.clone();
+            writeln!(out, "{line}")?;
         }
     }
 

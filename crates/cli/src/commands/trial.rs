@@ -239,7 +239,12 @@ impl Trial<'_> {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(RESTART_WAIT, restart).await.map_err(|_| "it is down, or knows no leader")?;
+        if timeout(RESTART_WAIT, restart).await.is_err() {
+            let status = self.client.fetch_status(None).await;
+            if status.map_err(|error| format!("it is down ({error})"))?.leader.is_none() {
+                return Err("it knows no leader".to_owned());
+            }
+        }
 
         // Check this here: the member accepts a drain whenever another one leads, even an idle one.
         let all = survey(&[address.to_owned()], security, self.client.timeout).await;

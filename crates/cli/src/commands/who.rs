@@ -1,6 +1,6 @@
 //! `hustings who`: counts the votes of a term.
 
-mod uncounted;
+mod cast_votes;
 
 use std::io::{self, Write};
 
@@ -13,15 +13,15 @@ use crate::evidence::input::Input;
 use crate::terminal::output::stderr;
 use crate::verdict::{Verdict, reject_input};
 
-use uncounted::CastVotes;
+use cast_votes::CastVotes;
 
 #[derive(Debug, Args)]
 pub(crate) struct Who {
     #[command(flatten)]
     input: Input,
-    /// The term whose votes to count.
+    /// The term whose votes to count [default: the newest election of each group].
     #[arg(long, value_name = "N")]
-    term: u64,
+    term: Option<u64>,
     /// Print one line of JSON per group that has votes in the term.
     #[arg(long)]
     json: bool,
@@ -29,9 +29,8 @@ pub(crate) struct Who {
 
 /// Prints each group's votes in one term. Succeeds if they elect exactly one leader in each group.
 pub(crate) fn run(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
-    let term = arguments.term;
     let mut checker = Checker::new();
-    let mut cast = CastVotes::new(term);
+    let mut cast = CastVotes::new(arguments.term);
     let read = arguments.input.records(None, &mut |record| {
         checker.add(&record);
         cast.add(&record);
@@ -40,10 +39,11 @@ pub(crate) fn run(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
         return reject_input(out, &reason);
     }
 
-    let ballots = Ballots::of(&checker, term);
+    let ballots = cast.ballots(&checker);
     if ballots.is_empty() {
         let to: &mut dyn Write = if arguments.json { &mut stderr() } else { out };
-        writeln!(to, "no votes for term {term} found in the input")?;
+        let term = arguments.term.map(|term| format!(" for term {term}")).unwrap_or_default();
+        writeln!(to, "no votes{term} found in the input")?;
     }
     for ballots in &ballots {
         match arguments.json {

@@ -49,10 +49,16 @@ the job is paused. Ctrl-C ends only the wait: to end the run, use `hustings job 
         summary: "",
         notes: "\
 `hustings job list` shows the lost runs. A run that has succeeded is refused. One whose outcome is
-unknown, as after a crash, needs --force: first check whether it did its work.",
+unknown, as after a crash, needs --force: first check whether it did its work.
+
+--all repeats one run after the other, also the due times that were missed or fell within a pause.
+It goes on after a run that fails, and names each run that it leaves out. It exits with 0 only if
+every run has succeeded. After Ctrl-C, the current run goes on, and no other is ordered.",
         examples: &[
             ("job retry planner-0:7300 report --wait", "the latest lost run"),
             ("job retry planner-0:7300 report --due 2026-03-01T02:30:00Z", ""),
+            ("job retry planner-0:7300 report --all", "each lost run of this job"),
+            ("job retry planner-0:7300 --all", "each lost run of every job"),
         ],
         exits: RUN_EXITS,
     },

@@ -180,6 +180,7 @@ votes, and stays drained across restarts until `hustings undrain`. It is safe to
         examples: &[
             ("drain planner-1:7300", ""),
             ("drain planner-0:7300 planner-1", "look up the address of planner-1 at planner-0"),
+            ("drain planner-1", "look it up at the members in HUSTINGS_PEERS"),
         ],
         exits: &[(0, "the member is drained"), NOT_DONE, INVALID_OR_TLS],
     },
@@ -187,7 +188,10 @@ votes, and stays drained across restarts until `hustings undrain`. It is safe to
         name: "undrain",
         summary: "Let a drained member run work again",
         notes: "",
-        examples: &[("undrain planner-1:7300", "")],
+        examples: &[
+            ("undrain planner-1:7300", ""),
+            ("undrain planner-1", "look up its address at the members in HUSTINGS_PEERS"),
+        ],
         exits: &[(0, "the member is no longer drained"), NOT_DONE, INVALID_OR_TLS],
     },
     Entry {
@@ -247,7 +251,7 @@ const INCIDENTS: &[Entry] = &[
         name: "who",
         summary: "Show who won a term, and how each member voted",
         notes: "",
-        examples: &[("who --term 7 data", "")],
+        examples: &[("who data", "the newest election"), ("who --term 7 data", "")],
         exits: &[
             (0, "exactly one member has a quorum of the votes"),
             (1, "more than one member has a quorum: a safety violation"),

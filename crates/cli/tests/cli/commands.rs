@@ -18,6 +18,7 @@ use crate::support::waiting::until_told;
 fn hustings(arguments: &[&str], directory: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
     command
+        .env_remove("HUSTINGS_PEERS")
         .args(arguments)
         .current_dir(directory)
         .stdin(Stdio::null())
@@ -190,6 +191,10 @@ fn check_and_who_report_on_recorded_elections() {
     let (status, out, _) = run(&["who", "--term", "3", &a, &b, &c]);
     assert!(status == 0 && out.starts_with("demo/main T3: b leads by 3 of 3 votes"), "{out}");
     assert_eq!(run(&["who", "--term", "9", &a]).0, 2);
+
+    // Without a term, it shows the newest election, in whichever order the files are read.
+    assert_eq!(run(&["who", &a, &b, &c]).1, out);
+    assert_eq!(run(&["who", &c, &b, &a]).1.lines().next(), out.lines().next());
 }
 
 /// The sample is the trace of a task whose leader was killed.

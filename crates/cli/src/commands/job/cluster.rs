@@ -77,6 +77,11 @@ impl<'a> Cluster<'a> {
         leader.await.unwrap_or_else(|_| self.status.clone())
     }
 
+    /// After [`await_result`](Cluster::await_result), returns the status that had the result.
+    pub(super) fn last_status(&self) -> &Status {
+        &self.status
+    }
+
     /// Returns the status of every member that answers, and at least one.
     pub(super) async fn survey(&self) -> Group {
         let Status { cluster, group, node, .. } = &self.status;
@@ -133,10 +138,7 @@ impl<'a> Cluster<'a> {
         if !may_be_committed {
             return Err(Failure::NotDone(cause));
         }
-        Err(Failure::NotDone(format!(
-            "a leader may have committed the order, so the outcome is unknown: it is safe to repeat \
-             the command with --id {id}. The last try: {cause}"
-        )))
+        Err(Failure::Unconfirmed { id: id.to_owned(), cause })
     }
 
     /// Polls the members until the run of a committed order has ended.
@@ -175,10 +177,7 @@ impl<'a> Cluster<'a> {
             sleep(POLL_INTERVAL).await;
         }
 
-        Err(Failure::NotDone(format!(
-            "order {id} was committed, but no member has reported it for {UNREPORTED_MAX:?}. Its \
-             outcome is unknown: check `hustings job list`"
-        )))
+        Err(Failure::Unreported { id: id.to_owned(), waited: UNREPORTED_MAX })
     }
 
     /// Sends the order once, to the leader that the last status names.

@@ -9,22 +9,22 @@ use super::cluster::{Cluster, ordered_run};
 use super::{Failure, warn};
 use crate::cluster::admin::Target;
 use crate::cluster::survey::{Group, format_age};
-use crate::terminal::table::table;
+use crate::terminal::table::narrow_table;
 use crate::verdict::Verdict;
 
 const JOBS: &[&str] = &[
     "job",
     "schedule",
     "next due",
-    "last success",
-    "took",
     "attempt",
     "failures",
     "missed",
+    "last success",
+    "took",
     "state",
 ];
 const LOSSES: &[&str] = &["job", "due", "reason", "error"];
-const ORDERS: &[&str] = &["job", "order", "id", "by", "at", "due", "result"];
+const ORDERS: &[&str] = &["job", "order", "due", "result", "id", "by", "at"];
 
 pub(super) async fn run(
     target: &Target,
@@ -34,18 +34,8 @@ pub(super) async fn run(
 ) -> Result<Verdict, Failure> {
     let group = Cluster::connect(target).await?.survey().await;
     let status = best_status(&group).ok_or(Failure::NotDone("no member answers".to_owned()))?;
-    let is_selected = |job: &str| name.is_none_or(|name| name == job);
-    let jobs: Vec<_> = status.jobs.iter().filter(|job| is_selected(&job.name)).collect();
-    let orders = status.job_orders.iter().filter(|order| is_selected(&order.job));
-
-    if let (Some(name), []) = (name, &jobs[..]) {
-        let known: Vec<&str> = status.jobs.iter().map(|job| job.name.as_str()).collect();
-        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-        return Err(Failure::NotDone(format!("there is no job {name}. Known jobs: {known}")));
-    }
-    if status.leader.is_none() {
-        warn(&format!("{} knows no leader, so this list may be outdated", status.node));
-    }
+    let jobs = selected_jobs(status, name)?;
+    let orders = status.job_orders.iter().filter(|it| name.is_none_or(|name| name == it.job));
 
     if is_json {
         for job in jobs {
@@ -63,6 +53,25 @@ pub(super) async fn run(
         section("\nOrders", ORDERS, orders.map(order_row), out)?;
     }
     Ok(Verdict::Success)
+}
+
+/// Returns the job with this name, or all jobs. Warns if the status may be outdated.
+pub(super) fn selected_jobs<'a>(
+    status: &'a Status,
+    name: Option<&str>,
+) -> Result<Vec<&'a JobStatus>, Failure> {
+    let jobs =
+        Vec::from_iter(status.jobs.iter().filter(|it| name.is_none_or(|name| name == it.name)));
+    if let (Some(name), []) = (name, &jobs[..]) {
+        let known: Vec<&str> = status.jobs.iter().map(|job| job.name.as_str()).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        return Err(Failure::NotDone(format!("there is no job {name}. Known jobs: {known}")));
+    }
+
+    if status.leader.is_none() {
+        warn(&format!("{} knows no leader, so its job table may be outdated", status.node));
+    }
+    Ok(jobs)
 }
 
 /// Returns the leader's status, or else the newest that another member has.
@@ -87,7 +96,7 @@ fn section(
     }
 
     writeln!(out, "{title}:")?;
-    table(&rows, out)
+    narrow_table(&rows, out)
 }
 
 fn job_row(job: &JobStatus) -> Vec<String> {
@@ -97,11 +106,11 @@ fn job_row(job: &JobStatus) -> Vec<String> {
         job.name.clone(),
         or_dash(if job.next_due.is_none() { Some("continuous") } else { job.schedule.as_deref() }),
         or_dash(if will_start { job.next_due.as_deref() } else { None }),
-        or_dash(success.map(|success| success.due.as_str())),
-        or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
         or_dash((job.attempt > 0).then(|| job.attempt.to_string()).as_deref()),
         job.failures.to_string(),
         job.missed.to_string(),
+        or_dash(success.map(|success| success.due.as_str())),
+        or_dash(success.and_then(|success| success.ran_ms).map(format_age).as_deref()),
         state(job),
     ]
 }
@@ -180,7 +189,7 @@ fn loss_row(job: &JobStatus, loss: &JobLossStatus) -> Vec<String> {
 fn order_row(order: &JobOrderStatus) -> Vec<String> {
     let JobOrderStatus { job, action, id, by, at, due, result, .. } = order.clone();
     let result = result.as_deref().or(due.is_some().then_some("open"));
-    vec![job, action, id, by, at, or_dash(due.as_deref()), or_dash(result)]
+    vec![job, action, or_dash(due.as_deref()), or_dash(result), id, by, at]
 }
 
 fn or_dash(text: Option<&str>) -> String {

@@ -6,9 +6,9 @@ use hustings_trace::internal::printable;
 use unicode_width::UnicodeWidthStr;
 
 use crate::cluster::survey::format_age;
+use crate::terminal::table::COLUMNS_MAX;
 
 const HEADER: [&str; 5] = ["job", "schedule", "last run", "last success", "next due"];
-const COLUMNS_MAX: usize = 80;
 /// The width to which a name or a schedule can be cut.
 const CELL_MIN: usize = 12;
 
