@@ -1,7 +1,7 @@
 //! `hustings job retry --all`, against a member with a real socket.
 
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use hustings::jobs::{Job, Jobs};
 use hustings::{Elector, GiveUp};
@@ -78,19 +78,15 @@ async fn the_runs_of_every_job_are_repeated_and_an_uncertain_one_needs_force() {
     let mode = tokio::sync::watch::Sender::new("fail");
     let declare = |name| {
         let modes = mode.clone();
-        Job::scheduled(name, NEVER, move |lead, _| {
+        Job::blocking(name, NEVER, move |lead, _| {
             let mode = *modes.borrow();
             if mode == "hang" {
                 modes.send_replace("hangs");
-            }
-            async move {
-                match mode {
-                    "fail" => return Err(GiveUp::new("no database").into()),
-                    "hang" => drop(lead.lost().await),
-                    _ => {}
+                while lead.is_valid() {
+                    std::thread::sleep(Duration::from_millis(10));
                 }
-                Ok(())
             }
+            if mode == "fail" { Err(GiveUp::new("no database").into()) } else { Ok(()) }
         })
     };
     let site = Site::new();
