@@ -1,6 +1,6 @@
 //! Narrows a refusal that names several possible reasons to the one that the leader's status shows.
 //!
-//! The status is read after the refusal. If it shows none of the reasons, the refusal stays as it is.
+//! The status is read after the refusal. If it shows none of the reasons, the refusal stays.
 
 use hustings::TransferError;
 use hustings::internal::Order;
