@@ -381,6 +381,27 @@ async fn the_remedy_for_an_overrun_is_given_only_after_one() {
     }
 }
 
+#[tokio::test]
+async fn the_attempts_that_were_cut_off_are_counted_apart_from_those_that_failed() {
+    for (attempt, outcome, failures, gave_up, expected) in [
+        (4, "running", 0, None, "3 attempts of backup were cut off"),
+        (1, "interrupted", 0, None, "1 attempt of backup was cut off"),
+        (5, "interrupted", 1, None, "1 attempt of backup failed, and 4 were cut off"),
+        (1, "running", 0, Some("dawn"), "at least 1 attempt of backup was cut off"),
+        (3, "running", 2, None, "2 attempts of backup failed"),
+        (2, "failed", 5, Some("dawn"), "5 attempts of backup failed"),
+    ] {
+        let job = json!({
+            "name": "backup", "declared": true, "due": "noon", "attempt": attempt, "missed": 0,
+            "outcome": outcome, "failures": failures, "gave_up": gave_up, "error": "its error",
+        });
+        let [a, ..] = group(|[a, ..]| a["jobs"] = json!([job])).await;
+
+        let (_, out, _) = ask(&["status", "--timeout", "60s", &a]).await;
+        assert!(out.contains(&format!("\n{expected}: its error\n")), "{expected}: {out}");
+    }
+}
+
 /// Asserts the codes of the verdict, its severity and its problems. Exit status 1 blocks a rollout.
 async fn assert_verdict(address: &str, exit: i32, expected: &str) {
     let (code, out, err) = ask(&["status", "--json", "--timeout", "60s", address]).await;

@@ -60,14 +60,43 @@ pub(crate) fn errors(group: &Group) -> Vec<String> {
     // A failing check is no failed attempt, and has a problem of its own.
     let has_check_error = requests::is_check_failing(group);
     let jobs = jobs::of(group).iter().filter(|job| !(has_check_error && job.name == requests::JOB));
-    let failed = jobs.filter_map(|job| Some((job.error.as_ref()?, (&job.name, job.failures))));
-    let line = |(error, jobs): (&String, Vec<(&String, u32)>)| {
-        let count = jobs.iter().map(|job| u64::from(job.1.max(1))).sum::<u64>();
-        let names = listed(&Vec::from_iter(jobs.iter().map(|job| job.0)));
-        let attempts = if count == 1 { "attempt" } else { "attempts" };
-        printable(&format!("{count} {attempts} of {names} failed: {error}")).into_owned()
+    let failed = jobs.filter_map(|job| Some((job.error.as_ref()?, job)));
+    let line = |(error, jobs): (&String, Vec<&JobStatus>)| {
+        printable(&format!("{}: {error}", count_attempts(&jobs))).into_owned()
     };
     grouped(failed).into_iter().map(line).collect()
+}
+
+/// Counts the unsuccessful attempts of jobs that have an error.
+fn count_attempts(jobs: &[&JobStatus]) -> String {
+    let names = listed(&Vec::from_iter(jobs.iter().map(|job| &job.name)));
+    let attempts = |count| if count == 1 { "attempt" } else { "attempts" };
+    let failed: u64 = jobs.iter().map(|job| u64::from(job.failures)).sum();
+    let cut_off: u64 = jobs.iter().map(|job| u64::from(cut_off_attempts(job))).sum();
+
+    // The table has no count of them for a continuous job, or for a run before the last.
+    let is_partial = |job: &&JobStatus| {
+        job.due.is_none() || job.gave_up.as_ref().is_some_and(|due| Some(due) != job.due.as_ref())
+    };
+    let bound = if jobs.iter().any(is_partial) { "at least " } else { "" };
+    let were = if cut_off == 1 { "was" } else { "were" };
+    match (failed, cut_off) {
+        (_, 0) => format!("{failed} {} of {names} failed", attempts(failed)),
+        (0, _) => format!("{bound}{cut_off} {} of {names} {were} cut off", attempts(cut_off)),
+        _ => format!(
+            "{failed} {} of {names} failed, and {bound}{cut_off} {were} cut off",
+            attempts(failed)
+        ),
+    }
+}
+
+/// Returns the attempts that a planned stop or an operator has ended, which are no `failures`.
+fn cut_off_attempts(job: &JobStatus) -> u32 {
+    let ended = job.attempt.saturating_sub(u32::from(job.outcome.as_deref() == Some("running")));
+    let of_last_run = if job.due.is_some() { ended.saturating_sub(job.failures) } else { 0 };
+
+    // Without a failure, the error is that of such an attempt.
+    of_last_run.max(u32::from(job.failures == 0))
 }
 
 /// Whether the last failure of the member's work is one of the [`errors`].
