@@ -40,7 +40,7 @@ pub(super) use fault::{Check, Doubt, Fault, Remedy};
 pub(super) use health::{Health, Status};
 pub(super) use idle_jobs::{IdleJob, IdleReason};
 pub(super) use impasse::{Impasse, ImpasseKind, Stuck};
-pub(super) use jobs::{Failure, JobProblems};
+pub(super) use jobs::{Failure, JobProblems, RepeatedRun};
 pub(super) use lost_steps::LostStep;
 pub(super) use ranking::NEAR;
 pub(super) use selection::{just_met, nearest, other_faults};

@@ -1,5 +1,6 @@
 //! The third stage: the text and JSON of a timeline and its diagnosis.
 
+mod due_times;
 pub(super) mod elections;
 pub(super) mod explanation;
 mod facts;

@@ -69,6 +69,39 @@ fn the_fault_that_began_a_present_problem_is_not_earlier() {
     assert!(text.contains("LOST DISK of n1") && !text.contains("Earlier"), "{text}");
 }
 
+/// Two days after the crash of m1, a deploy adds two jobs, and another drops one of them.
+#[test]
+fn recent_changes_and_a_dropped_job_come_before_an_old_crash() {
+    let (history, newest) = whole("job_dropped_days_after_a_crash.journal");
+    let text = newest.brief();
+
+    let places = [
+        "\nJobs (2) on record: 1 continuous, 1 succeeded last time\n",
+        "  export  not declared since 21:32:15.380\n",
+        "m1, m2 and m3 shut down (SIGTERM), and started (21:32:11 to 21:32:18)",
+        "m1 does not declare job export (21:32:15)",
+        "\nEarlier: CRASH of m1 at 2027-01-02 21:31:26, 2 days ago",
+    ];
+    let places = places.map(|it| text.find(it));
+    assert!(places[0].is_some() && places.is_sorted(), "{text}");
+    assert_eq!(newest.to_json()["cause"]["cause"], "crash");
+
+    // Whoever asks for the crash gets it in full.
+    let asked = review(&history, Wanted::Term(2)).expect("a review").brief();
+    assert!(asked.contains("\nCause: CRASH of m1") && !asked.contains("SIGTERM"), "{asked}");
+}
+
+#[test]
+fn an_old_crash_is_not_earlier_if_nothing_has_changed() {
+    let mut records = records("job_dropped_days_after_a_crash.journal");
+    let deploy = Moment::parse("2027-01-04T21:31:39Z", Moment(0)).expect("a time");
+    records.retain(|record| record.wall.is_none_or(|wall| wall < deploy.0));
+    let history = history(records).expect("a group");
+
+    let text = review(&history, Wanted::Newest).expect("a review").brief();
+    assert!(text.contains("\nCause: CRASH of m1") && !text.contains("Earlier"), "{text}");
+}
+
 /// A deploy restarts the members around 03:53:07, and its handovers cost a few milliseconds.
 #[test]
 fn missing_records_are_no_time_without_a_leader() {

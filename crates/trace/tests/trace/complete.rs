@@ -1,6 +1,7 @@
-//! The text of `why` and `explain` may summarize what their JSON has, but omits none of it.
+//! The text of `why` and `explain` may summarize what their JSON has, but omits none of it, and
+//! each of its counts agrees with the JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hustings_trace::internal::explain::{Histories, Moment, Review, Wanted, review, wrapped};
@@ -22,19 +23,30 @@ pub(super) fn rows(review: &Review) -> usize {
 /// Returns what either text lacks, followed by that text.
 pub(super) fn omissions(review: &Review) -> Vec<String> {
     let json = review.to_json();
-    let of_text = |text: String| {
-        let report = Report { json: &json, lines: text.lines().collect() };
-        let checks = [Report::losses, Report::changes, Report::conditions, Report::voters];
-        let checks = checks.into_iter().chain([Report::links as fn(&_) -> _, Report::jobs]);
-        let found = Vec::from_iter(checks.flat_map(|check| check(&report)));
+    let of_text = |(text, is_full): (String, bool)| {
+        let report = Report { json: &json, lines: text.lines().collect(), is_full };
+        let found = [
+            report.losses(),
+            report.due_times(),
+            report.changes(),
+            report.conditions(),
+            report.voters(),
+            report.links(),
+            report.jobs(),
+            report.job_states(),
+            report.repeats(),
+            report.counts(),
+        ];
+        let found = found.concat();
         (!found.is_empty()).then(|| format!("omitted: {}\n{text}", found.join("; ")))
     };
-    [review.brief(), review.to_string()].into_iter().filter_map(of_text).collect()
+    [(review.brief(), false), (review.to_string(), true)].into_iter().filter_map(of_text).collect()
 }
 
 struct Report<'r> {
     json: &'r Value,
     lines: Vec<&'r str>,
+    is_full: bool,
 }
 
 impl Report<'_> {
@@ -50,8 +62,25 @@ impl Report<'_> {
         found
     }
 
+    /// The full report has each due time, by itself or within a range of its job.
+    fn due_times(&self) -> Vec<String> {
+        let is_listed = |job: &str, due: Moment| {
+            let lines = self.lines.iter().filter(|it| it.starts_with("    Lost: "));
+            let own = lines.filter(|it| it.contains(&format!(" of job {job} (")));
+            own.flat_map(|line| line.trim_end_matches('.').split(", due ").skip(1)).any(|range| {
+                let words = range.split([' ', ',']).take(3);
+                let ends = Vec::from_iter(words.filter(|it| it.ends_with('Z')).filter_map(moment));
+                ends[0] <= due && due <= ends[ends.len() - 1]
+            })
+        };
+
+        let lost = all(&self.json["state"]["jobs"]["lost"]).iter().filter(|_| self.is_full);
+        let ends = lost.flat_map(|it| ["first", "last"].map(|end| (text(&it["job"]), &it[end])));
+        let unlisted = ends.filter(|(job, due)| time(due).is_some_and(|due| !is_listed(job, due)));
+        unlisted.map(|(job, due)| format!("the due time {due} of {job}")).collect()
+    }
+
     fn changes(&self) -> Vec<String> {
-        let time = |value: &Value| Moment::parse(value.as_str()?, Moment(0)).ok();
         let Some(from) = time(&self.json["from"]) else { return Vec::new() };
         let times = all(&self.json["facts"]["changes"]).iter().filter_map(|it| time(&it["at"]));
         let near = times.filter(|at| at.since(from).max(from.since(*at)) <= NEAR).count();
@@ -59,7 +88,16 @@ impl Report<'_> {
         let title = self.lines.iter().find_map(|it| it.strip_prefix("Changes ("));
         let counted = title.and_then(number);
         let counted = counted.map_or(self.list("Changes").len(), |count| count as usize);
-        Vec::from_iter((counted < near).then(|| format!("{counted} of {near} changes")))
+        let mut found =
+            Vec::from_iter((counted < near).then(|| format!("{counted} of {near} changes")));
+
+        let newest = all(&self.json["facts"]["changes"]).last().and_then(|it| time(&it["at"]));
+        let is_recent = time(&self.json["state"]["at"])
+            .zip(newest)
+            .is_some_and(|(end, at)| end.since(at) <= NEAR);
+        let is_hidden = is_recent && title.is_some_and(|it| it.contains("none near"));
+        found.extend(is_hidden.then(|| "a recent change".to_owned()));
+        found
     }
 
     /// Each has one entry before the incident, and the next remedy there is its own.
@@ -96,11 +134,91 @@ impl Report<'_> {
         let jobs = &self.json["state"]["jobs"];
         let failing = all(&jobs["failures"]).iter().filter(|it| it["cleared"].is_null());
         let names = failing.map(|it| &it["job"]).chain(all(&jobs["paused"])).map(text);
+        let undeclared =
+            all(&self.json["facts"]["jobs"]).iter().filter(|it| it["state"] == "undeclared");
+        let names = names.chain(undeclared.map(|it| text(&it["job"])));
         let mut found = unnamed(names, &self.list("Jobs"), "job");
 
         let can_resume = self.present().iter().any(|it| is_remedy(it) && it.contains("job resume"));
         let lacks_remedy = !all(&jobs["paused"]).is_empty() && !can_resume;
         found.extend(lacks_remedy.then(|| "the remedy for a pause".to_owned()));
+        found
+    }
+
+    /// The title counts the declared jobs, in all and by state.
+    fn job_states(&self) -> Vec<String> {
+        let Some(title) = self.lines.iter().find_map(|it| it.strip_prefix("Jobs (")) else {
+            return Vec::from_iter(
+                all(&self.json["facts"]["jobs"]).first().map(|_| "the jobs".to_owned()),
+            );
+        };
+        let facts = &self.json["facts"];
+        let mut states = BTreeMap::<&str, u64>::new();
+        for state in
+            all(&facts["jobs"]).iter().map(|it| text(&it["state"])).filter(|it| *it != "undeclared")
+        {
+            *states.entry(state).or_default() += 1;
+        }
+        let unnamed = facts["unnamed_jobs"].as_u64().expect("a count");
+        let total = states.values().sum::<u64>() + unnamed;
+
+        let parts = title.split([':', ';']).nth(1).expect("the states").split(',').map(str::trim);
+        let sum: u64 = parts.clone().filter_map(number).sum();
+        let is_stated = |(state, count): &(&str, u64)| {
+            let word = state.trim_start_matches("no_").replace('_', " ");
+            let stated = parts.clone().find(|it| it.contains(&word)).and_then(number);
+            stated == Some(*count)
+                || (stated == Some(count + unnamed) && ["continuous", "waiting"].contains(state))
+        };
+
+        let wrong = states.into_iter().filter(|it| !is_stated(it));
+        let mut found =
+            Vec::from_iter(wrong.map(|(state, count)| format!("{count} jobs that are {state}")));
+        found.extend(
+            (number(title) != Some(total) || sum != total).then(|| format!("{total} jobs")),
+        );
+        found
+    }
+
+    /// The short report may leave out the runs that were repeated before the incident.
+    fn repeats(&self) -> Vec<String> {
+        let repeated = all(&self.json["state"]["jobs"]["repeated"]);
+        let is_due =
+            |it: &&Value| self.is_full || time(&it["succeeded_at"]) >= time(&self.json["from"]);
+        let due = repeated.iter().filter(is_due).count();
+
+        let lines = self.list("Jobs").into_iter().filter(|it| it.contains(", and ran again"));
+        let counted: u64 = lines.map(|it| number(it.trim()).unwrap_or(1)).sum();
+        let is_true = (due..=repeated.len()).contains(&(counted as usize));
+        Vec::from_iter((!is_true).then(|| format!("{counted} of {due} repeated runs")))
+    }
+
+    /// The titles count the rows of their lists, and no count stands for a single item.
+    fn counts(&self) -> Vec<String> {
+        let facts = &self.json["facts"];
+        let after = |title| self.lines.iter().find_map(|it| number(it.strip_prefix(title)?));
+        let others =
+            self.lines.iter().find(|it| it.contains(" other incident")).and_then(|it| number(it));
+        let omitted = self.json["incidents_omitted"].as_u64().expect("a count") as usize;
+
+        let mut found = Vec::new();
+        for (what, stated, count) in [
+            ("changes", after("Changes ("), all(&facts["changes"]).len()),
+            ("links", after("Broken links ("), all(&facts["links"]).len()),
+            ("incidents", others, all(&self.json["incidents"]).len() + omitted),
+        ] {
+            // The JSON has a limited number of changes.
+            let is_cut = what == "changes" && count >= 100;
+            if stated.is_some_and(|it| it != count as u64 && !is_cut) {
+                found.push(format!("the true count of {count} {what}"));
+            }
+        }
+
+        let own = self.lines.iter().filter(|it| {
+            it.starts_with("Changes") || it.starts_with("Work dropped") || it.starts_with("  ")
+        });
+        let single = own.filter(|it| it.contains(" 1 more"));
+        found.extend(single.map(|line| format!("the last item of `{line}`")));
         found
     }
 
@@ -134,6 +252,14 @@ fn is_remedy(line: &&str) -> bool {
 
 fn number(text: &str) -> Option<u64> {
     text.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok()
+}
+
+fn time(value: &Value) -> Option<Moment> {
+    moment(value.as_str()?)
+}
+
+fn moment(text: &str) -> Option<Moment> {
+    Moment::parse(text, Moment(0)).ok()
 }
 
 fn all(value: &Value) -> &[Value] {

@@ -1,6 +1,7 @@
 //! The state of a group at the end of the evidence, as its members reported it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::applications::DownApplications;
@@ -35,7 +36,8 @@ pub struct Health {
     /// The longest interval between a member's signs of life.
     pub(crate) interval: Option<Duration>,
     pub(crate) work: WorkStatus,
-    pub(crate) jobs: JobProblems,
+    /// Shared, because it can be large, and the review of each incident has a copy of the health.
+    pub(crate) jobs: Arc<JobProblems>,
     pub(crate) down: DownApplications,
     pub(crate) drained: Vec<Name>,
     /// The members whose last process stopped because of an error or a panic.
@@ -118,7 +120,7 @@ impl History {
         conditions.values_mut().for_each(|nodes| nodes.sort());
 
         let work = WorkStatus::of(self);
-        let jobs = JobProblems::of(self);
+        let jobs = Arc::new(JobProblems::of(self));
         let down = DownApplications::at(self, at);
 
         // Up to release 0.1.1, failing work and a down application raised no condition. The spans

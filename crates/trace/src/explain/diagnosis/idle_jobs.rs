@@ -21,7 +21,7 @@ pub(crate) struct IdleJob {
     pub(crate) is_over: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum IdleReason {
     /// A continuous job had stopped, and the handover waited for other work.
     Handover,

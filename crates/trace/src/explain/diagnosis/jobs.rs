@@ -1,4 +1,4 @@
-//! Collects what happened to the jobs: failures, lost runs and operators' orders.
+//! Collects what happened to the jobs: failures, lost and repeated runs, and operators' orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +13,8 @@ pub(crate) struct JobProblems {
     /// By job: the due times that it missed.
     pub(crate) missed: BTreeMap<Name, u64>,
     pub(crate) lost: Vec<LostRuns>,
+    /// In the order in which they succeeded.
+    pub(crate) repeated: Vec<RepeatedRun>,
     /// Each order's time, operator, action and job.
     pub(crate) orders: Vec<(Moment, [Name; 3])>,
     pub(crate) paused: BTreeSet<Name>,
@@ -28,10 +30,26 @@ pub(crate) struct Failure {
     pub(crate) cleared: Option<Moment>,
 }
 
+/// A scheduled run that was cut off, began again and succeeded. It may have had its effects twice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RepeatedRun {
+    pub(crate) job: Name,
+    pub(crate) due: Name,
+    /// The member on which it was first cut off; `None` if the records do not show that.
+    pub(crate) node: Option<Name>,
+    /// The attempt that succeeded, and its end.
+    pub(crate) attempt: u64,
+    pub(crate) at: Moment,
+}
+
 impl JobProblems {
     /// Replays a group's recorded events in time order.
     pub(crate) fn of(history: &History) -> JobProblems {
-        let mut problems = JobProblems { lost: history.lost.clone(), ..JobProblems::default() };
+        let mut problems = JobProblems {
+            lost: history.lost.clone(),
+            repeated: repeated_runs(history),
+            ..JobProblems::default()
+        };
         for event in &history.events {
             match &event.record.fact {
                 Fact::JobAttempt(attempt) => problems.add_attempt(event, attempt),
@@ -48,28 +66,37 @@ impl JobProblems {
         }
 
         // Spans may lack the success that ended `job_gave_up`, and a removed job has none.
+        let reports = history.conditions.iter().filter(|it| it.is(ConditionKind::JobGaveUp));
+        let last = reports.max_by_key(|it| (it.until.is_none(), it.until));
+        let ended = last.filter(|it| it.is_cleared).and_then(|it| it.until);
         for failure in problems.failures.values_mut().filter(|it| it.holds()) {
-            let reports = history.reports(ConditionKind::JobGaveUp, failure.at, history.span().1);
-            let last = reports.max_by_key(|it| (it.until.is_none(), it.until));
-            failure.cleared = last.filter(|it| it.is_cleared).and_then(|it| it.until);
+            failure.cleared = ended.filter(|ended| failure.at < *ended);
         }
 
-        // A continuous job records no success. Its failure is cleared at the end of the gap that
-        // contains it, if the work ran again after that gap.
-        let gaps = history
-            .job_gaps
-            .iter()
-            .chain(&history.gaps)
-            .filter(|gap| gap.after == Some(Work::Running));
-        for failure in problems
-            .failures
-            .values_mut()
-            .filter(|it| it.attempt.due.is_none() && !it.attempt.gave_up)
-        {
-            let own = gaps.clone().find(|gap| (gap.from..=gap.until).contains(&failure.at));
-            failure.cleared = failure.cleared.or(own.map(|gap| gap.until));
-        }
+        problems.clear_continuous(history);
         problems
+    }
+
+    /// A continuous job records no success. Its failure is cleared at the end of the gap that
+    /// contains it, if the work ran again after that gap.
+    fn clear_continuous(&mut self, history: &History) {
+        let mut open = BTreeMap::<Moment, Vec<&mut Failure>>::new();
+        for failure in self.failures.values_mut() {
+            if failure.attempt.due.is_none()
+                && !failure.attempt.gave_up
+                && failure.cleared.is_none()
+            {
+                open.entry(failure.at).or_default().push(failure);
+            }
+        }
+
+        let gaps = history.job_gaps.iter().chain(&history.gaps);
+        for gap in gaps.filter(|gap| gap.after == Some(Work::Running)) {
+            while let Some((&at, _)) = open.range(gap.from..).next().filter(|it| *it.0 <= gap.until)
+            {
+                open.remove(&at).into_iter().flatten().for_each(|it| it.cleared = Some(gap.until));
+            }
+        }
     }
 
     /// Counts the due times that were missed, and records or clears the job's failure.
@@ -112,6 +139,48 @@ impl JobProblems {
             failure.cleared.get_or_insert(event.at);
         }
     }
+}
+
+fn repeated_runs(history: &History) -> Vec<RepeatedRun> {
+    use JobOutcome::{Interrupted, PlannedStop, TimedOut, Unknown};
+    let mut found = Vec::new();
+    // The runs that have not ended, by job and due time: the attempt that was cut off, and where.
+    let mut cut_off = BTreeMap::<(&Name, &str), (u64, Option<&Name>)>::new();
+
+    for event in &history.events {
+        let Fact::JobAttempt(attempt) = &event.record.fact else { continue };
+        let Some(due) = attempt.due.as_deref() else { continue };
+        let run = (&attempt.job, due);
+
+        if attempt.gave_up {
+            cut_off.remove(&run);
+        } else if attempt.has_succeeded() {
+            let Some((_, node)) = cut_off.remove(&run).filter(|it| it.0 < attempt.attempt) else {
+                continue;
+            };
+            found.push(RepeatedRun {
+                job: attempt.job.clone(),
+                due: due.into(),
+                node: node.cloned(),
+                attempt: attempt.attempt,
+                at: event.at,
+            });
+        } else if attempt.has_died
+            || matches!(attempt.ending(), Interrupted | PlannedStop | TimedOut | Unknown)
+        {
+            cut_off.entry(run).or_insert((attempt.attempt, ran_on(history, event, attempt)));
+        }
+    }
+    found
+}
+
+/// Only the member that ran an attempt knows its length. Otherwise the next leader has found it.
+fn ran_on<'h>(history: &'h History, event: &'h Event, attempt: &JobAttempt) -> Option<&'h Name> {
+    if attempt.ran.is_some() {
+        return Some(event.node());
+    }
+    let [.., former, finder] = history.eras_until(event.at) else { return None };
+    (finder.leader == *event.node() && !former.runs.all.is_empty()).then_some(&former.leader)
 }
 
 impl Failure {

@@ -1,16 +1,18 @@
 //! Relates the problems that hold at the end of the evidence to each other, and to an incident.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cause::Cause;
 use super::episode::Episode;
 use super::health::Health;
+use super::ranking::{JUST_NOW, NEAR};
 use super::verdict::Verdict;
 use crate::Name;
 use crate::explain::timeline::{History, Moment, OrderAction, Reported};
 use hustings::internal::conditions::ConditionKind::{
-    self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobOverdue, LeadsWithoutWork,
-    NoLeader, NoQuorum, NotAMember, UnknownNode, WorkFailing,
+    self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobOverdue, JobPaused,
+    LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, UnknownNode, WorkFailing,
 };
 
 /// A condition that is raised this soon after a fault may be its result, as a missed run is.
@@ -29,13 +31,16 @@ impl Health {
         self.reported.iter().rfind(|it| it.is(root)).unwrap_or(condition)
     }
 
-    /// Returns when the first present condition or pause began that came after the end of
-    /// `episode`. A fault is not over while one of its members is missing, or lacks its vote.
-    pub(crate) fn problem_after(
+    /// Returns the time of the news that makes `episode` an earlier fault: the first present
+    /// condition or pause that began after it, or else the change at `changed`, if that is recent
+    /// and the fault is not. A fault is not earlier while one of its conditions holds, or while one
+    /// of its members is missing or lacks its vote.
+    pub(crate) fn news_after(
         &self,
         history: &History,
         episode: &Episode<'_>,
         verdict: &Verdict,
+        changed: Option<Moment>,
     ) -> Option<Moment> {
         let mut members = verdict.all().flat_map(|fault| &fault.members);
         let awaits_admission = self.conditions.contains_key(DiskNotAdmitted.code())
@@ -47,14 +52,40 @@ impl Health {
         // One of the faults around it may have begun the problem.
         let faults = verdict.all().filter(|fault| !fault.is_routine());
         let ended = faults.map(|fault| fault.at).fold(episode.until, Moment::max);
-        let conditions = self.conditions.keys().map(|code| first_report(history, code));
-        let conditions = conditions.filter(|at| at.since(ended) > REPORTED_WITHIN);
-        let pauses = self.jobs.paused.iter().filter_map(|paused| {
-            let mut orders = self.jobs.orders.iter().filter(|(_, [.., job])| job == paused);
-            orders.rfind(|(_, [_, action, _])| OrderAction::of(action) == OrderAction::Pause)
-        });
-        conditions.chain(pauses.map(|(at, _)| *at).filter(|at| *at > ended)).min()
+        let conditions = self.conditions.keys().map(|code| (code, first_report(history, code)));
+        let (later, held): (Vec<_>, Vec<_>) =
+            conditions.partition(|(_, since)| since.since(ended) > REPORTED_WITHIN);
+
+        // Failing work can raise its conditions several faults before the newest.
+        let is_of_work =
+            verdict.causes.iter().any(|it| it.is_of_work() || it.cause == Cause::JobLost);
+        let is_own = |(code, since): &(&Name, Moment)| {
+            episode.from.since(*since) <= NEAR || (is_of_work && concerns_work(code))
+        };
+        if held.iter().filter(|(code, _)| **code != JobPaused.code()).any(is_own) {
+            return None;
+        }
+
+        let pauses = self.pauses().filter(|at| *at > ended);
+        let problem = later.iter().map(|(_, since)| *since).chain(pauses).min();
+        let is_recent = |at: Moment| self.at.since(at) <= JUST_NOW;
+        problem
+            .or(changed.filter(|at| is_recent(*at) && !is_recent(ended) && at.since(ended) > NEAR))
     }
+
+    /// Returns the time of the last order to pause each job that is paused.
+    fn pauses(&self) -> impl Iterator<Item = Moment> {
+        let pauses = self.jobs.orders.iter().filter(|(_, [_, action, job])| {
+            OrderAction::of(action) == OrderAction::Pause && self.jobs.paused.contains(job)
+        });
+        let mut by_job = BTreeMap::new();
+        by_job.extend(pauses.map(|(at, [.., job])| (job, *at)));
+        by_job.into_values()
+    }
+}
+
+fn concerns_work(code: &Name) -> bool {
+    ["job_", "work_", "command_"].iter().any(|prefix| code.starts_with(prefix))
 }
 
 /// Returns since when a condition has held. A restart or new details begin another report of it.

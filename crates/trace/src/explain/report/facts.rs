@@ -8,6 +8,7 @@ mod voters;
 
 use serde_json::Value;
 
+pub(super) use self::changes::Changes;
 use super::lines::{Form, Line};
 use crate::explain::diagnosis::health::Health;
 use crate::explain::timeline::history::History;
@@ -21,6 +22,8 @@ pub(super) struct Facts {
     pub(super) changes: Table,
     /// The short form of the lost runs, which the full table of jobs has below each job.
     pub(super) lost: Option<Line>,
+    /// The continuous jobs that have no row, because no record names them.
+    unnamed_jobs: u64,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -49,17 +52,19 @@ impl Facts {
     pub(super) fn of(
         history: &History,
         state: &Health,
+        changes: &Changes,
         (from, until): (Moment, Moment),
         focus: (Moment, Moment),
     ) -> Facts {
         let breaks = links::breaks(history);
-        let (jobs, lost) = jobs::table(history, state, from);
+        let (jobs, lost, unnamed_jobs) = jobs::table(history, state, from);
         Facts {
             voters: voters::table(history, state, &breaks, from),
             links: links::table(history, &breaks, from, until),
-            changes: changes::table(history, from, until, focus),
+            changes: changes.table(history, from, focus),
             jobs,
             lost,
+            unnamed_jobs,
         }
     }
 
@@ -68,7 +73,8 @@ impl Facts {
         let tables = [("voters", voters), ("links", links), ("jobs", jobs), ("changes", changes)];
         let rows = |table: &Table| Value::from_iter(table.rows.iter().map(|row| row.json.clone()));
         let known = tables.into_iter().filter(|(_, table)| !table.title.is_empty());
-        known.map(|(key, table)| (key, rows(table))).collect()
+        let unnamed = (!jobs.title.is_empty()).then(|| ("unnamed_jobs", self.unnamed_jobs.into()));
+        known.map(|(key, table)| (key, rows(table))).chain(unnamed).collect()
     }
 }
 

@@ -1,18 +1,23 @@
-//! The text and JSON of the jobs' failures, lost runs and orders.
+//! The text and JSON of the jobs' failures, lost and repeated runs, and orders.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::{Value, json};
 
+use super::due_times::{describe_due, describe_made_up, due_ranges};
 use super::lines::Line;
 use super::remedies::{LET_RUNS_FINISH, table_advice};
 use super::words::{grouped, short_list};
-use crate::explain::diagnosis::{Failure, JobProblems, NEAR};
+use crate::explain::diagnosis::{Failure, JobProblems, NEAR, RepeatedRun};
 use crate::explain::timeline::{JobOutcome, LostRuns, Moment, iso};
 use crate::{JobAttempt, Name, OrderBy, plain, printable};
 use hustings::internal::conditions::ConditionKind;
 
-const LINES_MAX: usize = 8;
+/// The most ranges of due times in the evidence for a cause.
+const RANGES_MAX: usize = 8;
+/// The most repeated runs that get a line each in the short form.
+const REPEATS_MAX: usize = 2;
 /// The most errors of jobs that the short form quotes. It counts the jobs with others.
 const ERRORS_MAX: usize = 3;
 const AFTER_OVERRUN: &str = " After an `overrun`, make the job faster or its period longer.";
@@ -26,52 +31,65 @@ impl JobProblems {
             "conditions": conditions,
             "missed": self.missed.iter().map(|(job, count)| (&**job, *count)).collect::<Value>(),
             "lost": self.lost.iter().map(LostRuns::to_json).collect::<Value>(),
+            "repeated": self.repeated.iter().map(RepeatedRun::to_json).collect::<Value>(),
             "orders": orders.collect::<Value>(),
             "paused": self.paused.iter().map(|job| &**job).collect::<Value>(),
             "failures": self.failures.values().map(Failure::to_json).collect::<Value>(),
         })
     }
 
-    /// Returns the lines below a job's row: its last failure, and its lost runs by reason. `from` is
-    /// the beginning of the incident.
+    /// Returns the lines below a job's row: its last failure, its `repeated` runs, and its `lost`
+    /// runs by reason. `from` is the beginning of the incident.
     pub(super) fn lines(
         &self,
         job: &Name,
+        (repeated, lost): (&[&RepeatedRun], &[&LostRuns]),
         last_success: Option<Moment>,
         from: Moment,
         now: Moment,
     ) -> Vec<Line> {
         let failure = self.failures.get(job).map(|failure| failure.line("    ", from, now));
         let mut lines = Vec::from_iter(failure);
+        lines.extend(repeated.iter().map(|run| Line::new(format!("    {run}."))));
 
         let is_past = |lost: &LostRuns| lost.is_past(last_success, from);
-        let mut lost = Vec::from_iter(self.lost.iter().filter(|it| it.job == *job).cloned());
+        let mut lost = Vec::from_iter(lost.iter().copied().cloned());
         let repeat = lost.iter().rfind(|it| it.needs_retry() && !is_past(it)).cloned();
         lost.order_by_key(|it| (!is_past(it), it.reason.clone(), it.at));
 
         for series in lost.chunk_by(|one, next| one.is_like(next) && is_past(one) == is_past(next))
         {
             let remedy = repeat.as_ref().filter(|it| series.contains(it)).map(LostRuns::advice);
-            let text = format!("    Lost: {}.", describe_losses(series, now));
+            let text =
+                format!("    Lost: {}{}.", count_losses(series), due_ranges(series, now).concat());
             lines.push(Line::new(text).with_remedy(remedy));
         }
         lines
     }
 
-    /// Returns the `title` with the jobs that have recovered, and a line for each error of the rest.
+    /// Returns the `title` with the jobs that have recovered, the runs that began again, and a line
+    /// for each error of the rest. A job that is no longer declared has not recovered.
     pub(super) fn summarize_failures(
         &self,
         mut title: String,
+        is_declared: impl Fn(&Name) -> bool,
         from: Moment,
         now: Moment,
     ) -> Vec<Line> {
         let names = |group: &[&Failure]| short_list(group.iter().map(|it| &it.attempt.job));
         let recent = self.failures.values().filter(|it| !it.is_past(from));
-        let (mut open, recovered): (Vec<_>, Vec<_>) =
+        let (mut open, mut recovered): (Vec<_>, Vec<_>) =
             recent.partition(|it| it.cleared.is_none() || it.is_planned_stop());
         open.order_by_key(|it| (!it.is_planned_stop(), !it.attempt.gave_up));
         let mut errors = grouped(open, |it| (it.attempt.ending(), &it.attempt.error));
-        let others = errors.split_off(errors.len().min(ERRORS_MAX)).concat();
+        let quoted = if errors.len() > ERRORS_MAX + 1 { ERRORS_MAX } else { errors.len() };
+        let others = errors.split_off(quoted).concat();
+
+        let repeated = Vec::from_iter(self.repeated.iter().filter(|it| from.since(it.at) <= NEAR));
+        let runs = BTreeSet::from_iter(repeated.iter().map(|it| (&it.job, Some(&*it.due))));
+        recovered.retain(|Failure { attempt, .. }| {
+            is_declared(&attempt.job) && !runs.contains(&(&attempt.job, attempt.due.as_deref()))
+        });
 
         title
             .extend((!recovered.is_empty()).then(|| format!("; recovered: {}", names(&recovered))));
@@ -84,6 +102,7 @@ impl JobProblems {
         }
         let rest = format!("  With other errors: {}.", names(&others));
         lines.extend((!others.is_empty()).then(|| Line::new(rest)));
+        lines.extend(summarize_repeats(&repeated));
         lines
     }
 
@@ -153,6 +172,39 @@ impl Failure {
     }
 }
 
+fn summarize_repeats(all: &[&RepeatedRun]) -> Vec<Line> {
+    if all.len() <= REPEATS_MAX {
+        return all.iter().map(|run| Line::new(format!("  {run}."))).collect();
+    }
+    let (count, jobs) = (all.len(), short_list(all.iter().map(|it| &it.job)));
+    vec![Line::new(format!("  {count} runs of {jobs} were cut off, and ran again."))]
+}
+
+/// `export (due 2026-01-01T02:30:00Z) was cut off on n1, and ran again`
+impl fmt::Display for RepeatedRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (due {}) was cut off", self.job, self.due)?;
+        self.node.iter().try_for_each(|node| write!(f, " on {node}"))?;
+        f.write_str(", and ran again")?;
+        if self.attempt > 2 {
+            write!(f, " ({} attempts in all)", self.attempt)?;
+        }
+        Ok(())
+    }
+}
+
+impl RepeatedRun {
+    fn to_json(&self) -> Value {
+        json!({
+            "job": &*self.job,
+            "due": &*self.due,
+            "cut_off_on": self.node.as_deref(),
+            "attempts": self.attempt,
+            "succeeded_at": iso(self.at),
+        })
+    }
+}
+
 fn advice_on_losses(all: &[&LostRuns]) -> String {
     let job = if all.iter().all(|it| it.job == all[0].job) { &all[0].job } else { "NAME" };
     let mut text = format!(
@@ -172,28 +224,18 @@ fn runs(count: u64) -> String {
     format!("{count} {}", if count == 1 { "run" } else { "runs" })
 }
 
-fn describe_due(first: &str, last: &str) -> String {
-    if first == last { format!(", due {last}") } else { format!(", due {first} to {last}") }
-}
-
-fn describe_made_up(count: usize) -> String {
-    if count == 0 { String::new() } else { format!(" ({count} made up by a retry)") }
+/// Counts losses of one job for one reason.
+fn count_losses(series: &[LostRuns]) -> String {
+    let LostRuns { job, reason, .. } = &series[0];
+    format!("{} of job {job} ({})", runs(total(series)), plain(reason.code()))
 }
 
 /// Describes losses of one job for one reason, with their latest due times.
 pub(super) fn describe_losses(series: &[LostRuns], now: Moment) -> String {
-    let LostRuns { job, reason, .. } = &series[0];
-    let mut text = format!("{} of job {job} ({})", runs(total(series)), plain(reason.code()));
-
-    let (earlier, latest) = series.split_at(series.len().saturating_sub(LINES_MAX));
-    for lost in latest {
-        text += &match &lost.due {
-            Some([first, last]) => describe_due(first, last),
-            None => format!(", {} before {}", lost.count, lost.at.shown(now)),
-        };
-        text += &describe_made_up(lost.made_up.len());
-    }
-    text + if earlier.is_empty() { "" } else { "; --json lists the earlier ones" }
+    let ranges = due_ranges(series, now);
+    let (earlier, latest) = ranges.split_at(ranges.len().saturating_sub(RANGES_MAX));
+    let rest = if earlier.is_empty() { "" } else { "; --json lists the earlier ones" };
+    count_losses(series) + &latest.concat() + rest
 }
 
 impl LostRuns {

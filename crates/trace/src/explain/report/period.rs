@@ -53,8 +53,11 @@ impl Period {
 
         let newest = others.last().map(|episode| episode.from);
         others.order_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
+
+        // Beyond the limit are the newest, and at least two to count.
+        let diagnosed = if others.len() > DIAGNOSED_MAX + 2 { DIAGNOSED_MAX } else { others.len() };
         for (at, episode) in others.into_iter().enumerate() {
-            if at < DIAGNOSED_MAX || Some(episode.from) == newest {
+            if at < diagnosed || Some(episode.from) == newest {
                 // Omit a start or a planned change that cost neither work nor the leader, as when a
                 // follower loses contact in a shutdown of all members.
                 let cause = Verdict::of(history, episode).causes.swap_remove(0);

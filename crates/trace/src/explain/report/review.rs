@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::explanation::{Explanation, Wanted};
-use super::facts::Facts;
+use super::facts::{Changes, Facts};
 use super::finding::{Diagnosis, Finding};
 use super::lines::{Form, as_sentences, as_text};
 use super::period::Period;
@@ -48,7 +48,7 @@ pub struct Review {
     pub(crate) gap: Option<Gap>,
     pub(super) period: Period,
     pub(super) is_newest: bool,
-    /// Whether the incident was over before a present problem began.
+    /// Whether the incident ended before a present problem began, or long before a recent change.
     pub(super) is_earlier: bool,
     /// The requested time, if the evidence does not reach it.
     pub(super) outside: Option<Moment>,
@@ -99,10 +99,13 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         // A member can be absent for weeks, which would be near every change.
         let ended = episode.filter(|it| it.is_over || it.is_outage()).map_or(from, |it| it.until);
         let fault = episode.filter(|_| review.is_newest && !review.is_routine());
-        let problem = fault.and_then(|it| review.state.problem_after(history, it, &review.verdict));
-        review.is_earlier = problem.is_some();
-        let focus = problem.map_or((from, ended), |began| (began, began));
-        review.facts = Facts::of(history, &review.state, (from, until), focus);
+        let changes = Changes::until(history, until);
+        let (state, verdict) = (&review.state, &review.verdict);
+        let news = fault.and_then(|it| state.news_after(history, it, verdict, changes.newest()));
+
+        review.is_earlier = news.is_some();
+        let focus = news.map_or((from, ended), |began| (began, began));
+        review.facts = Facts::of(history, &review.state, &changes, (from, until), focus);
     }
 
     if let Some(at) = outside {

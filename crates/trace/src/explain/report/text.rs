@@ -5,7 +5,7 @@ use super::lines::{Form, Line, remove_repeated_remedies};
 use super::present::ASK_STATUS;
 use super::remedies::pause_advice;
 use super::review::Review;
-use super::words::grouped;
+use super::words::{grouped, list};
 use crate::explain::diagnosis::cause::Cause;
 use crate::explain::diagnosis::episode::OUTAGE_MIN;
 use crate::explain::diagnosis::fault::{Fault, Remedy};
@@ -75,8 +75,9 @@ impl Review {
             let (cause, command) = (it.cause.headline(), self.period.command(it.from));
             let has_more = self.verdict.all().skip(1).any(|it| !it.is_routine());
             let more = if has_more { ", with other faults" } else { "" };
-            facts
-                .push(Line::new(format!("\nEarlier: {cause} {time}{more}{gap}. See `{command}`.")));
+            let age = spoken(self.state.at.since(it.from));
+            let text = format!("\nEarlier: {cause} {time}, {age} ago{more}{gap}. See `{command}`.");
+            facts.push(Line::new(text));
             return facts;
         }
 
@@ -160,7 +161,9 @@ impl Review {
             let has_own_gap =
                 work.gap.as_ref().map(|it| it.from) != self.gap.as_ref().map(|it| it.from);
             let mut fact = work.describe(has_own_gap || self.gap.is_none(), now);
-            fact.extend((group.len() > 1).then(|| format!(" Likewise {} more.", group.len() - 1)));
+            let rest =
+                Vec::from_iter(group[1..].iter().map(|it| format!("{} in T{}", it.node, it.term)));
+            fact.extend((!rest.is_empty()).then(|| format!(" Likewise: {}.", list(&rest))));
             lines.push(Line::new(fact).with_remedy(remedy));
         }
         self.without_outdated_remedies(lines)

@@ -1,5 +1,7 @@
 //! Small pieces of wording that all reports share.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 /// Joins names as in a sentence: `a, b and c`.
 pub(crate) fn list<T: std::fmt::Display>(names: &[T]) -> String {
     let names: Vec<String> = names.iter().map(T::to_string).collect();
@@ -11,7 +13,7 @@ pub(crate) fn list<T: std::fmt::Display>(names: &[T]) -> String {
 
 /// Joins the distinct names, and counts the last of many: `a, b, c, d and 5 more`.
 pub(super) fn short_list<T: std::fmt::Display + Ord>(names: impl Iterator<Item = T>) -> String {
-    let names = std::collections::BTreeSet::from_iter(names);
+    let names = BTreeSet::from_iter(names);
     let mut names = Vec::from_iter(names.iter().map(T::to_string));
     if names.len() > 5 {
         let more = names.split_off(4).len();
@@ -21,17 +23,18 @@ pub(super) fn short_list<T: std::fmt::Display + Ord>(names: impl Iterator<Item =
 }
 
 /// Groups the items with equal keys, in the order of each group's first item.
-pub(super) fn grouped<T, K: PartialEq>(
+pub(super) fn grouped<T, K: Ord>(
     items: impl IntoIterator<Item = T>,
     key: impl Fn(&T) -> K,
 ) -> Vec<Vec<T>> {
-    let mut groups = Vec::<(K, Vec<T>)>::new();
+    let mut groups = Vec::<Vec<T>>::new();
+    let mut positions = BTreeMap::new();
     for item in items {
-        let key = key(&item);
-        match groups.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, group)) => group.push(item),
-            None => groups.push((key, vec![item])),
+        let at = *positions.entry(key(&item)).or_insert(groups.len());
+        match groups.get_mut(at) {
+            Some(group) => group.push(item),
+            None => groups.push(vec![item]),
         }
     }
-    groups.into_iter().map(|(_, group)| group).collect()
+    groups
 }

@@ -1,15 +1,17 @@
 //! The table of changes by time: starts, stops, orders, members, releases, settings and schedules.
 
-use std::collections::BTreeSet;
+mod summary;
+
 use std::time::Duration;
 
 use serde_json::json;
 
+use self::summary::Focus;
 use super::{Line, Row, Table, when};
 use crate::explain::diagnosis::ranking::JUST_NOW;
 use crate::explain::diagnosis::ranking::NEAR;
 use crate::explain::report::signs::describe_handover;
-use crate::explain::report::words::{grouped, list, short_list};
+use crate::explain::report::words::list;
 use crate::explain::timeline::codes::Reason;
 use crate::explain::timeline::eras::Era;
 use crate::explain::timeline::event::Event;
@@ -22,13 +24,18 @@ use crate::sorting::OrderBy;
 use crate::{Fact, Name, printable};
 use hustings::internal::conditions::ConditionKind::FollowersDisconnected;
 
-/// The most rows before the incident, and from it on, in the full report.
+/// The most rows in the full report: before the incident, from it on, and of the last 15 minutes.
 const LISTED_MAX: usize = 100;
-/// The most kinds of change that the short form describes. It counts the others.
-const KINDS_MAX: usize = 4;
 /// Members that do the same within this time share a row.
 const TOGETHER: Duration = Duration::from_secs(1);
 const UNRECORDED: &str = "exited without a recorded shutdown";
+
+/// The changes up to a time, the oldest first.
+pub(in crate::explain::report) struct Changes {
+    all: Vec<Change>,
+    /// The end of the evidence, if they reach it.
+    now: Option<Moment>,
+}
 
 struct Change {
     at: Moment,
@@ -56,72 +63,58 @@ enum Step {
     FirstStart,
 }
 
-/// Lists the changes up to `until`. `from` is the beginning of the incident.
-pub(super) fn table(
-    history: &History,
-    from: Moment,
-    until: Moment,
-    focus: (Moment, Moment),
-) -> Table {
-    let mut all = Vec::new();
-    for node in history.members.nodes() {
-        add_processes(&mut all, history, history.members.processes(node));
+impl Changes {
+    pub(in crate::explain::report) fn until(history: &History, until: Moment) -> Changes {
+        let mut all = Vec::new();
+        for node in history.members.nodes() {
+            add_processes(&mut all, history, history.members.processes(node));
+        }
+        let maintenance = history.members.maintenance(Moment::default(), until);
+        all.extend(maintenance.iter().map(|(at, node, it)| Change {
+            plural: Some(it.describe_several()),
+            ..Change::new(*at, node, it.describe())
+        }));
+        all.extend(history.events.iter().filter_map(|event| Change::of_event(history, event)));
+        all.extend(history.eras().iter().filter_map(Change::of_received_handover));
+        all.retain(|change| change.at <= until);
+        all.order_by_key(|change| change.at);
+
+        all.dedup_by(|next, last| last.absorbs_restart(next, history));
+        all.dedup_by(|next, last| last.absorbs_same(next));
+        Changes { all, now: Some(history.span().1).filter(|end| *end <= until) }
     }
-    let maintenance = history.members.maintenance(Moment::default(), until);
-    all.extend(maintenance.iter().map(|(at, node, it)| Change {
-        plural: Some(it.describe_several()),
-        ..Change::new(*at, node, it.describe())
-    }));
-    all.extend(history.events.iter().filter_map(|event| Change::of_event(history, event)));
-    all.extend(history.eras().iter().filter_map(Change::of_received_handover));
-    all.retain(|change| change.at <= until);
-    all.order_by_key(|change| change.at);
 
-    all.dedup_by(|next, last| last.absorbs_restart(next, history));
-    all.dedup_by(|next, last| last.absorbs_same(next));
-
-    let earlier = all.partition_point(|change| change.at < from);
-    let listed = &all[earlier.saturating_sub(LISTED_MAX)..all.len().min(earlier + LISTED_MAX)];
-    let row = |change: &Change| {
-        let json = json!({ "at": iso(change.at), "what": change.describe() });
-        Row::new(vec![when(history, change.at), change.describe()], json)
-    };
-    let title = match all.len() - listed.len() {
-        0 => "Changes".to_owned(),
-        unlisted => format!("Changes, without the {unlisted} furthest from the incident"),
-    };
-    Table::new(title, listed.iter().map(row).collect(), vec![summary(history, &all, focus)])
-}
-
-/// Counts all changes, and describes each kind of those near the time from `from` to `until`.
-fn summary(history: &History, all: &[Change], (from, until): (Moment, Moment)) -> Line {
-    let distance = |it: &&Change| from.since(it.at).max(it.at.since(until));
-    let mut kinds = grouped(all.iter().filter(|it| distance(it) <= JUST_NOW), |it| &it.kind);
-    kinds.order_by_key(|kind| (kind[0].step, kind.iter().map(distance).min()));
-    let others = kinds.iter().filter(|kind| kind[0].step != Step::FirstStart).count();
-    kinds.truncate(others.clamp(1, KINDS_MAX));
-    kinds.order_by_key(|kind| kind[0].at);
-
-    let second = |at| when(history, at).split('.').next().unwrap_or_default().to_owned();
-    let describe = |kind: &Vec<&Change>| {
-        let (first, nodes) = (kind[0], short_list(kind.iter().flat_map(|it| &it.nodes)));
-        let what = first.plural.filter(|_| nodes != *first.nodes[0]).unwrap_or(&first.kind);
-        let mut time = vec![second(first.span.0), second(kind[kind.len() - 1].span.1)];
-        time.dedup();
-        let all = kind.iter().flat_map(|it| &it.nodes);
-        let count: usize = kind.iter().map(|it| it.nodes.len() * (it.repeats + 1)).sum();
-        let is_repeated = count > BTreeSet::from_iter(all).len();
-        let times = is_repeated.then(|| format!("{count} in all, "));
-        format!("{nodes} {what} ({}{})", times.unwrap_or_default(), time.join(" to "))
-    };
-    let mut parts = Vec::from_iter(kinds.iter().map(describe));
-    let more = all.len() - kinds.iter().map(Vec::len).sum::<usize>();
-    match (parts.len(), more) {
-        (0, _) => parts.push("none near the incident".to_owned()),
-        (_, 0) => {}
-        _ => parts.push(format!("and {more} more")),
+    /// Returns the time of the newest change, other than a stop, which the voters show.
+    pub(in crate::explain::report) fn newest(&self) -> Option<Moment> {
+        self.all.iter().rfind(|it| it.step != Step::Stop).map(|it| it.at)
     }
-    Line::new(format!("Changes ({}): {}.", all.len(), parts.join("; ")))
+
+    /// `from` is the beginning of the incident. The short form has the changes near `incident`.
+    pub(super) fn table(
+        &self,
+        history: &History,
+        from: Moment,
+        incident: (Moment, Moment),
+    ) -> Table {
+        let Changes { all, now } = self;
+        let earlier = all.partition_point(|change| change.at < from);
+        let (near, later) = all.split_at(all.len().min(earlier + LISTED_MAX));
+        let is_recent = |it: &&Change| now.is_some_and(|now| now.since(it.at) <= JUST_NOW);
+        let recent = later[later.len().saturating_sub(LISTED_MAX)..].iter().filter(is_recent);
+
+        let row = |change: &Change| {
+            let json = json!({ "at": iso(change.at), "what": change.describe() });
+            Row::new(vec![when(history, change.at), change.describe()], json)
+        };
+        let listed = near[earlier.saturating_sub(LISTED_MAX)..].iter().chain(recent);
+        let rows = Vec::from_iter(listed.map(row));
+
+        let title = match all.len() - rows.len() {
+            0 => "Changes".to_owned(),
+            unlisted => format!("Changes, without {unlisted} that are further from the incident"),
+        };
+        Table::new(title, rows, vec![summary::line(history, all, Focus { incident, now: *now })])
+    }
 }
 
 /// Adds the starts and the ends of one member's processes.

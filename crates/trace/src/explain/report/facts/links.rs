@@ -48,7 +48,7 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
         let silent_for = match fact {
             // Followers send each other nothing, so their silence does not date a break.
             Fact::PeerLost { peer, silent_for, .. } => {
-                silent_for.unwrap_or_default().min(led_for(history, event, [by, peer]))
+                led_for(history, event, [by, peer], silent_for.unwrap_or_default())
             }
             Fact::Alive(_) => Duration::ZERO,
             Fact::PeerError { peer, error } => {
@@ -88,15 +88,51 @@ pub(super) fn breaks(history: &History) -> Vec<Break<'_>> {
     all
 }
 
-/// Returns for how long only `nodes` had led by the time of `event`.
-fn led_for(history: &History, event: &Event, nodes: [&Name; 2]) -> Duration {
+/// Returns for how long only `nodes` had led by the time of `event`, up to `limit`.
+fn led_for(history: &History, event: &Event, nodes: [&Name; 2], limit: Duration) -> Duration {
     let eras = history.eras_until(event.at).iter().rev();
-    let first = eras.take_while(|era| nodes.contains(&&era.leader)).last();
-    first.map_or(Duration::ZERO, |era| event.at.since(era.since))
+    let mut led = Duration::ZERO;
+    for era in eras.take_while(|era| nodes.contains(&&era.leader)) {
+        led = event.at.since(era.since);
+        if led >= limit {
+            return limit;
+        }
+    }
+    led
+}
+
+/// By member: when each report of a slow or failed disk began, and the latest end of any so far.
+struct DiskReports<'h>(BTreeMap<&'h Name, Vec<(Moment, Moment)>>);
+
+impl<'h> DiskReports<'h> {
+    fn of(history: &'h History) -> DiskReports<'h> {
+        let mut by_node = BTreeMap::<&Name, Vec<_>>::new();
+        for it in history.conditions.iter().filter(|it| it.is(StorageSlow) || it.is(StorageFailed))
+        {
+            let until = it.until.unwrap_or(Moment(u64::MAX));
+            by_node.entry(&it.node).or_default().push((it.from, until));
+        }
+
+        for reports in by_node.values_mut() {
+            reports.order_by_key(|(from, _)| *from);
+            for at in 1..reports.len() {
+                reports[at].1 = reports[at].1.max(reports[at - 1].1);
+            }
+        }
+        DiskReports(by_node)
+    }
+
+    fn overlap(&self, node: &Name, from: Moment, until: Moment) -> bool {
+        let reports = self.0.get(node).map_or(&[][..], Vec::as_slice);
+        let begun = &reports[..reports.partition_point(|(began, _)| *began <= until)];
+        begun.last().is_some_and(|(_, ended)| from < *ended)
+    }
 }
 
 pub(super) fn table(history: &History, breaks: &[Break<'_>], from: Moment, until: Moment) -> Table {
-    let mut links = Vec::from_iter(breaks.iter().filter_map(|one| one.while_peer_ran(history)));
+    let disks = DiskReports::of(history);
+    let mut links =
+        Vec::from_iter(breaks.iter().filter_map(|it| it.while_peer_ran(history, &disks)));
     links.retain(|link| link.until.is_none_or(|ended| link.from <= until && from <= ended));
     links.order_by_key(|link| (link.until.is_some(), link.from));
 
@@ -173,7 +209,7 @@ impl<'h> Break<'h> {
     }
 
     /// Returns the part of the break in which the peer ran, and could have answered.
-    fn while_peer_ran(&self, history: &History) -> Option<Break<'h>> {
+    fn while_peer_ran(&self, history: &History, disks: &DiskReports<'_>) -> Option<Break<'h>> {
         // A peer that refuses a non-member has answered, so the link works.
         let (first, last) = self.peer_ran.filter(|_| self.problem != Problem::NotAMember)?;
         let (members, end) = (&history.members, self.until.unwrap_or(history.span().1));
@@ -189,8 +225,7 @@ impl<'h> Break<'h> {
         let end = until.unwrap_or(end);
         let stalled = |node| members.stalls(node, from, end).iter().map(|it| it.lag).sum();
         let longest_stall: Duration = Duration::max(stalled(self.by), stalled(self.peer));
-        let mut disks = [StorageSlow, StorageFailed].map(|kind| history.reports(kind, from, end));
-        let awaits_disk = disks.iter_mut().flatten().any(|it| it.node == *self.peer);
+        let awaits_disk = disks.overlap(self.peer, from, end);
         let is_explained = longest_stall * 2 >= end.since(from) || awaits_disk;
 
         // A member may not try a restarted peer again before its next election.

@@ -21,7 +21,7 @@ use hustings::internal::conditions::ConditionKind::{
 
 const UNDRAIN: &str = "run `hustings undrain` on a drained member whose application is healthy.";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Presence {
     Running,
     Stopped,

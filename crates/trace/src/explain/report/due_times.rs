@@ -1,0 +1,54 @@
+//! Writes the due times of lost runs as ranges. Each text begins with a comma.
+
+use std::time::Duration;
+
+use crate::explain::timeline::{LostRuns, Moment, spoken};
+use crate::printable;
+
+/// The fewest evenly spaced due times that are written as a range.
+const RANGE_MIN: usize = 3;
+
+/// Returns all due times of one job's losses. The records do not have the schedule, so single runs
+/// form a range only if they are evenly spaced, and the range names its step.
+pub(super) fn due_ranges(series: &[LostRuns], now: Moment) -> Vec<String> {
+    let times = Vec::from_iter(series.iter().map(single_due_time));
+    let mut ranges = Vec::new();
+
+    let mut at = 0;
+    while let Some(lost) = series.get(at) {
+        let even = evenly_spaced(&times[at..]);
+        let count = even.map_or(1, |(count, _)| count);
+        let mut text = match lost.due.as_ref().zip(series[at + count - 1].due.as_ref()) {
+            Some(([first, _], [_, last])) => describe_due(first, last),
+            None => format!(", {} before {}", lost.count, lost.at.shown(now)),
+        };
+        text.extend(even.map(|(_, step)| format!(" every {}", spoken(step))));
+
+        ranges.push(text + &describe_made_up(lost.made_up.len()));
+        at += count;
+    }
+    ranges
+}
+
+pub(super) fn describe_due(first: &str, last: &str) -> String {
+    let (first, last) = (printable(first), printable(last));
+    if first == last { format!(", due {last}") } else { format!(", due {first} to {last}") }
+}
+
+pub(super) fn describe_made_up(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(" ({count} made up by a retry)") }
+}
+
+/// Returns the due time, if `lost` is one run that no retry has made up.
+fn single_due_time(lost: &LostRuns) -> Option<Moment> {
+    let [due, _] = lost.due.as_ref().filter(|_| lost.count == 1 && lost.made_up.is_empty())?;
+    Moment::parse(due, lost.at).ok()
+}
+
+/// Returns how many of the first `times` are evenly spaced, and their step, if they form a range.
+fn evenly_spaced(times: &[Option<Moment>]) -> Option<(usize, Duration)> {
+    let mut steps = times.windows(2).map(|pair| Some(pair[1]?.since(pair[0]?)));
+    let step = steps.next()?.filter(|step| !step.is_zero())?;
+    let count = 2 + steps.take_while(|next| *next == Some(step)).count();
+    (count >= RANGE_MIN).then_some((count, step))
+}
