@@ -19,14 +19,14 @@ pub use situation::{Case, Situation};
 use crate::printable;
 
 /// A remedy. Its words begin in lower case, and end with a full stop.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Advice {
     /// The members on which to act, unless the words name them.
     place: Option<String>,
     parts: Vec<Part>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Part {
     Words(String),
     Command(Command),

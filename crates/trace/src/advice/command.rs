@@ -15,7 +15,7 @@ pub struct Target {
 }
 
 /// A command of `hustings`, without its [`Target`].
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Command {
     verb: &'static str,
     scope: Scope,
@@ -23,7 +23,7 @@ pub struct Command {
     flags: Vec<String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Scope {
     Group,
     Cluster,
@@ -86,13 +86,14 @@ impl Command {
             (_, Some(at), _) => format!("{at}{}", target.tls),
         };
 
-        // A name that looks like a flag must follow `--`, and so must come last.
+        // A name that looks like a flag must follow `--`, and so come last. The evidence may have one.
         let (operands, flags) = (self.operands.join(" "), self.flags.join(" "));
         let rest = match self.operands.iter().any(|it| it.starts_with('-')) {
-            true => [&*flags, "--", &*operands],
-            false => [&*operands, &*flags, ""],
+            _ if self.scope == Scope::Evidence => [&*flags, &*reach, "", ""],
+            true => [&*reach, &*flags, "--", &*operands],
+            false => [&*reach, &*operands, &*flags, ""],
         };
-        let words = ["hustings", self.verb, &reach].into_iter().chain(rest);
+        let words = ["hustings", self.verb].into_iter().chain(rest);
         Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ")
     }
 }

@@ -21,6 +21,8 @@ pub struct Losses<'a> {
     pub due: Option<&'a str>,
     /// Whether one may have done its work.
     pub is_uncertain: bool,
+    /// Whether an operator has paused or cancelled a run that `job retry --all` would repeat too.
+    pub has_intended: bool,
 }
 
 /// Returns the remedy for lost runs. `list` is the command that shows their due times.
@@ -36,6 +38,12 @@ pub fn repeat(losses: &Losses<'_>, list: Command) -> Advice {
             retry = retry.option("--due", losses.due, "TIME");
         }
         Advice::new(format!("{when}repeat the run with ")) + retry + ", if it still matters."
+    } else if losses.has_intended {
+        Advice::new(format!("{when}repeat each run that matters with "))
+            + retry.operand(job, "NAME").option("--due", None, "TIME")
+            + ". "
+            + list
+            + " has the due times."
     } else {
         let retry = if job.is_some() { retry.operand(job, "NAME") } else { retry };
         Advice::new(format!("{when}repeat the runs with "))

@@ -10,6 +10,7 @@ mod idle;
 mod remedies;
 mod requests;
 mod selection;
+mod summary;
 mod undone;
 
 use std::collections::BTreeMap;

@@ -187,5 +187,10 @@ fn of_lost_runs(group: &Group, kind: ConditionKind) -> Option<Advice> {
         losses.count = job.lost.iter().fold(losses.count, |sum, it| sum.saturating_add(it.count));
         losses.is_uncertain |= job.lost.iter().any(|loss| loss.uncertain);
     }
+
+    let mut covered =
+        jobs::of(group).iter().filter(|job| named.len() > 1 || named.contains(&job.name));
+    let is_intended = |reason: &str| ["paused", "cancelled"].contains(&reason);
+    losses.has_intended = covered.any(|job| job.lost.iter().any(|it| is_intended(&it.reason)));
     (losses.count > 0).then(|| advice::repeat(&losses, Command::on_group("job list")))
 }

@@ -1,6 +1,7 @@
 //! The first part of a report: the verdict, and each present problem with its remedy.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::finding::Finding;
 use super::lines::{Form, Line, remove_repeated_remedies};
@@ -101,7 +102,8 @@ impl Review {
                 jobs.all(|job| problems.failures.get(job).is_some_and(|it| it.cleared.is_none()))
             }
             Some(JobGaveUp | JobMissed) => {
-                jobs.all(|job| problems.lost.iter().any(|it| it.job == *job))
+                let losers = BTreeSet::from_iter(problems.lost.iter().map(|it| &it.job));
+                jobs.all(|job| losers.contains(job))
             }
             _ => false,
         }

@@ -21,7 +21,7 @@ use hustings::internal::conditions::ConditionKind::{
     DiskNotAdmitted, FollowersDisconnected, NotAMember, StorageFailed, UnknownNode,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Presence {
     Running,
     Stopped,
