@@ -152,7 +152,7 @@ impl Stub {
                 self.search(&query, depth)
             }
             path => {
-                assert_eq!(query["raw_traces"], "true");
+                assert_eq!([&query["raw_traces"], &query["rawTraces"]], ["true"; 2]);
                 [path.strip_prefix("traces/").ok_or(NO_ROUTE)?].into()
             }
         };
@@ -165,6 +165,19 @@ impl Stub {
 
     /// The newest traces with a span that starts in the range and meets all other conditions.
     fn search(&self, query: &Query<'_>, depth: usize) -> BTreeSet<&str> {
+        for (old, new) in [
+            ("service_name", "serviceName"),
+            ("operation_name", "operationName"),
+            ("duration_min", "durationMin"),
+            ("start_time_min", "startTimeMin"),
+            ("start_time_max", "startTimeMax"),
+            ("search_depth", "searchDepth"),
+            ("raw_traces", "rawTraces"),
+        ] {
+            let value = |name| query.get(format!("query.{name}").as_str());
+            assert_eq!(value(old), value(new), "a release may know only one of {old} and {new}");
+        }
+
         assert_eq!(query["query.raw_traces"], "true");
         let tags = query.get("query.attributes").map_or("{}", |tags| tags);
         let tags: BTreeMap<String, Value> = serde_json::from_str(tags).expect("an object");

@@ -212,7 +212,8 @@ impl Stub {
             return found.map_err(|error| (StatusCode::BAD_REQUEST, error));
         }
         let id = id_of(uri.path().strip_prefix(self.route).ok_or(NOT_FOUND)?);
-        let range = uri.query().map(range_of);
+        let query = uri.query().and_then(|query| query.strip_suffix("span_pruning=false"));
+        let range = query.expect("pruning is turned off").strip_suffix('&').map(range_of);
         self.fetched.lock().unwrap().push((id, range.is_some()));
 
         // Tempo may return only the spans within the range.

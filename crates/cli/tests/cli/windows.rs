@@ -159,7 +159,8 @@ mod real {
         let random = &mut StdRng::seed_from_u64(0);
         for _ in 0..100 {
             let Span { service, name, .. } = spans.choose(random).expect("spans");
-            let filters = [&format!("&query.operation_name={name}"), "&query.duration_min=1s", ""];
+            let operation = format!("&query.operation_name={name}&query.operationName={name}");
+            let filters = [&operation, "&query.duration_min=1s&query.durationMin=1s", ""];
             let (filter, window) = (filters.choose(random).unwrap(), window(&spans, None, random));
             let found = |depth| [&real, &stub].map(|at| search(at, service, filter, window, depth));
             let [of_real, of_stub] = found(1000);
@@ -191,7 +192,9 @@ mod real {
         let url = format!(
             "http://{address}/api/v3/traces?query.service_name={service}{filter}\
              &query.start_time_min={from}&query.start_time_max={until}\
-             &query.search_depth={depth}&query.num_traces={depth}&query.raw_traces=true"
+             &query.search_depth={depth}&query.num_traces={depth}&query.raw_traces=true\
+             &query.serviceName={service}&query.startTimeMin={from}&query.startTimeMax={until}\
+             &query.searchDepth={depth}&query.rawTraces=true"
         );
         let body = match ureq::get(url).call() {
             Err(ureq::Error::StatusCode(404)) => return BTreeSet::new(),

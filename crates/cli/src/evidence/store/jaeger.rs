@@ -120,7 +120,7 @@ struct Extent {
 /// Fetches one trace by its ID, as JSON.
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
     let path = match services(backend)?.0 {
-        Api::V3 => format!("/api/v3/traces/{id:032x}?raw_traces=true"),
+        Api::V3 => format!("/api/v3/traces/{id:032x}?raw_traces=true&rawTraces=true"),
         Api::V1 => format!("/api/traces/{id:032x}"),
     };
     Ok(backend.fetch(&path)?.success()?.body)
@@ -335,31 +335,34 @@ impl Api {
     fn search(self, service: &str, search: Search<'_>, limit: usize) -> String {
         let Search { operation, starts: StartFilter { range, min_duration } } = search;
         let min_duration = min_duration.map(|min_duration| format!("{}s", min_duration.as_secs()));
-        let names = match self {
-            Api::V3 => ["query.service_name", "query.operation_name", "query.duration_min"],
-            Api::V1 => ["service", "operation", "minDuration"],
-        };
-        let pairs = names.into_iter().zip([Some(service), operation, min_duration.as_deref()]);
-        let pairs =
-            pairs.filter_map(|(name, value)| Some(format!("{name}={}", percent_encoded(value?))));
-        let filter = pairs.collect::<Vec<_>>().join("&");
         // Most stores round to microseconds, and Cassandra excludes both ends of a range.
         let margin = Duration::from_micros(1);
         let (from, until) = (range.from.before(margin), range.until.after(margin));
-        match self {
-            // Without `raw_traces` Jaeger moves spans to make up for clock skew, and v3 does not say
-            // by how much. `num_traces` is the older name of `search_depth`.
-            Api::V3 => format!(
-                "/api/v3/traces?{filter}&query.start_time_min={}&query.start_time_max={}\
-                 &query.search_depth={limit}&query.num_traces={limit}&query.raw_traces=true",
-                rfc3339(from),
-                rfc3339(until)
-            ),
-            Api::V1 => {
-                let (start, end) = (from.0 / 1000, until.0 / 1000);
-                format!("/api/traces?{filter}&start={start}&end={end}&limit={limit}")
-            }
-        }
+
+        let mut parameters = Vec::new();
+        let mut add = |v1: &[&str], v3: &[&str], value: Option<String>| {
+            let Some(value) = value else { return };
+            let names = if self == Api::V1 { v1 } else { v3 };
+            let prefix = if self == Api::V1 { "" } else { "query." };
+            parameters.extend(names.iter().map(|name| format!("{prefix}{name}={value}")));
+        };
+        let time = |at: Moment| match self {
+            Api::V3 => rfc3339(at).to_string(),
+            Api::V1 => (at.0 / 1000).to_string(),
+        };
+
+        // Jaeger 2.19 has renamed the parameters of v3. Each release ignores the names that it lacks.
+        add(&["service"], &["service_name", "serviceName"], Some(percent_encoded(service)));
+        add(&["operation"], &["operation_name", "operationName"], operation.map(percent_encoded));
+        add(&["minDuration"], &["duration_min", "durationMin"], min_duration);
+        add(&["start"], &["start_time_min", "startTimeMin"], Some(time(from)));
+        add(&["end"], &["start_time_max", "startTimeMax"], Some(time(until)));
+        add(&["limit"], &["search_depth", "num_traces", "searchDepth"], Some(limit.to_string()));
+        // Without this, Jaeger moves spans to make up for clock skew, and v3 does not say by how much.
+        add(&[], &["raw_traces", "rawTraces"], Some("true".to_owned()));
+
+        let path = if self == Api::V1 { "/api/traces" } else { "/api/v3/traces" };
+        format!("{path}?{}", parameters.join("&"))
     }
 
     /// Splits a search response into the unparsed JSON of each `Batch`.

@@ -312,7 +312,9 @@ pub(super) fn trace(
     id: u128,
     range: Option<Range>,
 ) -> Result<Vec<u8>, String> {
-    let query = range.map(|range| format!("?{}", range.parameters())).unwrap_or_default();
+    // A server may prune by default, which replaces similar spans, such as votes, with a summary.
+    let times = range.map(|range| range.parameters() + "&").unwrap_or_default();
+    let query = format!("?{times}span_pruning=false");
 
     // Tempo before 2.7 has only API v1.
     let reply = match backend.fetch(&format!("/api/v2/traces/{id:032x}{query}"))? {
