@@ -1,11 +1,16 @@
 //! Reads PEM files with the parser of rustls. Each error is a phrase to append to the file's name,
 //! with the cause and the remedy.
 
-use std::io::Read;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
 
 use encoding_rs_io::DecodeReaderBytes;
 use tokio_rustls::rustls::pki_types::pem::{Error, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+/// A bundle of all public CAs has a quarter of a MiB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 const NO_CERTIFICATE: &str = "holds no certificate in PEM: it needs a line with BEGIN CERTIFICATE; \
     convert DER with `openssl x509 -inform der -in FILE`";
@@ -16,6 +21,18 @@ const MISPLACED: &str =
     "has a PEM block that is indented or shares a line: give BEGIN and END lines of their own";
 const DAMAGED: &str = "has a PEM block that is damaged or encrypted: copy the file again, or \
     remove the passphrase with `openssl pkey -in FILE`";
+
+/// Returns the content of a PEM file, unless it is far too large to be one.
+pub(crate) fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let mut file = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut file)?;
+    if file.len() as u64 > FILE_BYTES_MAX {
+        let limit = FILE_BYTES_MAX >> 20;
+        let reason = format!("it is larger than {limit} MiB: replace it with the PEM file");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    Ok(file)
+}
 
 /// Returns the certificates in file order. Fails if there is none.
 pub(crate) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, &'static str> {

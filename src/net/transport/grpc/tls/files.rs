@@ -26,7 +26,7 @@ impl Pem {
     pub(super) fn read(directory: &Path) -> Result<Pem, TlsError> {
         let read = |name| {
             let path = directory.join(name);
-            std::fs::read(&path).map_err(|source| TlsError::Read { path: masked(path), source })
+            pem::read(&path).map_err(|source| TlsError::Read { path: masked(path), source })
         };
 
         let authorities = read("ca.crt")?;

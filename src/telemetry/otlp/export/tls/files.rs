@@ -1,6 +1,5 @@
 //! Reads and validates the exporter's CAs, and its client certificate with the key.
 
-use std::fs;
 use std::sync::Arc;
 
 use tokio_rustls::rustls::RootCertStore;
@@ -100,5 +99,5 @@ fn certificates(setting: &FileSetting) -> Result<Vec<CertificateDer<'static>>, I
 }
 
 fn read(setting: &FileSetting) -> Result<Vec<u8>, InvalidSetting> {
-    fs::read(&setting.path).map_err(|error| setting.invalid(&format!("cannot be read: {error}")))
+    pem::read(&setting.path).map_err(|error| setting.invalid(&format!("cannot be read: {error}")))
 }
