@@ -4,3 +4,4 @@ pub(crate) mod agents;
 pub(crate) mod histories;
 pub(crate) mod input;
 pub(crate) mod store;
+pub(crate) mod text_file;

@@ -20,6 +20,7 @@ mod cli {
     mod job_stats;
     mod job_status;
     mod layout;
+    mod limits;
     mod live;
     mod losses;
     mod manual;

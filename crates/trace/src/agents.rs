@@ -13,6 +13,7 @@
 
 mod ancestry;
 mod awards;
+mod bounded;
 mod cascades;
 mod collector;
 mod conventions;
@@ -28,6 +29,7 @@ pub(super) mod repeated;
 mod request;
 mod sampling;
 pub(super) mod shares;
+mod spool;
 pub(super) mod stats;
 mod workflows;
 

@@ -11,6 +11,7 @@ use serde::de::DeserializeSeed;
 use serde_json::Deserializer;
 
 use super::agents::{Act, Collector, Notes};
+use super::explain::Moment;
 use super::journal::Journal;
 use super::name::Names;
 use super::place::Place;
@@ -24,6 +25,8 @@ const BUFFER_LEN: usize = 64 * 1024;
 const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
 /// The most bytes in one span of a streamed document, or between two.
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
+/// The most bytes of an unusable line that are skipped. Beyond that, it may never end.
+const SKIPPED_MAX: u64 = 256 * 1024 * 1024;
 const FOREIGN: &str = "skipped a line that is neither a journal line nor spans";
 
 /// A source of records: a path, `-` for standard input, or in-memory spans (feature `otel-sdk`).
@@ -74,8 +77,15 @@ impl Notes {
     #[must_use]
     pub fn reader() -> Reader {
         let mut reader = Reader::new();
-        reader.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
+        reader.span_reader.acts = Some(Collector::with_notes());
         reader
+    }
+
+    /// Bounds the memory of `reader`, which then keeps only the agent spans in and near this time.
+    pub fn set_window(reader: &mut Reader, since: Option<Moment>, until: Option<Moment>) {
+        if let Some(collector) = &mut reader.span_reader.acts {
+            collector.set_window(since, until);
+        }
     }
 
     /// Removes and returns the agent operations that `reader` has read so far, and their notes.
@@ -336,8 +346,18 @@ impl Reader {
             Ok(()) => {}
         }
         place.line += part.lines;
-        if part.is_line_over { Ok(()) } else { part.from.skip_until(b'\n').map(drop) }
+        if part.is_line_over { Ok(()) } else { skip_line(part.from) }
     }
+}
+
+fn skip_line(from: impl BufRead) -> io::Result<()> {
+    if (from.take(SKIPPED_MAX).skip_until(b'\n')? as u64) < SKIPPED_MAX {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "the line is longer than {} MiB: remove it, or pass journals or exported spans",
+        SKIPPED_MAX >> 20
+    )))
 }
 
 /// Skips a byte order mark or a log prefix, and returns the line from where JSON begins.

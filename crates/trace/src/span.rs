@@ -208,6 +208,41 @@ impl<'a> Span<'a> {
     }
 }
 
+/// The start of a span and four of its attributes, in a form that outlives the input.
+#[derive(Debug)]
+pub(super) struct StoredSpan {
+    pub(super) start: u64,
+    values: [Option<Name>; 4],
+}
+
+impl StoredSpan {
+    pub(super) fn of(span: &Span<'_>, keys: &[&str; 4], names: &mut Names) -> StoredSpan {
+        let value = |key| match span.attributes.text(key) {
+            Some(text) => Some(names.get(text)),
+            None => Some(names.get(&span.attributes.float(key)?.to_string())),
+        };
+        StoredSpan { start: span.start, values: keys.map(value) }
+    }
+
+    /// Passes a span with the stored start and attributes to `read`. Its other fields are empty.
+    pub(super) fn restore(&self, keys: &[&str; 4], read: impl FnOnce(&Span<'_>)) {
+        let values = self.values.each_ref().map(|it| Some(Value::Text(it.as_deref()?.into())));
+        let pairs = keys.iter().zip(&values).filter_map(|(key, it)| Some((*key, it.as_ref()?)));
+        read(&Span {
+            name: "",
+            trace: 0,
+            id: 0,
+            parent: 0,
+            start: self.start,
+            end: self.start,
+            is_server: false,
+            is_client: false,
+            attributes: Attributes(pairs.collect()),
+            events: Vec::new(),
+        });
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct SpanLink<'a> {
     pub(super) trace: u128,

@@ -10,7 +10,7 @@ use hustings_trace::internal::agents::{Costs, Notes, Row, Shares};
 use serde_json::json;
 
 use crate::evidence::agents::{
-    CallTotals, LOSS_NOTE, SAMPLING_NOTE, is_sampled, json, not_found, pluralize,
+    CallTotals, LOSS_NOTE, SAMPLING_NOTE, is_sampled, json, not_found, note_limit, pluralize,
     requests_until_end,
 };
 use crate::evidence::input::Input;
@@ -83,7 +83,11 @@ fn totals_by(acts: &[Act], notes: &Notes, by: GroupBy) -> (Totals, CallTotals) {
 
     // A dropped call may belong to any row.
     all.is_sampled = is_sampled(acts, notes);
-    sums.values_mut().for_each(|sum| sum.is_sampled = all.is_sampled);
+    all.is_truncated = notes.is_truncated();
+    for sum in sums.values_mut() {
+        sum.is_sampled = all.is_sampled;
+        sum.is_truncated = all.is_truncated;
+    }
     (sums, all)
 }
 
@@ -113,7 +117,7 @@ pub(super) fn run(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verd
     let (acts, notes) = arguments.input.acts().map_err(io::Error::other)?;
     let (sums, all) = totals_by(&acts, &notes, arguments.by);
     if all.cost.calls == 0 {
-        return reject_input(out, &not_found("model or tool calls", &acts));
+        return reject_input(out, &not_found("model or tool calls", &acts, &notes));
     }
 
     let is_unpriced =
@@ -145,6 +149,7 @@ pub(super) fn run(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verd
                 "shares": shares.to_json(),
             },
         });
+        note_limit(notes.left_out_note(), false, out)?;
         return writeln!(out, "{report}").map(|()| Verdict::Success);
     }
 
@@ -168,5 +173,6 @@ pub(super) fn run(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verd
         writeln!(out, "No cost is recorded for {}.", pluralize(unpriced, "model call"))?;
     }
     writeln!(out, "{} took {lasted:.1} s: {shares}", pluralize(requests.len() as u64, "request"))?;
+    note_limit(notes.left_out_note(), true, out)?;
     Ok(Verdict::Success)
 }

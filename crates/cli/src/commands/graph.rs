@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use hustings_trace::agents::{Act, Cascades};
 use hustings_trace::internal::agents::Graph;
 
-use crate::evidence::agents::{LOSS_NOTE, SAMPLING_NOTE, is_sampled, json, not_found};
+use crate::evidence::agents::{LOSS_NOTE, SAMPLING_NOTE, is_sampled, json, not_found, note_limit};
 use crate::evidence::input::Input;
 use crate::terminal::table::table;
 use crate::verdict::{Verdict, reject_input};
@@ -41,16 +41,21 @@ pub(super) fn run(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verd
     let mut graph = Graph::of(&acts);
     let has_loss = !notes.losses.is_empty() || acts.iter().any(Act::shows_loss);
     let is_sampled = is_sampled(&acts, &notes);
-    if has_loss || is_sampled {
+    let is_lower_bound = has_loss || is_sampled || notes.is_truncated();
+    if is_lower_bound {
         graph.mark_lower_bound();
     }
 
     match arguments.format {
         _ if graph.nodes.is_empty() => {
-            return reject_input(out, &not_found("agents, models or tools", &acts));
+            return reject_input(out, &not_found("agents, models or tools", &acts, &notes));
         }
         _ if arguments.json => {
-            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss, is_sampled))?;
+            writeln!(
+                out,
+                "{}",
+                json::graph(&graph, &Cascades::of(&acts), is_lower_bound, is_sampled)
+            )?;
         }
         GraphFormat::Mermaid => write!(out, "{}", graph.mermaid())?,
         GraphFormat::Dot => write!(out, "{}", graph.dot())?,
@@ -81,5 +86,8 @@ pub(super) fn run(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verd
             write!(out, "{}", Cascades::of(&acts))?;
         }
     }
+
+    let is_text = !arguments.json && arguments.format == GraphFormat::Text;
+    note_limit(notes.left_out_note(), is_text, out)?;
     Ok(Verdict::Success)
 }

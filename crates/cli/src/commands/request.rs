@@ -8,7 +8,9 @@ use hustings_trace::agents::{self, Act};
 use hustings_trace::internal::agents::RequestDetails;
 use hustings_trace::internal::printable;
 
-use crate::evidence::agents::{SAMPLING_NOTE, json, not_found, pluralize, requests_until_end};
+use crate::evidence::agents::{
+    SAMPLING_NOTE, json, not_found, note_limit, pluralize, requests_until_end, with_left_out,
+};
 use crate::evidence::input::{Input, matches_trace_id};
 use crate::verdict::{Verdict, reject_input};
 
@@ -29,9 +31,12 @@ pub(super) fn run(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result
     let (acts, notes) = arguments.input.acts_and_notes(trace).map_err(io::Error::other)?;
     let found = requests_until_end(&acts, &notes);
     let Some(at) = select(&found, &acts, trace, task.as_deref()) else {
-        let Some(task) = task else { return reject_input(out, &not_found("requests", &acts)) };
+        let Some(task) = task else {
+            return reject_input(out, &not_found("requests", &acts, &notes));
+        };
         let (task, requests) = (printable(&task), pluralize(found.len() as u64, "request"));
-        return reject_input(out, &format!("no task {task} found in {requests}, and no such file"));
+        let error = format!("no task {task} found in {requests}, and no such file");
+        return reject_input(out, &with_left_out(error, &notes));
     };
 
     let details = RequestDetails::of(&found, at, &acts, &notes);
@@ -44,6 +49,7 @@ pub(super) fn run(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result
         }
         writeln!(out, "Trace: {}", arguments.input.trace_link(found[at].trace))?;
     }
+    note_limit(notes.left_out_note(), !arguments.json, out)?;
     Ok(Verdict::Success)
 }
 

@@ -12,6 +12,7 @@ use hustings_trace::internal::explain::{
 };
 use serde_json::{Value, json};
 
+use crate::evidence::agents::note_limit;
 use crate::evidence::histories::{
     ReportArgs, finish_histories, group_key, group_name, heading, note_left_out,
 };
@@ -47,13 +48,16 @@ struct Snapshot {
 struct Evidence {
     histories: Vec<History>,
     workers: WorkerStates,
+    /// Says which states of workers were left out at the limit.
+    left_out: Option<String>,
     /// The times given with `--at` and `--diff`.
     at: Option<Moment>,
     diff: Option<Moment>,
 }
 
 pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Evidence { histories, workers, at, diff } = read(arguments).map_err(io::Error::other)?;
+    let Evidence { histories, workers, left_out, at, diff } =
+        read(arguments).map_err(io::Error::other)?;
     let input = &arguments.asked.input;
 
     // Workers have no journals, so they are never judged at a time that Tempo hides.
@@ -134,6 +138,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         input.note_missing(group, out)?;
     }
     histories.iter().try_for_each(|history| note_left_out(history, arguments.asked.json, out))?;
+    note_limit(left_out, !arguments.asked.json, out)?;
     Ok(Verdict::Success)
 }
 
@@ -145,7 +150,9 @@ fn may_lack_agents(history: &History, first: &Snapshot) -> bool {
 fn read(arguments: &State) -> Result<Evidence, String> {
     let mut histories = Histories::default();
     let input = &arguments.asked.input;
-    let workers = input.records_and_workers(&mut histories)?;
+    let notes = input.records_and_workers(&mut histories)?;
+    let left_out = notes.states_left_out_note();
+    let workers = notes.workers;
 
     // Input without elections is an error only if it has no workers either.
     let histories = if workers.end().is_some() {
@@ -158,7 +165,13 @@ fn read(arguments: &State) -> Result<Evidence, String> {
     let parse = |text: &Option<String>| {
         text.as_ref().map(|text| Moment::parse(text, newest.unwrap_or_default())).transpose()
     };
-    Ok(Evidence { at: parse(&arguments.at)?, diff: parse(&arguments.diff)?, histories, workers })
+    Ok(Evidence {
+        at: parse(&arguments.at)?,
+        diff: parse(&arguments.diff)?,
+        histories,
+        workers,
+        left_out,
+    })
 }
 
 impl Snapshot {

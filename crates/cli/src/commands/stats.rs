@@ -4,21 +4,23 @@
 
 mod jobs;
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use hustings_trace::Name;
 use hustings_trace::agents::{Act, Request, requests};
-use hustings_trace::internal::agents::{Loss, TaskStats};
+use hustings_trace::internal::agents::{Loss, Notes, TaskStats};
 use hustings_trace::internal::explain::{
     self as trace, Histories, History, Moment, Objective, ObjectiveVerdict, Stats,
 };
 use serde_json::Value;
 
 use self::jobs::JobStats;
+use crate::evidence::agents::note_limit;
 use crate::evidence::histories::{ReportArgs, finish_histories, group_name, note_left_out};
 use crate::evidence::input::Input;
+use crate::evidence::text_file;
 use crate::terminal::table::table;
 use crate::verdict::Verdict;
 
@@ -31,7 +33,7 @@ pub(crate) struct StatsArgs {
     asked: ReportArgs,
 }
 
-const SLO_FILE_BYTES_MAX: u64 = 1_000_000;
+const SLO_FILE_MIB_MAX: u64 = 1;
 const HEADS: [&str; 5] = ["", "count", "median", "p99", "max"];
 
 struct Measured {
@@ -49,7 +51,7 @@ struct Measured {
 pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let input = &arguments.asked.input;
     let objectives = read_objectives(arguments.slo.as_deref()).map_err(io::Error::other)?;
-    let (groups, histories) = measure(input).map_err(io::Error::other)?;
+    let (groups, histories, notes) = measure(input, &objectives).map_err(io::Error::other)?;
 
     let mut verdict = Verdict::Success;
     for (at, measured) in groups.iter().enumerate() {
@@ -75,7 +77,8 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         if arguments.asked.json {
             let mut json = stats.to_json();
             json["tasks"]["sampled"] = (*is_sampled).into();
-            json["tasks"]["lower_bound"] = (*is_sampled || stats.tasks.is_lower_bound()).into();
+            let lacks_tasks = *is_sampled || notes.is_truncated();
+            json["tasks"]["lower_bound"] = (lacks_tasks || stats.tasks.is_lower_bound()).into();
             json["outcomes_lower_bound"] = (*has_spans).into();
             if let Some(at) = replaced_at {
                 json["replaced_at"] = format!("{at}Z").replace(' ', "T").into();
@@ -106,15 +109,21 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         input.note_missing(group, out)?;
     }
     histories.iter().try_for_each(|history| note_left_out(history, arguments.asked.json, out))?;
+    note_limit(notes.left_out_note(), !arguments.asked.json, out)?;
     Ok(verdict)
 }
 
 /// Returns the statistics and the history of each group, or the statistics of the agents if there are no elections.
-fn measure(input: &Input) -> Result<(Vec<Measured>, Vec<History>), String> {
+fn measure(
+    input: &Input,
+    objectives: &[Objective],
+) -> Result<(Vec<Measured>, Vec<History>, Notes), String> {
     // Collects a timeline for each group. `lean` drops records that the statistics do not need.
     let mut histories = Histories::lean();
     let (acts, notes) = input.records_and_acts(&mut histories, Histories::add)?;
     let requests = requests(&acts);
+    check_complete(objectives, &requests, &notes)?;
+
     let histories = match finish_histories(input, histories) {
         Err(_) if !requests.is_empty() => {
             let requests = Vec::from_iter(&requests);
@@ -130,7 +139,7 @@ fn measure(input: &Input) -> Result<(Vec<Measured>, Vec<History>), String> {
                 is_single: false,
                 replaced_at: None,
             };
-            return Ok((vec![measured], Vec::new()));
+            return Ok((vec![measured], Vec::new(), notes));
         }
         histories => histories?,
     };
@@ -160,7 +169,22 @@ fn measure(input: &Input) -> Result<(Vec<Measured>, Vec<History>), String> {
             replaced_at: history.replaced_at(),
         });
     }
-    Ok((groups, histories))
+    Ok((groups, histories, notes))
+}
+
+/// Fails if an objective is on tasks, and some were left out. The others cannot decide it.
+fn check_complete(
+    objectives: &[Objective],
+    requests: &[Request],
+    notes: &Notes,
+) -> Result<(), String> {
+    let Some(note) = notes.left_out_note() else { return Ok(()) };
+    let of_tasks = Stats::of_requests(&Vec::from_iter(requests));
+    let is_on_tasks = |it: &&Objective| it.judge(&of_tasks).verdict() != ObjectiveVerdict::NoData;
+    match objectives.iter().find(is_on_tasks) {
+        Some(objective) => Err(format!("[{}] cannot be judged: {note}", objective.name)),
+        None => Ok(()),
+    }
 }
 
 /// Returns `CLUSTER/GROUP` from the loss's election ID, which is `CLUSTER/GROUP/TERM`.
@@ -170,21 +194,10 @@ fn group_of(loss: &Loss) -> Option<&str> {
 
 fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
     let Some(file) = file else { return Ok(Vec::new()) };
-    let mut text = String::new();
-    let read = std::fs::File::open(file).and_then(|file| {
-        // Windows PowerShell saves text as UTF-16.
-        encoding_rs_io::DecodeReaderBytes::new(file)
-            .take(SLO_FILE_BYTES_MAX + 1)
-            .read_to_string(&mut text)
-    });
-    match read {
-        Ok(_) if text.len() as u64 > SLO_FILE_BYTES_MAX => {
-            Err("is larger than 1 MB: --slo takes a TOML file".to_owned())
-        }
-        Ok(_) => Objective::parse(&text),
-        Err(error) => Err(error.to_string()),
-    }
-    .map_err(|reason| format!("{}: {reason}", file.display()))
+    let text = text_file::read(file, SLO_FILE_MIB_MAX);
+    let text = text.map_err(|error| format!("{error}: --slo takes a TOML file"));
+    let objectives = text.and_then(|text| Objective::parse(&text));
+    objectives.map_err(|reason| format!("{}: {reason}", file.display()))
 }
 
 /// Prints one group: a table of durations, then availability, elections, tasks, advice and jobs.

@@ -6,10 +6,12 @@
 
 pub(crate) mod json;
 
+use std::io::{self, Write};
+
 use hustings_trace::agents::{self, Act, Kind, requests};
 use hustings_trace::internal::agents::{Cost, Costs, Notes};
 
-use super::input::CONVENTIONS;
+use super::input::{CONVENTIONS, warn};
 
 pub(crate) const LOSS_NOTE: &str =
     "Calls may be missing: some work was killed or cancelled, or has not ended yet.";
@@ -29,12 +31,31 @@ pub(crate) fn is_sampled(acts: &[Act], notes: &Notes) -> bool {
     !notes.sampled.is_empty() || acts.iter().any(Act::is_sampled)
 }
 
+/// Says what was left out at a limit: at the end of a text report, or else as a warning.
+pub(crate) fn note_limit(
+    note: Option<String>,
+    is_text: bool,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let Some(note) = note else { return Ok(()) };
+    if is_text {
+        return writeln!(out, "Note: {note}.");
+    }
+    warn(&note);
+    Ok(())
+}
+
+/// Adds to an error that what it misses may be among the spans that were left out.
+pub(crate) fn with_left_out(error: String, notes: &Notes) -> String {
+    notes.left_out_note().into_iter().fold(error, |error, note| format!("{error}. But {note}"))
+}
+
 /// Formats an error with what was wanted, what the input has, and the supported conventions.
-pub(crate) fn not_found(wanted: &str, acts: &[Act]) -> String {
+pub(crate) fn not_found(wanted: &str, acts: &[Act], notes: &Notes) -> String {
     let agents = acts.iter().filter(|act| matches!(act.kind, Kind::Worked | Kind::Asked)).count();
     let found = [(agents, "agent span"), (acts.len() - agents, "task span")];
     let found = found.map(|(count, what)| pluralize(count as u64, what)).join(" and ");
-    format!("no {wanted} found: the input has {found}; {CONVENTIONS}")
+    with_left_out(format!("no {wanted} found: the input has {found}; {CONVENTIONS}"), notes)
 }
 
 pub(crate) fn pluralize(count: u64, what: &str) -> String {
@@ -50,6 +71,8 @@ pub(crate) struct CallTotals {
     pub(crate) has_loss: bool,
     /// Whether a sampler may have dropped calls.
     pub(crate) is_sampled: bool,
+    /// Whether the oldest calls were left out at the limit.
+    pub(crate) is_truncated: bool,
 }
 
 impl CallTotals {
@@ -62,10 +85,14 @@ impl CallTotals {
         sum
     }
 
+    fn lacks_calls(&self) -> bool {
+        self.has_loss || self.is_sampled || self.is_truncated
+    }
+
     /// Returns a row of the `costs` table.
     pub(crate) fn cells(&self, name: &str) -> Vec<String> {
-        let CallTotals { cost, without_usage, has_loss, is_sampled } = self;
-        let lacks_calls = *has_loss || *is_sampled;
+        let CallTotals { cost, without_usage, .. } = self;
+        let lacks_calls = self.lacks_calls();
         let bound = if lacks_calls { "at least " } else { "" };
 
         // Index 0 has the input tokens, and index 1 the output tokens.

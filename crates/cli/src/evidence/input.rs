@@ -22,7 +22,7 @@ use std::time::Duration;
 use clap::Args;
 use hustings_trace::agents::Act;
 use hustings_trace::internal::agents::Notes;
-use hustings_trace::internal::explain::{Histories, Moment, WorkerStates};
+use hustings_trace::internal::explain::{Histories, Moment};
 use hustings_trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
 
@@ -198,7 +198,7 @@ impl Input {
         target: &mut T,
         add: fn(&mut T, Record),
     ) -> Result<(Vec<Act>, Notes), String> {
-        let mut scan = Scan::new(self, Reader::new().with_acts())?;
+        let mut scan = self.scan_agents(Reader::new().with_acts(), None)?;
         scan.subjects.push(TraceKind::HeartbeatGaps);
         let mut flaws = self.collect(&mut scan, None, target, add)?;
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
@@ -219,22 +219,19 @@ impl Input {
         scan.finish(flaws, not_found).map(|()| (acts, notes))
     }
 
-    /// Adds the records to `histories`, and returns the states that workers published. The input
+    /// Adds the records to `histories`, and returns notes with the states of workers. The input
     /// may have only one of the two. Fails like [`records`](Input::records).
-    pub(crate) fn records_and_workers(
-        &self,
-        histories: &mut Histories,
-    ) -> Result<WorkerStates, String> {
-        let mut scan = Scan::new(self, Notes::reader())?;
+    pub(crate) fn records_and_workers(&self, histories: &mut Histories) -> Result<Notes, String> {
+        let mut scan = self.scan_agents(Notes::reader(), None)?;
         scan.subjects.push(TraceKind::WorkerStates);
         let flaws = self.collect(&mut scan, None, histories, Histories::add)?;
-        let workers = Notes::take_with_acts(&mut scan.reader).1.workers;
+        let (_, notes) = Notes::take_with_acts(&mut scan.reader);
 
         // Workers alone suffice, unless the members' records are missing because of a filter.
         let is_filtered = scan.selection.empty_reason().is_some();
-        let is_empty = scan.selected == 0 && (workers.end().is_none() || is_filtered);
+        let is_empty = scan.selected == 0 && (notes.workers.end().is_none() || is_filtered);
         let not_found = is_empty.then(|| scan.no_events_error());
-        scan.finish(flaws, not_found).map(|()| workers)
+        scan.finish(flaws, not_found).map(|()| notes)
     }
 
     /// Whether `--since` or `--until` was given.
@@ -415,6 +412,8 @@ impl Input {
     fn newest(&self) -> Option<Moment> {
         let stored = self.files.iter().filter(|file| file.is_file() || file.is_dir());
         let (mut reader, mut newest) = (Reader::new().with_acts(), None);
+        // Spans near the end of time are the newest.
+        Notes::set_window(&mut reader, Some(Moment(u64::MAX)), None);
         files::read(&stored.cloned().collect::<Vec<_>>(), &mut reader, &mut |read| {
             newest = newest.max(read.ok().and_then(|record| record.wall));
         });
@@ -449,8 +448,8 @@ impl StoreArgs {
         trace: Option<u128>,
         each: &mut dyn FnMut(&str, Range, &[u8]),
     ) -> Result<(), String> {
-        let client = Client::new(&self.header)?;
         for store in self.given_stores() {
+            let client = Client::new(&self.header)?;
             let range = match trace {
                 Some(id) => range_around_trace(&store.trace(&client, id)?)
                     .ok_or_else(|| format!("the trace {id:032x} contains no election events"))?,
@@ -465,8 +464,8 @@ impl StoreArgs {
     }
 
     fn read_acts(&self, range: Range, reader: &mut Reader, each: Each<'_>) -> Result<(), String> {
-        let client = Client::new(&self.header)?;
         for store in self.given_stores() {
+            let client = Client::new(&self.header)?;
             let shown = store.search(&client, TraceKind::Agents, range, &mut |answer| {
                 reader.read(store.url(), answer, each);
             })?;

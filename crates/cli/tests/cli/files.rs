@@ -19,7 +19,7 @@ use crate::support::samples::{self, JOURNALS, plain};
 type Answer = (i32, String, String);
 
 /// Runs a command on files with these names and contents. The folder's name is taken out of the answer.
-fn run_on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
+pub(super) fn run_on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
     let folder = tempfile::tempdir().expect("a folder");
     let mut paths = Vec::new();
     for (name, bytes) in files {
@@ -36,7 +36,7 @@ fn run_on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
     (status, out.replace(&folder, ""), err.replace(&folder, ""))
 }
 
-fn journals() -> String {
+pub(super) fn journals() -> String {
     JOURNALS.iter().copied().map(plain).collect()
 }
 
@@ -56,7 +56,7 @@ fn framed(messages: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
     messages.flat_map(frame).flatten().collect()
 }
 
-fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
+pub(super) fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, bytes) in files {
         let mut header = tar::Header::new_gnu();

@@ -4,62 +4,78 @@ use std::collections::{HashMap, HashSet};
 use std::iter::successors;
 use std::ops::Range;
 
+use super::bounded::Period;
+use super::spool::{Ids, Key, Spool};
 use super::{Act, DEPTH_MAX, Kind, marks};
 use crate::name::{Name, Names};
 use crate::span::{self, Span};
 use crate::value::Fields;
 
-/// A trace id and a span id.
-type Key = (u128, u64);
+/// The most spans in the traces that have acts. They take about 250 MB.
+const SPANS_MAX: usize = 5 << 20;
+/// A span farther from the window than this is no ancestor of one inside, unless it names a
+/// leadership. A task may wait for days between its steps.
+const DISTANCE_MAX: u64 = 7 * 86_400 * 1_000_000_000;
 
 /// The leadership that a span names. `leader` and `job` include their prefixes from `marks.rs`.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct Authority {
     election: Option<Name>,
     leader: Option<Name>,
     job: Option<Name>,
 }
 
+/// The properties of a span other than its ids. Many spans have the same.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct Class {
+    authority: Authority,
+    /// Whether it receives a request or a message, so that its parent is in another process.
+    is_receiver: bool,
+    /// Whether it is the topmost span of a client's job. Its parent is a span of the member.
+    is_below_member: bool,
+}
+
 #[derive(Debug)]
 struct Entry {
     key: Key,
     parent: u64,
-    /// Whether it receives a request or a message, so that its parent is in another process.
-    is_receiver: bool,
-    authority: Authority,
+    /// An index into `classes`.
+    class: u32,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Ancestry {
+    /// All spans, until `load` selects those that matter.
+    spool: Spool,
+    classes: Vec<Class>,
+    class_indexes: HashMap<Class, u32>,
     spans: Vec<Entry>,
     /// The positions of each trace's spans, once they are sorted.
     traces: Vec<(u128, Range<usize>)>,
     /// The links of the spans that name no election.
     links: HashMap<Key, Vec<Key>>,
-    /// The topmost spans of a client's job. Their parent is a span of the member.
-    below_members: HashSet<Key>,
     /// Whether the input has any span of a member (`raft.*`).
     has_members: bool,
+    /// Whether a span that may matter was dropped at a limit.
+    pub(super) is_incomplete: bool,
 }
 
 impl Ancestry {
-    pub(super) fn len(&self) -> usize {
-        self.spans.len()
-    }
-
-    pub(super) fn add(&mut self, span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) {
-        let key = (span.trace, span.id);
+    pub(super) fn add(
+        &mut self,
+        span: &Span<'_>,
+        fields: &Fields<'_>,
+        names: &mut Names,
+        window: Period,
+    ) {
         let text = |key| span.attributes.text(key).filter(|text| !text.is_empty());
         let election = text("raft.election.id").or_else(|| {
             span::links(fields).find_map(|link| link.attributes.text("raft.election.id"))
         });
 
         // Jaeger's older API drops the attributes of links, so their targets are needed.
-        if election.is_none() {
-            for link in span::links(fields) {
-                self.links.entry(key).or_default().push((link.trace, link.id));
-            }
-        }
+        let links = span::links(fields).filter(|_| election.is_none());
+        let links = links.map(|link| (link.trace, link.id)).collect();
 
         let mut mark = |prefix, key| Some(names.get(&[prefix, text(key)?].concat()));
         let authority = Authority {
@@ -69,15 +85,64 @@ impl Ancestry {
         };
 
         self.has_members |= span.name.starts_with("raft.");
-        if authority.job.is_some() && text("raft.link.authorized_by").is_some() {
-            self.below_members.insert(key);
+        if window.distance(Period { from: span.start, to: span.end }) > DISTANCE_MAX
+            && authority == Authority::default()
+        {
+            return;
         }
-        let is_receiver = span.is_server || text("messaging.system").is_some();
-        self.spans.push(Entry { key, parent: span.parent, is_receiver, authority });
+
+        let class = self.index_of(Class {
+            is_receiver: span.is_server || text("messaging.system").is_some(),
+            is_below_member: authority.job.is_some() && text("raft.link.authorized_by").is_some(),
+            authority,
+        });
+        self.spool.add(&Ids { key: (span.trace, span.id), parent: span.parent, class, links });
     }
 
-    /// Call this after the last span is added, and before any query.
-    pub(super) fn sort(&mut self) {
+    fn index_of(&mut self, class: Class) -> u32 {
+        *self.class_indexes.entry(class).or_insert_with_key(|class| {
+            self.classes.push(class.clone());
+            self.classes.len() as u32 - 1
+        })
+    }
+
+    /// Loads the spans of `traces`, and of the traces that they link to. Call this after the last
+    /// span is added, and before any query.
+    pub(super) fn load(&mut self, traces: &HashSet<u128>) {
+        let spool = std::mem::take(&mut self.spool);
+        self.load_from(&spool, traces);
+
+        let targets = self.links.values().flatten().map(|(trace, _)| *trace);
+        let targets = targets.filter(|trace| !traces.contains(trace)).collect();
+        self.load_from(&spool, &targets);
+        self.sort();
+    }
+
+    fn load_from(&mut self, spool: &Spool, traces: &HashSet<u128>) {
+        if traces.is_empty() {
+            return;
+        }
+
+        let read = spool.read(|Ids { key, parent, class, links }| {
+            if !traces.contains(&key.0) {
+                return;
+            }
+            if self.spans.len() == SPANS_MAX {
+                for oldest in self.spans.drain(..SPANS_MAX / 8) {
+                    self.links.remove(&oldest.key);
+                }
+                self.is_incomplete = true;
+            }
+
+            self.spans.push(Entry { key, parent, class });
+            if !links.is_empty() {
+                self.links.entry(key).or_default().extend(links);
+            }
+        });
+        self.is_incomplete |= read.is_err() || spool.has_dropped;
+    }
+
+    fn sort(&mut self) {
         self.spans.sort_unstable_by_key(|span| span.key.0);
         let mut offset = 0;
         for trace in self.spans.chunk_by_mut(|one, next| one.key.0 == next.key.0) {
@@ -96,13 +161,14 @@ impl Ancestry {
     /// Returns the names of the jobs that have spans in `traces`.
     pub(super) fn jobs_in(&self, traces: &HashSet<u128>) -> HashSet<&str> {
         let spans = self.spans.iter().filter(|span| traces.contains(&span.key.0));
-        spans.filter_map(|span| span.authority.job.as_ref()?.strip_prefix(marks::JOB)).collect()
+        let jobs = spans.filter_map(|span| self.class(span).authority.job.as_ref());
+        jobs.filter_map(|job| job.strip_prefix(marks::JOB)).collect()
     }
 
     /// Gives the acts their election and job, and marks those that lost an ancestor. `parents` has
     /// the position of the nearest act above each.
     pub(super) fn attribute(&self, acts: &mut [Act], parents: &[Option<usize>]) {
-        let has_jobs = self.spans.iter().any(|span| span.authority.job.is_some());
+        let has_jobs = self.classes.iter().any(|class| class.authority.job.is_some());
         let mut detached = Vec::new();
         for at in 0..acts.len() {
             // Skip waits and events of tasks. Also skip a nested act that has nothing to inherit:
@@ -151,15 +217,16 @@ impl Ancestry {
 
         let orphan = Name::from(marks::ORPHAN);
         for (at, top) in detached {
+            let class = self.class(top);
             let is_lost = match above_tasks.get(&top.key.0) {
                 Some(harmless) => !harmless.contains(&top.parent),
                 // The missing parent is a member's span, and the input has none of those at all.
-                None if !self.has_members && self.below_members.contains(&top.key) => false,
-                None if top.authority.election.is_some() => true,
+                None if !self.has_members && class.is_below_member => false,
+                None if class.authority.election.is_some() => true,
                 // Outside a leader's work, an agent's caller may simply export elsewhere.
                 None => {
                     self.has_members
-                        && !top.is_receiver
+                        && !class.is_receiver
                         && matches!(acts[*at].kind, Kind::Model | Kind::Tool)
                 }
             };
@@ -173,15 +240,19 @@ impl Ancestry {
     fn authority(&self, chain: &[&Entry]) -> Authority {
         let mut found = Authority::default();
         for span in chain {
-            found.inherit_from(&span.authority);
+            found.inherit_from(&self.class(span).authority);
         }
         if found.election.is_none() {
             let targets = chain.iter().filter_map(|span| self.links.get(&span.key)).flatten();
             for span in targets.flat_map(|target| self.chain(*target)) {
-                found.inherit_from(&span.authority);
+                found.inherit_from(&self.class(span).authority);
             }
         }
         found
+    }
+
+    fn class(&self, span: &Entry) -> &Class {
+        &self.classes[span.class as usize]
     }
 
     /// Returns the span `key` and its exported ancestors, the nearest first.

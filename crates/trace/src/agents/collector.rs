@@ -8,7 +8,9 @@ use std::iter::successors;
 use std::mem::{replace, take};
 
 use super::ancestry::Ancestry;
+use super::bounded::{Bounded, INSIDE_MAX, Period, Timed};
 use super::losses::Losses;
+use super::notes::{NoteCollector, SHORTER};
 use super::sampling::{Sampling, is_sampled};
 use super::workflows::{self, Workflow};
 use super::{Act, DEPTH_MAX, Kind, Link, Notes, conventions, lost_steps, marks};
@@ -17,31 +19,41 @@ use crate::name::Names;
 use crate::span::Span;
 use crate::value::Fields;
 
-/// About half a gigabyte of acts. The ancestry of five times as many spans takes 320 MB.
-const ACTS_MAX: usize = 1 << 20;
 /// The most simultaneous calls with equal usage that are searched for a duplicate.
 const CONCURRENT_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
-    acts: Vec<Act>,
+    /// The time for which spans are wanted. The result has some from outside it too.
+    window: Period,
+    acts: Bounded<Act>,
     /// The parents of the spans, including the spans that are no acts.
     ancestry: Ancestry,
     /// The cancelled spans of leaders' work that are no agent's operations, and failed jobs.
-    unfinished: Vec<Act>,
-    workflows: Vec<Workflow>,
+    unfinished: Bounded<Act>,
+    workflows: Bounded<Workflow>,
     lost_attempts: Vec<lost_steps::Report>,
     /// The work that was killed or cancelled.
     losses: Losses,
     sampling: Sampling,
     /// The end of the newest span.
     until: u64,
-    /// Whether the limit was reported for other spans, for acts, and for notes.
-    has_warned: [bool; 3],
-    pub(crate) notes: Option<Notes>,
+    has_reported_limit: bool,
+    /// Set if plans, events and worker states are wanted.
+    notes: Option<NoteCollector>,
 }
 
 impl Collector {
+    pub(crate) fn with_notes() -> Collector {
+        Collector { notes: Some(NoteCollector::default()), ..Collector::default() }
+    }
+
+    pub(crate) fn set_window(&mut self, since: Option<Moment>, until: Option<Moment>) {
+        let all = Period::default();
+        let from = since.map_or(all.from, |since| since.0);
+        self.window = Period { from, to: until.map_or(all.to, |until| until.0) };
+    }
+
     /// Adds a span. Returns a warning the first time that a limit is reached.
     pub(crate) fn add(
         &mut self,
@@ -60,56 +72,54 @@ impl Collector {
             }
         }
 
-        let mut warning = None;
-        match &mut self.notes {
-            Some(notes) if notes.len() < ACTS_MAX => notes.add(span, names),
-            Some(_) if !replace(&mut self.has_warned[2], true) => {
-                warning = Some(format!("over {ACTS_MAX} agent events: the rest is skipped"));
-            }
-            _ => {}
+        if let Some(notes) = &mut self.notes {
+            notes.add(span, names, self.window);
         }
-
-        let act = conventions::act(span, fields, names);
-        let is_full = match act {
-            Some(_) => self.acts.len() >= ACTS_MAX,
-            None => self.ancestry.len() - self.acts.len() >= 4 * ACTS_MAX,
-        };
-        if is_full {
-            return match act {
-                _ if replace(&mut self.has_warned[usize::from(act.is_some())], true) => warning,
-                Some(_) => Some(format!("over {ACTS_MAX} agent spans: the rest is skipped")),
-                None => {
-                    Some("too many spans: callers may be missing, and calls counted twice".into())
+        self.ancestry.add(span, fields, names, self.window);
+        match conventions::act(span, fields, names) {
+            Some(mut act) => {
+                if is_sampled(span, fields) {
+                    act.mark(names.get(marks::SAMPLED));
                 }
-            };
+                self.acts.add(act, self.window);
+            }
+            None => self.add_other(span, fields, names),
         }
 
-        self.ancestry.add(span, fields, names);
-        if act.is_none() {
-            self.workflows.extend(conventions::workflow(span, fields, names));
+        let is_first = self.has_left_out() && !replace(&mut self.has_reported_limit, true);
+        is_first.then(|| {
+            format!("over {INSIDE_MAX} agent spans or events: the oldest are left out; {SHORTER}")
+        })
+    }
+
+    /// Adds a span that is no agent's operation, if it is a workflow or unfinished work.
+    fn add_other(&mut self, span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) {
+        if let Some(workflow) = conventions::workflow(span, fields, names) {
+            self.workflows.add(workflow, self.window);
         }
-        if let Some(mut act) = act {
-            if is_sampled(span, fields) {
-                act.mark(names.get(marks::SAMPLED));
-            }
-            self.acts.push(act);
-        } else if let Some(mut work) = conventions::unfinished(span, fields, names) {
-            if work.error.as_ref().is_some_and(|error| super::losses::has_died(span, error)) {
-                work.mark(names.get(marks::DIED));
-            }
-            if work.is_cut_short() {
-                let job = span.attributes.text("raft.job.name").map(|job| names.get(job));
-                self.losses.add_cancelled(&work, job);
-            }
-            self.unfinished.push(work);
+
+        let Some(mut work) = conventions::unfinished(span, fields, names) else { return };
+        if work.error.as_ref().is_some_and(|error| super::losses::has_died(span, error)) {
+            work.mark(names.get(marks::DIED));
         }
-        warning
+        if work.is_cut_short() {
+            let job = span.attributes.text("raft.job.name").map(|job| names.get(job));
+            self.losses.add_cancelled(&work, job);
+        }
+        self.unfinished.add(work, self.window);
+    }
+
+    fn has_left_out(&self) -> bool {
+        self.acts.has_left_out()
+            || self.workflows.has_left_out()
+            || self.notes.as_ref().is_some_and(NoteCollector::has_left_out)
     }
 
     /// Returns the finished acts and notes, and resets the collector.
     pub(crate) fn take(&mut self) -> (Vec<Act>, Notes) {
         let Collector {
-            mut acts,
+            window,
+            acts,
             mut ancestry,
             unfinished,
             workflows,
@@ -120,7 +130,20 @@ impl Collector {
             notes,
             ..
         } = take(self);
-        self.notes = notes.is_some().then(Notes::default);
+        self.window = window;
+        self.notes = notes.is_some().then(NoteCollector::default);
+
+        let mut notes = notes.unwrap_or_default().finish();
+        let mut acts = acts.finish(&mut notes.dropped);
+        let workflows = workflows.finish(&mut notes.dropped);
+        // Without agents, unfinished work is in no report, and none of it is missed.
+        let has_agents = !acts.is_empty() || !workflows.is_empty();
+        let unfinished =
+            if has_agents { unfinished.finish(&mut notes.dropped) } else { Vec::new() };
+
+        let work = acts.iter().chain(&unfinished).chain(workflows.iter().map(|it| &it.act));
+        ancestry.load(&work.map(|act| act.trace).collect());
+        notes.lacks_callers = ancestry.is_incomplete;
 
         // Drop spans that were read twice. `indexes` maps a span to its index in `acts`.
         let mut indexes = HashMap::with_capacity(acts.len());
@@ -128,7 +151,6 @@ impl Collector {
             let next = indexes.len();
             *indexes.entry((act.trace, act.id)).or_insert(next) == next
         });
-        ancestry.sort();
         add_unfinished(unfinished, &workflows, &ancestry, &mut acts, &mut indexes);
 
         // Build the tree of acts, skipping the spans between them that are no acts.
@@ -152,7 +174,6 @@ impl Collector {
         name_leaders(&mut acts, &tree);
 
         // Attach each note to the nearest act that remains.
-        let mut notes = notes.unwrap_or_default();
         notes.events.sort_unstable();
         notes.events.dedup();
         for note in &mut notes.events {
@@ -172,6 +193,18 @@ impl Collector {
         notes.until = Moment(until);
         workflows::add_outermost(workflows, &ancestry, &mut acts);
         (acts, notes)
+    }
+}
+
+impl Timed for Act {
+    fn period(&self) -> Period {
+        Period { from: self.start, to: self.end }
+    }
+}
+
+impl Timed for Workflow {
+    fn period(&self) -> Period {
+        self.act.period()
     }
 }
 

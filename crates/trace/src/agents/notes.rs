@@ -3,9 +3,16 @@
 use std::time::Duration;
 
 use super::Loss;
+use super::bounded::{Bounded, Dropped, Period, Timed};
 use crate::explain::{Moment, WorkerStates, spoken};
 use crate::name::{Name, Names};
-use crate::span::{Attributes, Span};
+use crate::span::{Attributes, Span, StoredSpan};
+
+/// The remedy at a limit.
+pub(super) const SHORTER: &str = "read shorter periods with --since and --until";
+/// The attributes that [`WorkerStates`] reads.
+const STATE_KEYS: [&str; 4] =
+    ["gen_ai.agent.name", "agent.instance", "agent.status", "agent.status.interval"];
 
 /// Each span event with its kind in JSON, and the attribute that is its subject.
 const EVENTS: [(&str, &str, &str); 6] = [
@@ -31,6 +38,17 @@ pub struct Notes {
     /// The end of the newest span of any kind.
     pub until: Moment,
     pub(super) events: Vec<Note>,
+    /// The agent spans and events that were not kept.
+    pub(super) dropped: Dropped,
+    dropped_states: Dropped,
+    /// Whether spans above or between the acts were not kept.
+    pub(super) lacks_callers: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct NoteCollector {
+    events: Bounded<Note>,
+    states: Bounded<StoredSpan>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,20 +66,60 @@ pub(super) struct Note {
 }
 
 impl Notes {
-    pub(super) fn len(&self) -> usize {
-        self.events.len() + self.workers.len()
+    /// Says which agent spans were left out at a limit, if any were.
+    #[must_use]
+    pub fn left_out_note(&self) -> Option<String> {
+        let callers = self.lacks_callers.then(|| {
+            format!(
+                "callers may be missing, and calls counted twice, because there are too many spans; \
+                 check that TMPDIR has room, or {SHORTER}"
+            )
+        });
+        let notes =
+            Vec::from_iter(left_out(self.dropped, "agent spans").into_iter().chain(callers));
+        (!notes.is_empty()).then(|| notes.join(". Also, "))
     }
 
-    pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
+    /// Says which states of workers were left out at the limit, if any were.
+    #[must_use]
+    pub fn states_left_out_note(&self) -> Option<String> {
+        left_out(self.dropped_states, "states of workers")
+    }
+
+    /// Whether agent spans in the window were left out, so that totals are lower bounds.
+    #[must_use]
+    pub fn is_truncated(&self) -> bool {
+        self.dropped.count > 0
+    }
+
+    /// Returns the first and the last time of the agent spans that were dropped outside the window.
+    #[must_use]
+    pub fn outside_window(&self) -> Option<[Moment; 2]> {
+        self.dropped.outside.map(|Period { from, to }| [Moment(from), Moment(to)])
+    }
+}
+
+fn left_out(Dropped { count, until, .. }: Dropped, what: &str) -> Option<String> {
+    (count > 0).then(|| {
+        format!(
+            "{count} {what} were left out, because there are too many: this report is complete \
+             only after {} UTC; {SHORTER}",
+            Moment(until)
+        )
+    })
+}
+
+impl NoteCollector {
+    pub(super) fn add(&mut self, span: &Span<'_>, names: &mut Names, window: Period) {
         let span_attributes = &span.attributes;
         if span.name == "agent.state" {
-            return self.workers.add(span, names);
+            return self.states.add(StoredSpan::of(span, &STATE_KEYS, names), window);
         }
 
         let mut add = |kind, at, until, attributes: &Attributes<'_>, subject: &str| {
             let number = || Some(attributes.number(subject)?.to_string());
             let about = attributes.text(subject).map(str::to_owned).or_else(number);
-            self.events.push(Note {
+            let note = Note {
                 trace: span.trace,
                 span: span.id,
                 at,
@@ -70,7 +128,8 @@ impl Notes {
                 about: about.map(|about| names.get(&about)),
                 error: attributes.text("error.type").map(|error| names.get(error)),
                 took: Moment(until).since(Moment(at)),
-            });
+            };
+            self.events.add(note, window);
         };
 
         if span_attributes.text("gen_ai.operation.name") == Some("plan") {
@@ -85,6 +144,34 @@ impl Notes {
                 add(kind, event.at, event.at, &event.attributes, subject);
             }
         }
+    }
+
+    pub(super) fn has_left_out(&self) -> bool {
+        self.events.has_left_out() || self.states.has_left_out()
+    }
+
+    pub(super) fn finish(self) -> Notes {
+        let (mut notes, mut names) = (Notes::default(), Names::default());
+        notes.events = self.events.finish(&mut notes.dropped);
+
+        let states = self.states.finish(&mut notes.dropped_states);
+        for state in &states {
+            state.restore(&STATE_KEYS, |span| notes.workers.add(span, &mut names));
+        }
+        debug_assert!(notes.workers.len() <= states.len(), "a span has at most one state");
+        notes
+    }
+}
+
+impl Timed for Note {
+    fn period(&self) -> Period {
+        Period { from: self.at, to: Moment(self.at).after(self.took).0 }
+    }
+}
+
+impl Timed for StoredSpan {
+    fn period(&self) -> Period {
+        Period { from: self.start, to: self.start }
     }
 }
 

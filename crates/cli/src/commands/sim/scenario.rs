@@ -1,17 +1,19 @@
 //! `hustings sim run`: runs scenario files with `Story::tell`. Lines that begin with `|` are a
 //! file's expected output: a run must reproduce them, if any, and `--rewrite` updates them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use encoding_rs_io::DecodeReaderBytes;
 use hustings::internal::sim::story::{ParseError, Story};
 use serde_json::{Value, json};
 
 use super::Verdict;
+use crate::evidence::text_file;
 use crate::terminal::output::stderr;
+
+const SCENARIO_MIB_MAX: u64 = 16;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -103,9 +105,8 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     Ok(if holds { Verdict::Success } else { Verdict::Failed })
 }
 
-/// Reads the file as UTF-8, or as UTF-16 with a byte order mark.
 fn read_text(file: &Path) -> io::Result<String> {
-    let text = io::read_to_string(DecodeReaderBytes::new(File::open(file)?))?;
+    let text = text_file::read(file, SCENARIO_MIB_MAX)?;
     // With CR alone, a first line that is a comment would hide the whole scenario, which then passes.
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }

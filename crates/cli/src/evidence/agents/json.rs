@@ -16,7 +16,8 @@ pub(crate) fn row(name: Option<&Name>, totals: &CallTotals) -> Value {
     row
 }
 
-pub(crate) fn sum(CallTotals { cost, without_usage, has_loss, is_sampled }: &CallTotals) -> Value {
+pub(crate) fn sum(totals: &CallTotals) -> Value {
+    let CallTotals { cost, without_usage, is_sampled, .. } = totals;
     let [input, output] = known_tokens(cost.tokens);
     let money = cost.money.iter().map(|(currency, amount)| (&**currency, amount));
     json!({
@@ -25,7 +26,7 @@ pub(crate) fn sum(CallTotals { cost, without_usage, has_loss, is_sampled }: &Cal
         "input_tokens": input,
         "output_tokens": output,
         "calls_without_usage": without_usage,
-        "lower_bound": *has_loss || *is_sampled || *without_usage > 0,
+        "lower_bound": totals.lacks_calls() || *without_usage > 0,
         "sampled": is_sampled,
         "took_s": cost.took.as_secs_f64(),
         "cost": money.collect::<BTreeMap<_, _>>(),
@@ -114,7 +115,12 @@ fn act(act: &Act, from: u64) -> Value {
 }
 
 /// Returns who calls whom. `cascades` adds the agents in which errors and slowdowns began.
-pub(crate) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool, is_sampled: bool) -> Value {
+pub(crate) fn graph(
+    graph: &Graph,
+    cascades: &Cascades,
+    is_lower_bound: bool,
+    is_sampled: bool,
+) -> Value {
     let node = |(name, node): (&Name, &Node)| {
         json!({
             "name": &**name,
@@ -139,7 +145,7 @@ pub(crate) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool, is_sampl
     let bottleneck = graph.bottleneck();
     let graph = json!({
         "requests": graph.requests,
-        "lower_bound": has_loss || is_sampled,
+        "lower_bound": is_lower_bound,
         "sampled": is_sampled,
         "leader": graph.leader.as_deref(),
         "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),

@@ -25,6 +25,18 @@ impl Input {
         self.read_agents(Notes::reader(), trace)
     }
 
+    /// Starts a scan whose `reader` applies the window to agent spans while it reads them.
+    pub(super) fn scan_agents(
+        &self,
+        reader: Reader,
+        trace: Option<u128>,
+    ) -> Result<Scan<'_>, String> {
+        let mut scan = Scan::new(self, reader)?;
+        let window = self.window_of_acts(trace)?;
+        Notes::set_window(&mut scan.reader, window.since, window.until);
+        Ok(scan)
+    }
+
     /// Reads all sources, applies the filters, and explains an empty result.
     fn read_agents(
         &self,
@@ -39,7 +51,7 @@ impl Input {
         }
 
         // Election records are dropped. The reader keeps the agent spans until they are taken.
-        let mut scan = Scan::new(self, reader)?;
+        let mut scan = self.scan_agents(reader, trace)?;
         let mut flaws = Flaws::default();
         let mut on_read =
             |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
@@ -59,12 +71,19 @@ impl Input {
         }
         selection.window = self.window_of_acts(trace)?;
         selection.retain(&mut acts);
+        selection.add_rejected(&notes);
         selection.retain_notes(&mut notes);
 
         let not_found = if has_wanted_act(&acts, trace) {
             None
+        } else if let Some(note) = notes.left_out_note().filter(|_| notes.is_truncated()) {
+            Some(format!("the newest agent spans have no match, and {note}"))
         } else if had_acts && let Some(id) = trace {
-            Some(scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"))
+            let others = match notes.outside_window() {
+                Some(_) => "it has other traces in this time; widen --since and --until",
+                None => "it has other traces",
+            };
+            Some(scan.not_found_error(&format!("trace {id:032x}"), others))
         } else if notes.sampled.is_empty() {
             Some(no_agent_spans_error(&scan))
         } else {
@@ -84,12 +103,10 @@ impl Input {
         reader: &mut Reader,
         each: Each<'_>,
     ) -> Result<(), String> {
-        let client = Client::new(&self.stores.header)?;
-
         // `reader` may hold spans from files too, so a second one finds the times of this trace.
         let mut trace_reader = Reader::new().with_acts();
         for store in self.stores.given_stores() {
-            let answer = store.trace(&client, id)?;
+            let answer = store.trace(&Client::new(&self.stores.header)?, id)?;
             reader.read(store.url(), &answer[..], each);
             trace_reader.read(store.url(), &answer[..], &mut drop);
         }

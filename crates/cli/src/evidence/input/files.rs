@@ -14,10 +14,12 @@ use hustings_trace::{Each, Flaw, Reader};
 
 use super::format::{self, Format};
 use super::protobuf::Protobuf;
-use super::stream::{ExpansionLimit, Peeked, Zstd};
+use super::stream::{ExpansionLimit, HeaderLimit, Peeked, Zstd};
 
 /// The nesting limit. A compressed archive of compressed protobuf files stays below it.
 const LAYERS_MAX: usize = 6;
+/// The longest path in an archive, in bytes: `PATH_MAX` of Linux.
+const PATH_LEN_MAX: usize = 4096;
 /// The most flaws that are reported one by one for a file. The rest are counted.
 const FLAWS_MAX: usize = 1000;
 /// The number of files that a message names per skip reason.
@@ -192,8 +194,16 @@ impl Walker<'_> {
 
     fn archive(&mut self, origin: Origin<'_>, from: &mut dyn Read) -> io::Result<()> {
         let before = self.visited.len();
-        for entry in tar::Archive::new(from).entries()? {
+        let headers = HeaderLimit::default();
+        for entry in tar::Archive::new(headers.archive(from)).entries()? {
             let entry = entry?;
+            headers.allow(&entry)?;
+            if entry.path_bytes().len() > PATH_LEN_MAX {
+                return Err(io::Error::other(format!(
+                    "a name in it is longer than {PATH_LEN_MAX} bytes; pack it with shorter paths"
+                )));
+            }
+
             let kind = entry.header().entry_type();
             let name = &format!("{}/{}", origin.name, String::from_utf8_lossy(&entry.path_bytes()));
             if is_unfinished_archive(Path::new(name)) {
@@ -243,9 +253,16 @@ impl Walker<'_> {
         // Nothing was recognized. A *foreign* line is other text, and a *torn* one was cut off by
         // its writer's death, which is no error.
         let damage = flaws.iter().find(|flaw| !flaw.is_foreign());
-        let damage = damage.filter(|_| format::has_evidence_keys(from.head()));
+        let has_keys = format::has_evidence_keys(from.head());
+        let damage = damage.filter(|_| has_keys);
         let (what, is_required) = match (from.failure(), damage) {
             (Some(error), _) => (format!("it cannot be read: {}", printable(error)), true),
+            // The reader has given up on a line.
+            _ if !from.is_at_end() => {
+                let last = flaws.iter().rfind(|flaw| !flaw.is_foreign());
+                let what = last.map(|Flaw { line, reason, .. }| format!("line {line} {reason}"));
+                (what.unwrap_or_else(|| UNKNOWN_FORMAT.to_owned()), origin.is_argument || has_keys)
+            }
             (None, Some(Flaw { line, reason, torn, .. })) => {
                 (format!("line {line} {reason}"), !torn)
             }

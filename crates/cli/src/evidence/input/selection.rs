@@ -91,6 +91,15 @@ impl<'s> Selection<'s> {
         acts.retain(|act| self.accepts_time(act.start, act.end));
     }
 
+    /// Extends the rejected times, if there are any, by the agent spans that the reader has dropped.
+    pub(super) fn add_rejected(&mut self, notes: &Notes) {
+        if let Some([first, last]) =
+            notes.outside_window().filter(|_| self.excluded_times.is_some())
+        {
+            self.exclude_time(first.0, last.0);
+        }
+    }
+
     /// Filters the reports of killed or cancelled work, and caps the input's end time at `--until`.
     pub(super) fn retain_notes(&self, notes: &mut Notes) {
         notes.until = self.window.until.map_or(notes.until, |until| until.min(notes.until));
@@ -151,10 +160,14 @@ impl<'s> Selection<'s> {
         let is_accepted = self.window.overlaps(from, to);
         self.has_accepted_time |= is_accepted;
         if !is_accepted {
-            let (first, last) = self.excluded_times.unwrap_or((from, to));
-            self.excluded_times = Some((first.min(from), last.max(to)));
+            self.exclude_time(from, to);
         }
         is_accepted
+    }
+
+    fn exclude_time(&mut self, from: u64, to: u64) {
+        let (first, last) = self.excluded_times.unwrap_or((from, to));
+        self.excluded_times = Some((first.min(from), last.max(to)));
     }
 
     fn accepts_group(&mut self, cluster: &Name, group: &Name) -> bool {

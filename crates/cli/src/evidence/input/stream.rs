@@ -1,4 +1,4 @@
-//! `Read` adapters for peeking, limiting decompression and decoding zstd.
+//! `Read` adapters for peeking, limiting decompression and tar headers, and decoding zstd.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, Cursor, Read};
@@ -11,6 +11,8 @@ const HEAD_LEN: u64 = 4096;
 const UNPACKED_ALLOWANCE: u64 = 32 * 1024 * 1024;
 /// The largest accepted compression ratio. Traces compress by a factor of 10 to 50.
 const RATIO_MAX: u64 = 400;
+/// The most bytes between two files of a tar archive: long names, attributes and sparse maps.
+const HEADERS_MAX: u64 = 1024 * 1024;
 
 /// A reader whose first bytes can be inspected before they are read.
 pub(super) struct Peeked<'p> {
@@ -18,6 +20,7 @@ pub(super) struct Peeked<'p> {
     rest: &'p mut dyn Read,
     /// The first read error. It is returned after the head, and on every later read.
     failure: Option<String>,
+    is_at_end: bool,
 }
 
 impl<'p> Peeked<'p> {
@@ -25,7 +28,7 @@ impl<'p> Peeked<'p> {
         let mut head = Vec::new();
         let failure =
             rest.take(HEAD_LEN).read_to_end(&mut head).err().map(|error| error.to_string());
-        Peeked { head: Cursor::new(head), rest, failure }
+        Peeked { head: Cursor::new(head), rest, failure, is_at_end: false }
     }
 
     pub(super) fn head(&self) -> &[u8] {
@@ -35,11 +38,16 @@ impl<'p> Peeked<'p> {
     pub(super) fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
+
+    /// Whether the last read has found the end.
+    pub(super) fn is_at_end(&self) -> bool {
+        self.is_at_end
+    }
 }
 
 impl Read for Peeked<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        match (self.head.read(into)?, &self.failure) {
+        let read = match (self.head.read(into)?, &self.failure) {
             (0, Some(failure)) => Err(io::Error::other(failure.clone())),
             (0, None) => self.rest.read(into).inspect_err(|error| {
                 if error.kind() != io::ErrorKind::Interrupted {
@@ -47,7 +55,8 @@ impl Read for Peeked<'_> {
                 }
             }),
             (len, _) => Ok(len),
-        }
+        };
+        read.inspect(|len| self.is_at_end = *len == 0)
     }
 }
 
@@ -76,6 +85,38 @@ impl ExpansionLimit {
             }
             from.read(into).inspect(|len| self.output.set(self.output.get() + *len as u64))
         })
+    }
+}
+
+/// Limits the headers of a tar archive, which its reader holds in memory whatever their size.
+#[derive(Default)]
+pub(super) struct HeaderLimit {
+    /// The position in the archive at which the next headers begin.
+    start: Cell<u64>,
+}
+
+impl HeaderLimit {
+    /// Wraps the archive, to fail once headers exceed the limit.
+    pub(super) fn archive(&self, mut from: impl Read) -> impl Read {
+        let mut position = 0_u64;
+        ReadFn(move |into: &mut [u8]| {
+            if position.saturating_sub(self.start.get()) > HEADERS_MAX {
+                return Err(io::Error::other(format!(
+                    "a file in it has more than {} MiB of headers; if you trust it, unpack it first",
+                    HEADERS_MAX >> 20
+                )));
+            }
+            from.read(into).inspect(|len| position += *len as u64)
+        })
+    }
+
+    /// Exempts the content of `entry` from the limit.
+    pub(super) fn allow(&self, entry: &tar::Entry<'_, impl Read>) -> io::Result<()> {
+        // The size of a sparse file includes its holes, which the archive does not store.
+        let is_sparse = entry.header().entry_type().is_gnu_sparse();
+        let stored = if is_sparse { entry.header().entry_size()? } else { entry.size() };
+        self.start.set(entry.raw_file_position().saturating_add(stored));
+        Ok(())
     }
 }
 

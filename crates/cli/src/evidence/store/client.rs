@@ -16,6 +16,8 @@ use super::secrets;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// As for the members' certificates.
+const CA_FILE_MIB_MAX: u64 = 16;
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
 const BACKOFF: Duration = Duration::from_millis(250);
@@ -63,6 +65,7 @@ impl Client {
             _ => Err("--header must have the form `Name: value`".to_owned()),
         };
         let headers = headers.iter().map(split).collect::<Result<_, _>>()?;
+        check_ca_file()?;
 
         #[allow(
             deprecated,
@@ -187,6 +190,15 @@ impl Backend<'_> {
     }
 }
 
+/// Refuses a file of trusted CAs that is far too large, because the TLS library reads any size.
+fn check_ca_file() -> Result<(), String> {
+    let file = std::env::var_os("SSL_CERT_FILE").and_then(|path| std::fs::metadata(path).ok());
+    if file.is_some_and(|file| file.len() > CA_FILE_MIB_MAX << 20) {
+        return Err(format!("SSL_CERT_FILE is larger than {CA_FILE_MIB_MAX} MiB: name a PEM file"));
+    }
+    Ok(())
+}
+
 /// Returns the variable and the URL of the proxy that the environment names for `url`, if any.
 fn proxy_for(url: &Url) -> Result<Option<(String, String)>, String> {
     let uri = url.as_str().parse::<http::Uri>().map_err(|error| error.to_string())?;
@@ -202,7 +214,9 @@ fn read(response: Response) -> Result<Vec<u8>, String> {
     let (mut from, mut body) = (response.take(BODY_BYTES_MAX), Vec::new());
     from.read_to_end(&mut body).map_err(|error| causes(&error))?;
     if body.len() as u64 == BODY_BYTES_MAX {
-        return Err(format!("the response exceeds {BODY_BYTES_MAX} bytes"));
+        return Err(format!(
+            "the response exceeds {BODY_BYTES_MAX} bytes: export the spans to a file"
+        ));
     }
     Ok(body)
 }
