@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::finding::Diagnosis;
 use crate::OrderBy;
+use crate::advice::{Command, Target};
 use crate::explain::diagnosis::{Cause, Episode, Fault, Verdict, other_faults};
 use crate::explain::timeline::{Gap, History, Moment, iso, spoken};
 
@@ -21,8 +22,6 @@ pub(crate) struct Period {
     incidents: Vec<Listed>,
     /// The number of other incidents, including those that are not diagnosed.
     count: usize,
-    /// The arguments with which `hustings why` reads the same evidence.
-    pub(crate) arguments: String,
 }
 
 #[derive(Debug, Clone)]
@@ -38,7 +37,7 @@ struct Listed {
 impl Period {
     pub(crate) fn of(history: &History) -> Period {
         let (from, until) = history.span();
-        Period { from, until, incidents: Vec::new(), count: 0, arguments: "FILES".to_owned() }
+        Period { from, until, incidents: Vec::new(), count: 0 }
     }
 
     /// Diagnoses and stores the faults other than `explained`, which the report is about.
@@ -87,20 +86,21 @@ impl Period {
     }
 
     /// Returns the short report's entry: how many other incidents there are, and the worst.
-    pub(crate) fn summary(&self) -> Option<String> {
+    pub(crate) fn summary(&self, target: &Target) -> Option<String> {
         let worst = self.incidents.first()?;
         let what = format!("{} at {}", self.headline(worst), worst.from.shown(self.until));
-        let (length, arguments) = (worst.length(self.until), &self.arguments);
+        let length = worst.length(self.until);
+        let explain = Command::on_evidence("explain").text(target);
         Some(match self.count {
-            1 => format!("1 other incident: {what}; {length}. See `hustings explain {arguments}`."),
+            1 => format!("1 other incident: {what}; {length}. See `{explain}`."),
             count => format!(
-                "{count} other incidents. The worst: {what}; {length}. `hustings explain {arguments}` lists them."
+                "{count} other incidents. The worst: {what}; {length}. `{explain}` lists them."
             ),
         })
     }
 
     /// Lists the other incidents, each with the command that explains it.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self, target: &Target) -> Vec<String> {
         let mut lines = match self.count {
             0 => return Vec::new(),
             1 => vec!["\n1 other incident in this period:".to_owned()],
@@ -109,7 +109,7 @@ impl Period {
 
         for listed in &self.incidents {
             let (from, length) = (listed.from.dated(self.until), listed.length(self.until));
-            let (headline, command) = (self.headline(listed), self.command(listed.from));
+            let (headline, command) = (self.headline(listed), why_at(listed.from, target));
             lines.push(format!("  {from}  {headline}: {length}\n    {command}"));
         }
 
@@ -133,12 +133,8 @@ impl Period {
         Diagnosis::of(&listed.cause, self.until).headline()
     }
 
-    pub(super) fn command(&self, at: Moment) -> String {
-        format!("hustings why --at {} {}", iso(at), self.arguments)
-    }
-
     /// Adds the period and its incidents to the JSON report.
-    pub(crate) fn add_to(&self, report: &mut Value) {
+    pub(crate) fn add_to(&self, report: &mut Value, target: &Target) {
         let one = |listed: &Listed| {
             let gap = listed.gap.as_ref();
             json!({
@@ -149,13 +145,18 @@ impl Period {
                 "job": gap.and_then(|gap| gap.job.as_deref()),
                 "cause": listed.cause.cause.code(),
                 "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),
-                "command": self.command(listed.from),
+                "command": why_at(listed.from, target),
             })
         };
         report["covers"] = json!({ "from": iso(self.from), "to": iso(self.until) });
         report["incidents"] = self.incidents.iter().map(one).collect();
         report["incidents_omitted"] = (self.count - self.incidents.len()).into();
     }
+}
+
+/// Returns the command that explains the incident at this time.
+pub(super) fn why_at(at: Moment, target: &Target) -> String {
+    Command::on_evidence("why").option("--at", Some(&iso(at)), "TIME").text(target)
 }
 
 impl Listed {

@@ -312,8 +312,7 @@ impl Review {
     /// Sets the arguments with which `hustings why` reads this evidence, quoted for a shell. The
     /// report prints them in the command for each of the other incidents.
     pub fn set_arguments(&mut self, arguments: &str) {
-        self.period.arguments = printable(arguments).into_owned();
-        self.target.evidence = Some(arguments.to_owned());
+        self.target.evidence = Some(printable(arguments).into_owned());
     }
 
     /// Sets the member to which the commands of the remedies go.
@@ -436,14 +435,16 @@ impl Review {
         let notes = notes.map(|note| format!("Note: {note}."));
         let has_story = !explanation.story.is_empty();
         if form == Form::Full {
-            lines.extend(notes.chain(self.period.lines()));
+            lines.extend(notes.chain(self.period.lines(&self.target)));
             lines.extend(has_story.then(|| format!("\n{}", self.timeline(explanation))));
         } else {
             // The vote says nothing about a fault of the work.
             let is_of_work = self.verdict.causes.first().is_some_and(Fault::is_of_work);
             let vote = self.winning_vote.iter().filter(|_| !self.is_earlier && !is_of_work);
             lines.extend(
-                vote.map(|vote| format!("{vote}.")).chain(notes).chain(self.period.summary()),
+                vote.map(|vote| format!("{vote}."))
+                    .chain(notes)
+                    .chain(self.period.summary(&self.target)),
             );
         }
         lines.join("\n")
@@ -495,7 +496,7 @@ impl Review {
         json["advice"] = self.advice().into();
         json["steps"] = self.steps().iter().map(|step| step.text(&self.target)).collect();
         self.verdict.add_stretches_to(&mut json, self.state.at);
-        self.period.add_to(&mut json);
+        self.period.add_to(&mut json, &self.target);
         json["nothing_to_do"] = self.is_nothing_to_do().into();
         json
     }

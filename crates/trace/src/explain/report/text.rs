@@ -2,6 +2,7 @@
 
 use super::finding::Finding;
 use super::lines::{Form, Line, remove_repeated_remedies};
+use super::period::why_at;
 use super::present::ASKS_EACH;
 use super::remedies::ask_status;
 use super::review::Review;
@@ -76,7 +77,7 @@ impl Review {
         if self.is_earlier && !in_full {
             let gap =
                 self.gap.as_ref().map(|gap| format!("; {}", gap.length())).unwrap_or_default();
-            let (cause, command) = (it.cause.headline(), self.period.command(it.from));
+            let (cause, command) = (it.cause.headline(), why_at(it.from, &self.target));
             let has_more = self.verdict.all().skip(1).any(|it| !it.is_routine());
             let more = if has_more { ", with other faults" } else { "" };
             let age = spoken(self.state.at.since(it.from));

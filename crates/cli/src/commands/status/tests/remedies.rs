@@ -77,7 +77,8 @@ fn the_jobs_are_discarded_only_if_every_application_runs_and_declares_none() {
 fn runs_that_an_operator_has_skipped_are_not_repeated_with_the_others() {
     for (reason, expected) in [("downtime", "report --all`"), ("paused", "report --due TIME`")] {
         let all = remedies(|status| {
-            let loss = |reason| json!({"first": "noon", "due": "noon", "count": 1, "reason": reason});
+            let loss =
+                |reason| json!({"first": "noon", "due": "noon", "count": 1, "reason": reason});
             status["conditions"] = json!([condition("job_gave_up")]);
             status["jobs"] = json!([job("report")]);
             status["jobs"][0]["lost"] = json!([loss(reason), loss("failed")]);
