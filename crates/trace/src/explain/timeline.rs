@@ -14,6 +14,7 @@ pub(super) mod history;
 pub(super) mod incident;
 pub(super) mod intervals;
 pub(super) mod job_failures;
+pub(super) mod job_gaps;
 pub(super) mod leaderships;
 pub(super) mod lost_runs;
 pub(super) mod members;
@@ -21,6 +22,7 @@ pub(super) mod moment;
 pub(super) mod order;
 pub(super) mod phases;
 pub(super) mod process;
+pub(super) mod range_index;
 pub(super) mod requests;
 pub(super) mod runs;
 pub(super) mod series;
@@ -51,6 +53,7 @@ pub(super) use phases::{
     DETECTION, ESTABLISHMENT, FORMER_LEASE, TOLERATE_PAUSES, VOTES_ON_DISK, phases, tolerated_since,
 };
 pub(super) use process::{Process, SILENCE_MAX};
+pub(super) use range_index::RangeIndex;
 pub(super) use requests::Serving;
 pub(super) use runs::{End, Run};
 pub(super) use series::STREAK_WITHIN;

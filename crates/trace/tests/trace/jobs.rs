@@ -9,6 +9,7 @@ mod facts;
 mod idle;
 mod requests;
 mod selection;
+mod together;
 mod undone;
 
 use std::collections::BTreeMap;

@@ -155,14 +155,12 @@ impl IncidentContext<'_> {
         };
         let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
         // A member that ran before the evidence begins has seen an earlier leader go.
-        let ran_before = self
-            .history
-            .processes()
-            .any(|process| !process.has_start && process.first <= self.until);
+        let ran_before =
+            || self.history.processes().any(|it| !it.has_start && it.first <= self.until);
         let is_first = self.incident.is_start(self.history)
             && self.after.is_some_and(|era| {
                 era.term == 1
-                    || (!ran_before && self.members.blocks_quorum(started.len(), self.from))
+                    || (!ran_before() && self.members.blocks_quorum(started.len(), self.from))
             });
         let sign = Sign::FirstStart(owned(&started));
         (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], sign))

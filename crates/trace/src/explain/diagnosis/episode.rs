@@ -9,7 +9,7 @@ use super::ranking::Severity;
 use super::sign::Sign;
 use super::work_causes::PASSING;
 use crate::explain::timeline::{
-    Gap, History, Incident, JobOutcome, LostRuns, Moment, STREAK_WITHIN,
+    Gap, History, Incident, JobOutcome, LostRuns, Moment, RangeIndex, STREAK_WITHIN,
 };
 use crate::{Fact, Name, OrderBy};
 use hustings::internal::conditions::ConditionKind::{CommandFailing, WorkAbsent};
@@ -34,7 +34,7 @@ pub(crate) struct Episode<'h> {
 /// Returns all episodes, by their beginning.
 pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
     let mut found: Vec<Episode<'_>> = history.gaps.iter().map(Episode::of_gap).collect();
-    let mut others: Vec<Episode<'_>> = history.job_gaps.iter().map(Episode::of_gap).collect();
+    let mut others: Vec<Episode<'_>> = history.job_outages().map(Episode::of_gap).collect();
 
     // If no leadership (era) records work or an idle leader, the whole history is one gap. Drop
     // it, so that each election becomes an episode.
@@ -63,16 +63,7 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
     found.retain_mut(|episode| episode.rate(history));
     found.extend(of_lost_runs(history, &found));
     found.extend(of_failed_starts(history));
-    for down in history.conditions.iter().filter(|it| it.is(CommandFailing) || it.is(WorkAbsent)) {
-        let until = down.until.unwrap_or(history.span().1);
-        let is_known =
-            |it: &Episode<'_>| it.severity >= Severity::Fault && down.overlaps(it.from, it.until);
-        if !found.iter().any(is_known) {
-            let sign = Sign::Condition(down.clone(), until);
-            let fault = Fault::new(Cause::NoWorker, &[&down.node], down.from, sign);
-            found.push(Episode::of_record(fault, until, down.until.is_some()));
-        }
-    }
+    found.extend(of_absent_work(history, &found));
 
     found.order_by_key(|episode| episode.from);
     found
@@ -80,8 +71,13 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
 
 /// Returns an episode for each series of losses that is part of no other episode.
 fn of_lost_runs<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<'h>> {
-    let mut lost = history.lost.clone();
-    lost.retain(|lost| !lost.is_intended() && !others.iter().any(|it| it.includes(lost)));
+    let index = index_of(others);
+    let is_included = |lost: &LostRuns| {
+        let near = index.meeting(lost.at.before(PASSING), lost.at.after(PASSING));
+        near.into_iter().any(|at| others[at].includes(lost))
+    };
+    let separate = history.lost.iter().filter(|lost| !lost.is_intended() && !is_included(lost));
+    let mut lost = Vec::from_iter(separate.cloned());
     lost.order_by_key(|it| (it.job.clone(), it.reason.clone(), it.at));
 
     let series =
@@ -91,6 +87,32 @@ fn of_lost_runs<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<'h
         Episode::of_record(fault, series[series.len() - 1].at, true)
     };
     series.map(episode).collect()
+}
+
+/// Returns an episode for each report that a member cannot work, unless a fault is known by then.
+fn of_absent_work<'h>(history: &History, others: &[Episode<'_>]) -> Vec<Episode<'h>> {
+    let reports = history.conditions.iter().filter(|it| it.is(CommandFailing) || it.is(WorkAbsent));
+    let mut reports = Vec::from_iter(reports);
+    reports.order_by_key(|it| it.from);
+
+    let index = index_of(others);
+    let mut found = Vec::<Episode<'h>>::new();
+    for down in reports {
+        let until = down.until.unwrap_or(history.span().1);
+        let is_known =
+            |it: &Episode<'_>| it.severity >= Severity::Fault && down.overlaps(it.from, it.until);
+        let mut near = index.meeting(down.from, until).into_iter();
+        if !near.any(|at| is_known(&others[at])) && !found.last().is_some_and(is_known) {
+            let sign = Sign::Condition(down.clone(), until);
+            let fault = Fault::new(Cause::NoWorker, &[&down.node], down.from, sign);
+            found.push(Episode::of_record(fault, until, down.until.is_some()));
+        }
+    }
+    found
+}
+
+fn index_of(episodes: &[Episode<'_>]) -> RangeIndex {
+    RangeIndex::of(episodes.iter().map(|it| (it.from, it.until)))
 }
 
 /// Returns an episode for each time from a member's failed start until it runs.
@@ -137,16 +159,15 @@ impl<'h> Episode<'h> {
         Episode { from, until, is_over, severity, recorded: Some(fault), ..Episode::default() }
     }
 
-    /// Whether the runs were lost in this episode. A member's fault can only delay them.
+    /// Whether runs that were lost near this episode are due to it. A member's fault can only delay them.
     fn includes(&self, lost: &LostRuns) -> bool {
         let concerns_job = || match self.gap {
-            Some(gap) => gap.job.as_ref().is_none_or(|job| *job == lost.job),
+            Some(gap) => gap.stops(&lost.job),
             None => matches!(lost.reason, JobOutcome::Delayed | JobOutcome::Missed),
         };
         let stopped_work = self.gap.is_some_and(|gap| gap.downtime_min >= OUTAGE_MIN);
         (self.severity >= Severity::MemberFault
             || (self.severity == Severity::Planned && stopped_work))
-            && self.distance(lost.at, lost.at) <= PASSING
             && concerns_job()
     }
 
@@ -164,7 +185,7 @@ impl<'h> Episode<'h> {
         self.gap.is_some() || self.incidents.iter().any(|incident| incident.is_change())
     }
 
-    /// Whether it is an outage of all the work, and not of a single job.
+    /// Whether it is an outage of all the work, and not of some jobs.
     pub(super) fn stops_group(&self) -> bool {
         self.is_outage() && self.gap.is_none_or(|gap| gap.job.is_none())
     }

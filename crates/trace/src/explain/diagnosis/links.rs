@@ -89,8 +89,7 @@ impl<'h> IncidentContext<'h> {
         });
         let about: Vec<&Name> = certain.union(&vertex_cover(&links, None)).copied().collect();
         let finding = self.finding(Cause::Misconfigured, &about, lines.next()?);
-        let mut reports =
-            self.history.conditions.iter().filter(|it| it.overlaps(self.from, self.until));
+        let mut reports = self.history.conditions.during(self.from, self.until);
         let report = reports.find(|it| CONDITIONS.contains(&Problem::of(&it.code)));
         let sign = report.map(|it| Sign::Condition(it.clone(), self.until));
         Some(lines.take(3).fold(finding, Fault::and).and(sign))

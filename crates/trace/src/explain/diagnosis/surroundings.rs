@@ -72,7 +72,7 @@ impl Verdict {
         }
         self.join_cuts(&history.members);
         self.remove_repeats();
-        self.others.order_by_key(|fault| (!own.contains(fault), fault.at));
+        self.others.sort_by_cached_key(|fault| (!own.contains(fault), fault.at));
         self.settle_remedies(history, episode);
         self.causes.iter_mut().for_each(|fault| name_running_jobs(fault, history, episode));
 

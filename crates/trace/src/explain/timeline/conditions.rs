@@ -1,14 +1,26 @@
 //! The conditions that the members reported, each with the time for which it held.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 
 use super::event::Event;
 use super::members::Members;
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
+use super::range_index::RangeIndex;
 use crate::fact::ConditionDetails;
 use crate::{Fact, Name, Role};
 use hustings::internal::conditions::{CAUSE_FOLLOWER_DISK, ConditionKind, Severity};
+
+/// The end of a condition that holds at the end of the evidence.
+const NEVER: Moment = Moment(u64::MAX);
+
+/// The conditions of a group, in the order of their first reports.
+#[derive(Debug)]
+pub(crate) struct Conditions {
+    all: Vec<Reported>,
+    index: RangeIndex,
+}
 
 /// One condition of one process. A change of its details begins another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,8 +41,34 @@ pub(crate) struct Reported {
     pub(crate) details: Option<Box<ConditionDetails>>,
 }
 
-/// Returns the conditions in the order of their first reports.
-pub(crate) fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
+impl Conditions {
+    pub(crate) fn of(events: &[Event], members: &Members) -> Conditions {
+        let all = reported(events, members);
+        let index = RangeIndex::of(all.iter().map(|it| (it.from, it.until.unwrap_or(NEVER))));
+        Conditions { all, index }
+    }
+
+    /// Returns those that held at any time in this range.
+    pub(crate) fn during(&self, from: Moment, until: Moment) -> impl Iterator<Item = &Reported> {
+        let near = self.index.meeting(from, until).into_iter().map(|at| &self.all[at]);
+        near.filter(move |it| it.overlaps(from, until))
+    }
+
+    /// Returns those that hold at the end of the evidence.
+    pub(crate) fn open(&self) -> impl Iterator<Item = &Reported> {
+        self.during(NEVER, NEVER)
+    }
+}
+
+impl Deref for Conditions {
+    type Target = [Reported];
+
+    fn deref(&self) -> &[Reported] {
+        &self.all
+    }
+}
+
+fn reported(events: &[Event], members: &Members) -> Vec<Reported> {
     let mut all = Vec::<Reported>::new();
     // The positions in `all` of the conditions that have not ended, by member and process.
     let mut processes = BTreeMap::<(&Name, Moment), Vec<usize>>::new();

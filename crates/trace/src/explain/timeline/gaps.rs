@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::codes::RequestsState;
 use super::conditions::Reported;
 use super::eras::Era;
-use super::job_failures::{FailingJob, Sequel};
+use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
@@ -16,7 +16,6 @@ use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
 use crate::{Name, OrderBy};
-use hustings::internal::conditions::ConditionKind::{JobUndeclared, WorkSilent};
 
 /// A leader that refuses requests for this long has a fault. One failed check costs less.
 pub(crate) const REFUSAL_MIN: Duration = Duration::from_secs(1);
@@ -38,8 +37,14 @@ pub(crate) struct Gap {
     pub(crate) failures: Vec<(usize, Run)>,
     /// How each leader was lost that ran the work at the time.
     pub(crate) losses: Vec<Loss>,
-    /// Set if only this job failed, while others worked.
+    /// Set if this job failed while others worked. Of several, it is the last to recover.
     pub(crate) job: Option<Name>,
+    /// The jobs that failed together with `job`.
+    pub(crate) other_jobs: BTreeSet<Name>,
+    /// The last time before the gap at which `job` is known to have worked; zero if there is none.
+    pub(super) worked_until: Moment,
+    /// Whether another gap stands for this job and those that failed together with it.
+    pub(super) is_joined: bool,
     /// The report that the work is silent, or that the leader lacks the job.
     pub(crate) condition: Option<Reported>,
     /// Whether it is a time in which no requests were admitted. Other work may have run.
@@ -73,7 +78,8 @@ pub(crate) fn find(
     }
 
     for silence in known.conditions.iter().filter(|it| it.silences_work()) {
-        if let Some(gap) = gaps.iter_mut().find(|gap| silence.overlaps(gap.from, gap.until)) {
+        let at = gaps.partition_point(|gap| gap.until < silence.from);
+        if let Some(gap) = gaps.get_mut(at).filter(|gap| silence.overlaps(gap.from, gap.until)) {
             gap.condition = Some(silence.clone());
         }
     }
@@ -90,34 +96,6 @@ pub(crate) fn find(
         }
     }
     joined
-}
-
-/// Returns the times in which a single job failed, was silent, or was not declared by the leader.
-pub(crate) fn of_jobs(known: Leaderships<'_>, failing: Vec<FailingJob>) -> Vec<Gap> {
-    let mut gaps =
-        Vec::from_iter(failing.into_iter().filter(|job| job.others_worked).map(Gap::of_job));
-    for condition in known.conditions.iter().filter(|it| it.is(WorkSilent) || it.is(JobUndeclared))
-    {
-        let until = condition.until.unwrap_or(known.span().1);
-        for job in condition.jobs() {
-            // Several members report the same job, and a silent one may time out later.
-            let same = gaps.iter().rposition(|gap| {
-                gap.job.as_ref() == Some(job) && gap.from <= until && condition.from <= gap.until
-            });
-            let gap = same.map_or(Gap::new(condition.from, condition.from), |at| gaps.remove(at));
-
-            let after =
-                if until < gap.until { gap.after } else { condition.until.map(|_| Work::Running) };
-            gaps.push(Gap {
-                after,
-                job: Some(job.clone()),
-                condition: Some(condition.clone()),
-                failures: gap.failures,
-                ..Gap::new(gap.from.min(condition.from), gap.until.max(until))
-            });
-        }
-    }
-    gaps
 }
 
 /// Returns one gap for each sequence of stretches without proven work.
@@ -151,7 +129,7 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
 }
 
 /// Adds each failed run to the gap at its end. Skips a job that failed while others worked,
-/// because `Gap::of_job` makes a separate gap for it.
+/// because `job_gaps.rs` makes a separate gap for it.
 fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
     let mut failures = Vec::new();
     for (at, era) in known.eras.iter().enumerate() {
@@ -209,6 +187,9 @@ impl Gap {
             failures: Vec::new(),
             losses: Vec::new(),
             job: None,
+            other_jobs: BTreeSet::new(),
+            worked_until: from,
+            is_joined: false,
             condition: None,
             is_of_requests: false,
             refusals: Vec::new(),
@@ -225,21 +206,14 @@ impl Gap {
             near.filter(|it| it.is_refusal() && it.until > self.from).cloned().collect();
     }
 
-    fn of_job(failing: FailingJob) -> Gap {
-        let (after, downtime_min) = match failing.sequel {
-            Sequel::StillFailing => (None, Duration::ZERO),
-            Sequel::Recovered => (Some(Work::Running), Duration::ZERO),
-            Sequel::Retrying => (Some(Work::Unproven), failing.until.since(failing.from)),
-            // Without later records, `until` is the last known failure: the job was down that long.
-            Sequel::Unrecorded => (Some(Work::Unrecorded), failing.until.since(failing.from)),
-        };
-        Gap {
-            after,
-            downtime_min,
-            failures: failing.failures,
-            job: Some(failing.job),
-            ..Gap::new(failing.from, failing.until)
-        }
+    /// Returns the jobs that failed while others worked; none if this is a gap of all the work.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = &Name> {
+        self.job.iter().chain(&self.other_jobs)
+    }
+
+    /// Whether the job had no success in this gap.
+    pub(crate) fn stops(&self, job: &Name) -> bool {
+        self.job.as_ref().is_none_or(|own| own == job) || self.other_jobs.contains(job)
     }
 
     pub(crate) fn has_fault(&self) -> bool {

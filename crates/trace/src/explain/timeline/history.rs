@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use super::codes::Problem;
 use super::codes::Reason;
-use super::conditions::{self, Reported};
+use super::conditions::{Conditions, Reported};
 use super::eras::{self, Era};
 use super::event::Event;
 use super::gaps::{self, Gap};
 use super::incident::{self, Incident, IncidentKind};
 use super::intervals::{self, Interval, IntervalKind, Outage};
 use super::job_failures::failing_jobs;
+use super::job_gaps;
 use super::leaderships::Leaderships;
 use super::lost_runs::{LostRuns, lost_runs};
 use super::members::Members;
@@ -49,7 +50,7 @@ pub struct History {
     clocks: Clocks,
     traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
     pub(crate) members: Members,
-    pub(crate) conditions: Vec<Reported>,
+    pub(crate) conditions: Conditions,
     pub(crate) lost: Vec<LostRuns>,
     eras: Vec<Era>,
     intervals: Vec<Interval>,
@@ -60,6 +61,8 @@ pub struct History {
     pub(crate) servings: Vec<Serving>,
     /// The times in which single jobs failed, while others worked.
     pub(crate) job_gaps: Vec<Gap>,
+    /// One gap for each set of `job_gaps` that have one fault.
+    shared_gaps: Vec<Gap>,
     /// The voters that are down or out of contact at the end, each since when.
     pub(crate) absent: Vec<(Name, Moment)>,
 }
@@ -75,7 +78,7 @@ impl History {
     ) -> History {
         let members = Members::of(&events);
         let eras = eras::reconstruct(&events, &members);
-        let conditions = conditions::reported(&events, &members);
+        let conditions = Conditions::of(&events, &members);
 
         let known = Leaderships {
             events: &events,
@@ -89,7 +92,8 @@ impl History {
         let servings = requests::servings(known);
         let work = work::with_requests(&work::timeline(known, &intervals, &jobs), &servings);
         let gaps = gaps::find(known, &work, &jobs, &servings);
-        let job_gaps = gaps::of_jobs(known, jobs);
+        let mut job_gaps = job_gaps::find(known, jobs);
+        let shared_gaps = job_gaps::join(&mut job_gaps);
 
         History {
             cluster,
@@ -112,6 +116,7 @@ impl History {
             gaps,
             servings,
             job_gaps,
+            shared_gaps,
             absent,
         }
     }
@@ -257,7 +262,12 @@ impl History {
         from: Moment,
         until: Moment,
     ) -> impl Iterator<Item = &Reported> {
-        self.conditions.iter().filter(move |it| it.overlaps(from, until) && it.is(kind))
+        self.conditions.during(from, until).filter(move |it| it.is(kind))
+    }
+
+    /// Returns the gaps of single jobs, with one gap for all the jobs that failed together.
+    pub(crate) fn job_outages(&self) -> impl Iterator<Item = &Gap> {
+        self.job_gaps.iter().filter(|gap| !gap.is_joined).chain(&self.shared_gaps)
     }
 
     pub(crate) fn failures(&self) -> impl Iterator<Item = Moment> {
@@ -284,7 +294,7 @@ impl History {
 
     /// Returns the eras that had begun by `at`.
     pub(crate) fn eras_until(&self, at: Moment) -> &[Era] {
-        &self.eras[..self.eras.partition_point(|era| era.since <= at)]
+        self.leaderships().eras_until(at)
     }
 
     /// Whether the last answer of `node` to a request for votes in that time blamed its own disk.

@@ -93,8 +93,7 @@ pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)
 /// Whether it is the exit of a leader that handed over in order to shut down. Its successor may
 /// lead by then. Without the leader's own records, only an exit soon after the handover counts.
 fn ends_handover(known: Leaderships<'_>, incident: &Incident) -> bool {
-    let eras = &known.eras[..known.eras.partition_point(|era| era.since <= incident.from)];
-    let [.., former, _] = eras else { return false };
+    let [.., former, _] = known.eras_until(incident.from) else { return false };
 
     let process = known.members.process(&former.leader, incident.from);
     let process = process.filter(|it| it.first <= former.led_until() && it.is_stopped);
@@ -220,9 +219,9 @@ impl<'h> MemberIncidents<'h> {
 
     /// Opens or closes the incidents of followers by their leader's contact with them.
     fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
-        let eras = self.known.eras;
+        let known = self.known;
         let leads = || {
-            let era = eras[..eras.partition_point(|era| era.since <= at)].last();
+            let era = known.eras_until(at).last();
             era.filter(|era| era.leader == *me && at <= era.led_until())
         };
 

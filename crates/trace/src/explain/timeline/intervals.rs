@@ -163,9 +163,9 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
 
         let later = processes.iter().enumerate().skip(first);
         for (place, process) in later.take_while(|(_, process)| process.first <= until) {
-            edges.extend(
-                process.observed.iter().flat_map(|(from, until)| [(*from, 1), (*until, -1)]),
-            );
+            let ended = process.observed.partition_point(|(_, end)| *end < from);
+            let observed = process.observed[ended..].iter().take_while(|it| it.0 <= until);
+            edges.extend(observed.flat_map(|(from, until)| [(*from, 1), (*until, -1)]));
             let next = processes.get(place + 1).map_or(until, |next| next.first).max(process.last);
             let refused = process.refused_at.map(|at| at.before(members.timeout(at)));
             let down = process.is_stopped.then_some(process.last).or(refused);

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::codes::{OrderAction, Wait};
+use super::conditions::Reported;
 use super::event::Event;
 use super::leaderships::Leaderships;
 use super::members::CLOCK_ERROR;
@@ -17,7 +18,7 @@ use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use crate::{Fact, JobAttempt, Name, OrderBy, Role, SignOfLife};
 use hustings::internal::conditions::ConditionKind::{
-    self, JobFailing, JobGaveUp, JobOverdue, WorkStuck,
+    self, JobFailing, JobGaveUp, JobOverdue, StorageSlow, WorkStuck,
 };
 
 /// The longest delay that is expected before failed work restarts.
@@ -32,6 +33,8 @@ pub(crate) struct FailingJob {
     pub(crate) job: Name,
     pub(crate) from: Moment,
     pub(crate) until: Moment,
+    /// The last time before `from` at which it is known to have worked; zero if there is none.
+    pub(crate) worked_until: Moment,
     pub(crate) sequel: Sequel,
     /// The failed attempts, each with the index of its era (leadership). There is at least one.
     pub(crate) failures: Vec<(usize, Run)>,
@@ -66,6 +69,7 @@ struct Finder<'h> {
     /// The jobs that are still failing, by name.
     open: BTreeMap<Name, FailingJob>,
     successes: Vec<(Moment, &'h Name)>,
+    last_successes: BTreeMap<&'h Name, Moment>,
     /// The times of reported progress that no failed attempt accounts for. Progress names no job,
     /// so only these times show that another job worked.
     progress: Vec<Moment>,
@@ -79,6 +83,7 @@ pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
         found: Vec::new(),
         open: BTreeMap::new(),
         successes: Vec::new(),
+        last_successes: BTreeMap::new(),
         progress: Vec::new(),
         continuous: Vec::new(),
     };
@@ -128,6 +133,7 @@ impl<'h> Finder<'h> {
         let began = event.at.before(attempt.ran.unwrap_or_default());
         if attempt.has_succeeded() {
             self.successes.push((event.at, &attempt.job));
+            self.last_successes.insert(&attempt.job, event.at);
             let Some(mut failing) = self.open.remove(&attempt.job) else { return };
             // The run that hung has ended, and shows when it began.
             if let [(_, hang)] = &*failing.failures
@@ -171,37 +177,35 @@ impl<'h> Finder<'h> {
     /// A job without a timeout never fails. Its hang shows only in the next run, which is overdue.
     fn apply_hang(&mut self, event: &Event, job: Name) {
         // On a slow disk, a run that has ended still waits for its commit.
-        let mut slow = self.known.conditions.iter().filter(|it| it.is(ConditionKind::StorageSlow));
-        let awaits_disk =
-            slow.any(|it| it.node == *event.node() && it.overlaps(event.at, event.at));
+        let mut held = self.known.conditions.during(event.at, event.at);
+        let awaits_disk = held.any(|it| it.is(StorageSlow) && it.node == *event.node());
         if awaits_disk || self.open.contains_key(&job) {
             return;
         }
 
         // A leader that resumes from a pause judges its outdated job table before it hears of its
         // successor.
-        let latest = self.known.eras.iter().rfind(|era| era.since <= event.at);
+        let latest = self.known.eras_until(event.at).last();
         if latest.is_some_and(|era| era.leader != *event.node()) {
             return;
         }
 
-        let success = self.successes.iter().rfind(|(_, name)| **name == job);
-        let run = Run::new(success.map_or(event.at, |(at, _)| *at), event.at, End::Stalled);
+        let success = self.last_successes.get(&job).copied();
+        let run = Run::new(success.unwrap_or(event.at), event.at, End::Stalled);
         let hang = Run { has_start: false, has_exact_until: false, ..run };
         self.add_failure(event, job, hang, false);
     }
 
     fn add_failure(&mut self, event: &Event, job: Name, run: Run, is_continuous: bool) {
-        let eras = self.known.eras;
-        let begun = eras.partition_point(|era| era.since <= event.at);
-        let Some(era) = eras[..begun].iter().rposition(|era| era.leader == *event.node()) else {
-            return;
-        };
+        let begun = self.known.eras_until(event.at);
+        let Some(era) = begun.iter().rposition(|era| era.leader == *event.node()) else { return };
 
+        let success = self.last_successes.get(&job).copied().unwrap_or_default();
         let failing = self.open.entry(job.clone()).or_insert_with(|| FailingJob {
             job: job.clone(),
             from: run.from,
             until: run.until,
+            worked_until: if is_continuous { run.from } else { success },
             sequel: Sequel::StillFailing,
             failures: Vec::new(),
             others_worked: false,
@@ -218,10 +222,10 @@ impl<'h> Finder<'h> {
     }
 
     fn reports(&self, at: Moment, sign: &SignOfLife, kind: ConditionKind, job: &Name) -> bool {
-        let mut held = self.known.conditions.iter().filter(|it| it.overlaps(at, at) && it.is(kind));
+        let names_job = |it: &Reported| it.jobs().is_empty() || it.jobs().contains(job);
         sign.reports(kind)
             && (kind != JobFailing
-                || held.any(|it| it.jobs().is_empty() || it.jobs().contains(job)))
+                || self.known.conditions.during(at, at).any(|it| it.is(kind) && names_job(it)))
     }
 
     /// Ends or extends the open failures by a sign of life of the leader, or of a follower if the
@@ -321,8 +325,7 @@ impl FailingJob {
         let end = known.span().1;
         let longest = self.failures.iter().map(|(_, run)| run.lasted()).max().unwrap_or_default();
         let era = known.eras.last().filter(|era| era.until.is_none() && era.runs.is_open());
-        let mut open = known.conditions.iter().filter(|it| it.until.is_none());
-        let is_reported = open.any(|it| it.jobs().contains(&self.job));
+        let is_reported = known.conditions.open().any(|it| it.jobs().contains(&self.job));
 
         match self.retried_at.zip(era.and_then(|era| era.work_began)) {
             Some((retried, began))

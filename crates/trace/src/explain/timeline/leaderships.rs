@@ -1,6 +1,6 @@
 //! The part of a history that is computed first, and from which the rest is derived.
 
-use super::conditions::Reported;
+use super::conditions::Conditions;
 use super::eras::Era;
 use super::event::Event;
 use super::members::Members;
@@ -12,7 +12,7 @@ pub(crate) struct Leaderships<'h> {
     pub(crate) events: &'h [Event],
     pub(crate) members: &'h Members,
     pub(crate) eras: &'h [Era],
-    pub(crate) conditions: &'h [Reported],
+    pub(crate) conditions: &'h Conditions,
 }
 
 impl<'h> Leaderships<'h> {
@@ -20,6 +20,11 @@ impl<'h> Leaderships<'h> {
     pub(crate) fn span(self) -> (Moment, Moment) {
         let at = |event: Option<&Event>| event.map_or(Moment(0), |event| event.at);
         (at(self.events.first()), at(self.events.last()))
+    }
+
+    /// Returns the eras that had begun by `at`.
+    pub(crate) fn eras_until(self, at: Moment) -> &'h [Era] {
+        &self.eras[..self.eras.partition_point(|era| era.since <= at)]
     }
 
     /// Returns the events in that time, both ends included.

@@ -21,6 +21,9 @@ pub(crate) struct LostRuns {
     pub(crate) at: Moment,
 }
 
+/// By job and sortable due time: the due time as recorded, and when an ordered run last succeeded.
+type Retries<'h> = BTreeMap<(&'h Name, &'h str), (&'h str, Moment)>;
+
 /// Returns the losses in time order.
 pub(crate) fn lost_runs(events: &[Event]) -> Vec<LostRuns> {
     // By job and due times, because an attempt, its loss and a successor all report the same run.
@@ -28,6 +31,7 @@ pub(crate) fn lost_runs(events: &[Event]) -> Vec<LostRuns> {
     let mut all = Vec::new();
     // The jobs with a recorded loss, whose due times their next attempt counts again.
     let mut counted = BTreeSet::new();
+    let mut retries = Retries::new();
 
     for event in events {
         let new = |job: &Name, due, count, reason| LostRuns {
@@ -57,12 +61,11 @@ pub(crate) fn lost_runs(events: &[Event]) -> Vec<LostRuns> {
             let lost = new(job, Some([due.into(), due.into()]), 1, attempt.ending());
             dated.entry((job, due, due)).or_insert(lost);
         } else if attempt.order.is_some() && attempt.ending() == JobOutcome::Succeeded {
-            for lost in dated.values_mut().filter(|lost| lost.job == *job && lost.has(due)) {
-                lost.made_up.insert(due.into());
-            }
+            retries.insert((job, sortable(due)), (due, event.at));
         }
     }
 
+    dated.values_mut().for_each(|lost| lost.made_up = lost.made_up_by(&retries));
     all.extend(dated.into_values());
     all.order_by_key(|lost| lost.at);
     all
@@ -81,9 +84,15 @@ impl LostRuns {
         !self.is_intended() && (self.made_up.len() as u64) < self.count
     }
 
-    fn has(&self, due: &str) -> bool {
-        // Without their zone, times sort as text, whether or not they have a fraction.
-        let Some([first, last]) = &self.due else { return false };
-        [first, due, last].map(|time: &str| time.trim_end_matches('Z')).is_sorted()
+    fn made_up_by(&self, retries: &Retries<'_>) -> BTreeSet<Name> {
+        let Some([first, last]) = &self.due else { return BTreeSet::new() };
+        let later = retries.range((&self.job, sortable(first))..);
+        let within = later.take_while(|(run, _)| **run <= (&self.job, sortable(last)));
+        within.filter(|(_, (_, at))| self.at <= *at).map(|(_, (due, _))| (*due).into()).collect()
     }
+}
+
+/// Without their zone, times sort as text, whether or not they have a fraction.
+fn sortable(time: &str) -> &str {
+    time.trim_end_matches('Z')
 }

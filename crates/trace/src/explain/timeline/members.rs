@@ -8,6 +8,7 @@ use super::contact::tolerated_refusals;
 use super::event::Event;
 use super::moment::Moment;
 use super::process::{Process, SILENCE_MAX};
+use super::range_index::RangeIndex;
 use super::thinned::ThinnedLoop;
 use crate::{Fact, LogId, Name, Role, SignOfLife};
 
@@ -60,6 +61,7 @@ pub(crate) struct Members {
     idle: BTreeMap<Name, Vec<(Moment, bool)>>,
     /// The ranges in which a journal has omitted the middle of a long repetition.
     pub(crate) thinned: Vec<ThinnedLoop>,
+    thinned_index: RangeIndex,
     pub(crate) has_custom_transport: bool,
 }
 
@@ -71,6 +73,8 @@ impl Members {
             members.apply(event);
             members.thinned.extend(ThinnedLoop::of(event));
         }
+        members.thinned_index =
+            RangeIndex::of(members.thinned.iter().map(|it| (it.from, it.until)));
         members.named.extend(members.processes.keys().cloned());
         // Both passes need each process's last record, and the second needs the first's result.
         events.iter().for_each(|event| members.apply_contact(event));
@@ -335,12 +339,17 @@ impl Members {
 
     /// Whether a journal has omitted elections in this time range.
     pub(crate) fn hides_elections(&self, from: Moment, until: Moment) -> bool {
-        self.thinned.iter().any(|it| it.has_elections && it.overlaps(from, until))
+        self.thinned_during(from, until).any(|it| it.has_elections)
     }
 
     /// Whether a journal has omitted failures in this time range.
     pub(crate) fn hides_failures(&self, from: Moment, until: Moment) -> bool {
-        self.thinned.iter().any(|it| it.failures > 0 && it.overlaps(from, until))
+        self.thinned_during(from, until).any(|it| it.failures > 0)
+    }
+
+    fn thinned_during(&self, from: Moment, until: Moment) -> impl Iterator<Item = &ThinnedLoop> {
+        let near = self.thinned_index.meeting(from, until).into_iter().map(|at| &self.thinned[at]);
+        near.filter(move |it| it.overlaps(from, until))
     }
 
     /// Returns the voter changes, drains and undrains in a time range.

@@ -40,7 +40,7 @@ pub(crate) struct Run {
     pub(crate) quiet_since: Option<Moment>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum End {
     /// No end is recorded: it still runs, or was lost with its leader.
     Open,
@@ -272,7 +272,8 @@ impl Runs {
     }
 
     pub(crate) fn reports_idleness(&self, from: Moment, until: Moment) -> bool {
-        self.idle.iter().any(|(at, _)| (from..=until).contains(at))
+        let next = self.idle.get(self.idle.partition_point(|(at, _)| *at < from));
+        next.is_some_and(|(at, _)| *at <= until)
     }
 
     pub(crate) fn has_jobs(&self) -> bool {

@@ -92,14 +92,15 @@ pub(crate) fn timeline(
     }
 
     // A journal thins a loop of failures or elections: it replaces the middle with a summary.
+    let failed_runs = Vec::from_iter(runs.iter().filter(|run| run.has_failed()));
     for thinned in &known.members.thinned {
         if thinned.has_elections {
             add(Work::Unrecorded, thinned.from, thinned.until);
         }
 
         // Require a failed run, because `failures` also counts those that stopped no work.
-        let earlier = &runs[..runs.partition_point(|run| run.from < thinned.until)];
-        let failed = earlier.iter().rfind(|run| run.has_failed());
+        let earlier = failed_runs.partition_point(|run| run.from < thinned.until);
+        let failed = failed_runs[..earlier].last();
         if thinned.failures > 0 && failed.is_some_and(|run| follows_failure(known, run, thinned)) {
             // The runs next to the omitted range are only partly recorded. Include them, up to the
             // distance at which two failures count as one series.
@@ -186,10 +187,9 @@ fn unproven_end(era: &Era, members: &Members, proof: Proof) -> Option<(Moment, M
 /// outlasted the loop, or ran long enough to end a series of failures (`STREAK_WITHIN`).
 fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) -> bool {
     let runs = known
-        .eras
+        .eras_until(thinned.until)
         .iter()
         .rev()
-        .skip_while(|era| era.since > thinned.until)
         .take_while(|era| era.led_until() >= failed.until)
         .flat_map(|era| &era.runs.all);
     let mut later = runs.filter(|run| (failed.until..thinned.until).contains(&run.from));
