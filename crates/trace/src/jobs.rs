@@ -3,6 +3,7 @@
 //! A run counts at the time of its record, which is written when it has ended.
 
 mod conditions;
+mod continuous;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,7 +89,7 @@ pub fn jobs(history: &History) -> BTreeMap<Name, JobHistory> {
             Fact::JobAttempt(_) | Fact::Thinned { is_folded: true, .. }
                 if is_summed(&summed, event) => {}
             Fact::JobAttempt(attempt) => {
-                tallies.entry(&attempt.job).or_default().add_attempt(event, attempt);
+                tallies.entry(&attempt.job).or_default().add_attempt(history, event, attempt);
             }
             Fact::JobLost { job, .. } if !is_partial() => {
                 tallies.entry(job).or_default().add_loss(event);
@@ -116,6 +117,7 @@ pub fn jobs(history: &History) -> BTreeMap<Name, JobHistory> {
 
     let mut jobs = tallies.into_iter().map(|(job, tally)| (job.clone(), tally.finish())).collect();
     conditions::add(history, &mut jobs);
+    continuous::add(history, &mut jobs);
     jobs
 }
 

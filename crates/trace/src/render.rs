@@ -30,6 +30,7 @@ mod message;
 mod network;
 mod page;
 mod picture;
+mod review;
 mod svg;
 mod tasks;
 
@@ -117,6 +118,7 @@ struct GroupChart {
     outages: [Vec<Band>; 2],
     elections: Vec<Election>,
     has_work: bool,
+    first_start_end: Option<Moment>,
     /// The bands of the work's lane, in the order of [`lane::WORK`].
     work: [Vec<Band>; 6],
     jobs: JobLanes,
@@ -244,6 +246,7 @@ impl GroupChart {
         let reviewer = Reviewer::new(&history);
         let downtimes_left_out = downtime::diagnose(&reviewer, &mut downtimes);
         election::diagnose(&reviewer, &mut elections);
+        let first_start_end = downtime::first_start_end(&history, &reviewer);
         let jobs = JobLanes::of(&history, shown);
 
         let outages = [IntervalKind::Leaderless, IntervalKind::Unobserved].map(|kind| {
@@ -259,6 +262,7 @@ impl GroupChart {
         Ok(GroupChart {
             name,
             has_work: downtime::has_work(&history),
+            first_start_end,
             work: lane::work(&history, &jobs.troubled),
             jobs,
             history,

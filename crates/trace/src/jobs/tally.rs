@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::JobHistory;
-use crate::explain::{Event, JobOutcome, OrderAction};
+use crate::explain::{CLOCK_ERROR, Event, History, JobOutcome, Moment, OrderAction};
 use crate::fact::OmittedAttempts;
 use crate::time::{Band, due_time};
 use crate::{Fact, JobAttempt, Name, Who};
@@ -48,14 +48,19 @@ enum Stage {
 }
 
 impl<'h> Tally<'h> {
-    pub(super) fn add_attempt(&mut self, event: &'h Event, attempt: &'h JobAttempt) {
+    pub(super) fn add_attempt(
+        &mut self,
+        history: &History,
+        event: &'h Event,
+        attempt: &'h JobAttempt,
+    ) {
         self.job.is_continuous = attempt.due.is_none();
         let Some(due) = attempt.due.as_deref().and_then(due_time) else {
-            return self.count_attempt(event, attempt);
+            return self.count_attempt(history, event, attempt);
         };
 
         if self.attempts.insert((due, attempt.order.as_deref(), attempt.attempt)) {
-            self.count_attempt(event, attempt);
+            self.count_attempt(history, event, attempt);
         }
 
         // A retried run is already counted as lost.
@@ -149,22 +154,23 @@ impl<'h> Tally<'h> {
         }
     }
 
-    fn count_attempt(&mut self, event: &Event, attempt: &JobAttempt) {
+    fn count_attempt(&mut self, history: &History, event: &Event, attempt: &JobAttempt) {
         let job = &mut self.job;
         job.attempts = job.attempts.saturating_add(1);
         attempt.ran.into_iter().for_each(|ran| job.durations.add(ran));
 
         let time = Band::new(event.at.before(attempt.ran.unwrap_or_default()).0, event.at.0);
+        let worked = while_working(history, event.node(), time);
         match JobOutcome::of(&attempt.outcome) {
             JobOutcome::Succeeded => {
                 job.last_success = Some(event.at);
-                job.times.worked.push(time);
+                job.times.worked.push(worked);
             }
-            JobOutcome::Stopped => job.times.worked.push(time),
+            JobOutcome::Stopped => job.times.worked.push(worked),
             // A continuous job can only end by a stop or a failure, and may have worked for weeks.
             _ if attempt.due.is_none() && attempt.attempt == 1 => {
                 let until = event.at.before(attempt.silent_for.unwrap_or_default()).0;
-                job.times.worked.push(Band::new(time.from, until));
+                job.times.worked.push(Band::new(time.from, until.min(worked.to)));
                 job.times.failed.push(Band::new(until, time.to));
             }
             _ => job.times.failed.push(time),
@@ -176,6 +182,14 @@ impl<'h> Tally<'h> {
         let missed = Loss { count: missed, stage: Stage::NeverStarted, reason, ..gave_up };
         self.implied_losses.extend([gave_up, missed].into_iter().filter(|loss| loss.count > 0));
     }
+}
+
+/// Ends an attempt's time with the work of its `leader`. A leader that froze until it was replaced
+/// records the attempt only when it wakes.
+fn while_working(history: &History, leader: &Name, time: Band) -> Band {
+    let era = history.eras_until(Moment(time.from).after(CLOCK_ERROR)).last();
+    let ended = era.filter(|era| era.leader == *leader).and_then(|era| era.work_ended);
+    Band::new(time.from, ended.map_or(time.to, |ended| ended.0.min(time.to)))
 }
 
 /// Returns each loss once, in the order of due times.

@@ -78,8 +78,8 @@ pub(super) fn title(election: &Election) -> String {
 }
 
 pub(super) fn downtime_headline(downtime: &Downtime) -> String {
-    match downtime.review.as_ref().and_then(|review| review.explanation.as_ref()) {
-        Some(explanation) => explanation.cause.headline(),
+    match downtime.review.as_ref().and_then(|review| review.headline.clone()) {
+        Some(headline) => headline,
         None if downtime.failures > 0 => "The work fails".to_owned(),
         None => "No work runs".to_owned(),
     }
@@ -87,8 +87,8 @@ pub(super) fn downtime_headline(downtime: &Downtime) -> String {
 
 /// `12 failures, 11 leader changes`.
 pub(super) fn downtime_summary(downtime: &Downtime) -> String {
-    if let Some(job) = &downtime.job {
-        return format!("only job {job}, {}", counted(downtime.failures, "failure"));
+    if let Some(jobs) = &downtime.jobs {
+        return format!("only {jobs}, {}", counted(downtime.failures, "failure"));
     }
 
     let changes = counted(downtime.leader_changes, "leader change");

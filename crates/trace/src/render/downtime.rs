@@ -4,9 +4,12 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::election::Election;
-use crate::explain::{Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken};
+use super::review::Reviewed;
+use crate::OrderBy;
+use crate::explain::{
+    Cause, Era, Gap, History, Moment, Reviewer, Status, Work, named_jobs, spoken,
+};
 use crate::time::Band;
-use crate::{Name, OrderBy};
 
 /// An election accounts for a gap that extends at most this far beyond it and the former lease.
 const ELECTION_MARGIN: Duration = Duration::from_secs(1);
@@ -23,8 +26,8 @@ pub(super) struct Downtime {
     pub(super) lasted: Duration,
     /// The length with its bound, such as `up to 2.64 s`.
     pub(super) figure: String,
-    /// Set if only this job failed.
-    pub(super) job: Option<Name>,
+    /// Set if only some jobs failed: `job a`, or `jobs a and b`.
+    pub(super) jobs: Option<String>,
     /// What the whole group lacked, such as `no work`.
     lack: &'static str,
     pub(super) failures: usize,
@@ -37,7 +40,7 @@ pub(super) struct Downtime {
     pub(super) has_own_row: bool,
     pub(super) is_diagnosed: bool,
     /// The diagnosis, if it found a cause.
-    pub(super) review: Option<Review>,
+    pub(super) review: Option<Reviewed>,
 }
 
 /// Whether any work is recorded. A group may only elect a leader, as a simulated one does.
@@ -77,7 +80,7 @@ pub(super) fn downtimes(history: &History, elections: &mut [Election]) -> Vec<Do
         downtimes.push(downtime);
     }
 
-    downtimes.extend(history.job_gaps.iter().map(|gap| Downtime::of(gap, &[])));
+    downtimes.extend(history.job_outages().map(|gap| Downtime::of(gap, &[])));
     downtimes.order_by_key(|downtime| downtime.time.from);
     downtimes
 }
@@ -90,9 +93,8 @@ pub(super) fn diagnose(reviewer: &Reviewer<'_>, downtimes: &mut Vec<Downtime>) -
 
         // A review is that of the nearest incident, which need not be this gap.
         let review = reviewer.at(Moment(downtime.time.from));
-        if review.gap.as_ref().is_some_and(|gap| gap.from.0 == downtime.time.from) {
-            downtime.review = Some(review);
-        }
+        let gap = review.gap.as_ref().filter(|gap| gap.from.0 == downtime.time.from);
+        downtime.review = gap.map(|gap| Reviewed::of(&review, gap.length()));
     }
 
     let mut without_election = 0;
@@ -104,13 +106,21 @@ pub(super) fn diagnose(reviewer: &Reviewer<'_>, downtimes: &mut Vec<Downtime>) -
     without_election.saturating_sub(LISTED_MAX)
 }
 
+/// Returns when the work first began, if the evidence opens with a cold start that had no fault.
+pub(super) fn first_start_end(history: &History, reviewer: &Reviewer<'_>) -> Option<Moment> {
+    let gap = history.gaps.first().filter(|gap| gap.before.is_none() && gap.after.is_some())?;
+    let review = reviewer.at(gap.from);
+    let is_start = review.explanation.as_ref()?.cause.cause == Cause::ColdStart;
+    (is_start && !gap.has_fault() && review.gap?.from == gap.from).then_some(gap.until)
+}
+
 impl Downtime {
     fn of(gap: &Gap, changes: &[&Election]) -> Downtime {
         Downtime {
             time: Band::new(gap.from.0, gap.until.0),
             lasted: gap.downtime_max,
             figure: figure(gap),
-            job: gap.job.clone(),
+            jobs: named_jobs(gap.jobs()),
             lack: gap.lack(),
             failures: gap.failures.len(),
             leader_changes: changes.len(),
@@ -128,8 +138,8 @@ impl Downtime {
     }
 
     pub(super) fn label(&self) -> String {
-        match &self.job {
-            Some(job) => format!("no success of job {job} for {}", self.figure),
+        match &self.jobs {
+            Some(jobs) => format!("no success of {jobs} for {}", self.figure),
             None => format!("{} for {}", self.lack, self.figure),
         }
     }

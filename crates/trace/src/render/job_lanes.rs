@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::lane::Mark;
-use crate::explain::History;
+use super::lane::{Mark, within};
+use crate::explain::{History, Work};
 use crate::jobs::{JobHistory, Times, jobs};
 use crate::time::{Band, joined};
 use crate::{Name, OrderBy};
@@ -52,17 +52,22 @@ impl JobLanes {
         jobs.truncate(LANES_MAX);
         jobs.order_by(|(one, _), (other, _)| one.cmp(other));
 
-        let (names, lanes) = jobs.into_iter().map(|(name, job)| (name, lane(job, shown))).unzip();
+        let active = history.work.iter().filter(|stretch| stretch.work != Work::Idle);
+        let active = joined(active.map(|it| Band::new(it.from.0, it.until.0)).collect());
+        let (names, lanes) =
+            jobs.into_iter().map(|(name, job)| (name, lane(job, &active, shown))).unzip();
         JobLanes { names, lanes, left_out, troubled }
     }
 }
 
-fn lane(job: JobHistory, shown: Band) -> [Vec<Band>; 7] {
+/// In the sorted times `active`, the work ran or may have run.
+fn lane(job: JobHistory, active: &[Band], shown: Band) -> [Vec<Band>; 7] {
     let Times { worked, failed, hung, degraded, missed, lost } = job.times;
 
-    // An attempt is recorded when it ends, so a continuous job's current one has no record yet.
+    // An attempt is recorded when it ends, so a continuous job may run after all that is known.
     let last_end = worked.iter().chain(&failed).map(|band| band.to).max();
-    let unobserved = last_end.filter(|_| job.is_continuous).map(|end| Band::new(end, shown.to));
+    let since = last_end.filter(|end| job.is_continuous && *end < shown.to);
+    let unobserved = since.into_iter().flat_map(|end| within(active, Band::new(end, shown.to)));
 
     [Vec::from_iter(unobserved), worked, failed, hung, degraded, missed, lost]
         .map(|bands| bounded(bands, shown))

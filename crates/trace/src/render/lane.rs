@@ -144,7 +144,7 @@ pub(super) fn work(history: &History, troubled: &[Band]) -> [Vec<Band>; 6] {
 }
 
 /// Returns the parts of the sorted `bands` that lie in `time`.
-fn within(bands: &[Band], time: Band) -> impl Iterator<Item = Band> {
+pub(super) fn within(bands: &[Band], time: Band) -> impl Iterator<Item = Band> {
     let later = &bands[bands.partition_point(|band| band.to <= time.from)..];
     let overlapping = later.iter().take_while(move |band| band.from < time.to);
     overlapping.map(move |band| Band::new(band.from.max(time.from), band.to.min(time.to)))

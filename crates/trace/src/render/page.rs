@@ -17,9 +17,10 @@ use super::job_lanes::JOB;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK};
 use super::message::{Message, messages};
 use super::picture::picture;
+use super::review::review_lines;
 use super::svg::{MARKS, escape};
 use super::{Chart, GroupChart, Part, describe};
-use crate::explain::{Event, Form, Moment, Review, Reviewer, Round, Vote, phases};
+use crate::explain::{Event, Moment, Reviewer, Round, Vote, phases};
 use crate::time::{Band, date, joined, nanos};
 use crate::{Fact, OrderBy, printable};
 use tasks::TasksData;
@@ -94,6 +95,9 @@ struct GroupData {
     work: [Vec<(u64, u64)>; 6],
     jobs: Vec<JobData>,
     has_work: bool,
+    /// The end of the first start, which is no outage; otherwise 0.
+    counted_from: u64,
+    lost_runs: u64,
     /// The labels that give the length of each outage: from, to, text.
     figures: Vec<(u64, u64, String)>,
     downtimes: Vec<Value>,
@@ -220,6 +224,8 @@ impl GroupData {
             work: group.work.each_ref().map(|bands| view.bands(bands.iter())),
             jobs: job_lanes(group, view),
             has_work: group.has_work,
+            counted_from: group.first_start_end.map_or(0, |end| view.at(end.0)),
+            lost_runs: lost_runs(group),
             figures: figures(group, view),
             downtimes: group
                 .downtimes
@@ -242,6 +248,13 @@ fn health_text(group: &GroupChart) -> String {
         return "Agent traces without elections".to_owned();
     }
     printable(&group.history.health().to_string()).into_owned()
+}
+
+fn lost_runs(group: &GroupChart) -> u64 {
+    // Runs that were missed before the first record are dated before it.
+    let first = group.history.span().0;
+    let shown = group.history.lost.iter().filter(|lost| group.shown.has(lost.at.max(first).0));
+    shown.map(|lost| lost.count).fold(0, u64::saturating_add)
 }
 
 fn job_lanes(group: &GroupChart, view: Viewport) -> Vec<JobData> {
@@ -368,7 +381,7 @@ fn listed_downtime(group: &GroupChart, downtime: &Downtime, view: Viewport) -> V
         return data;
     }
 
-    let is_routine = downtime.review.as_ref().is_none_or(Review::is_routine);
+    let is_routine = downtime.review.as_ref().is_none_or(|review| review.is_routine);
     data["row"] = json!({
         "term": null,
         "at": Moment(downtime.time.from).shown(group.history.span().1),
@@ -380,8 +393,7 @@ fn listed_downtime(group: &GroupChart, downtime: &Downtime, view: Viewport) -> V
         "phases": [],
     });
     if downtime.is_diagnosed {
-        let review = downtime.review.as_ref();
-        let lines = review.and_then(|review| review_lines(review, review.gap.as_ref()?.length()));
+        let lines = downtime.review.as_ref().and_then(|review| review.lines.clone());
         data["row"]["review"] = lines.into();
     }
     data
@@ -390,21 +402,6 @@ fn listed_downtime(group: &GroupChart, downtime: &Downtime, view: Viewport) -> V
 fn election_review(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value> {
     let review = reviewer.at(election.incident.as_ref()?.from);
     review_lines(&review, review.duration()?)
-}
-
-/// Returns a review as `[label, text]` lines; `None` if it has no explanation.
-fn review_lines(review: &Review, duration: String) -> Option<Value> {
-    let explanation = review.explanation.as_ref()?;
-    let causes = review.cause_lines(Form::Full);
-    let mut lines = Vec::new();
-    for line in &causes {
-        let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
-        lines.extend((!text.is_empty()).then(|| (label, text.to_owned())));
-        lines.extend(line.remedy.clone().map(|remedy| ("Do", remedy)));
-    }
-    lines.push(("Duration", duration));
-    lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
-    Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
 }
 
 /// Returns a round's title, candidate, result and votes (voter, class, answer, duration).

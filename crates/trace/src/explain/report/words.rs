@@ -1,5 +1,7 @@
 //! Small pieces of wording that all reports share.
 
+use crate::Name;
+
 /// Joins names as in a sentence: `a, b and c`.
 pub(crate) fn list<T: std::fmt::Display>(names: &[T]) -> String {
     let names: Vec<String> = names.iter().map(T::to_string).collect();
@@ -18,6 +20,15 @@ pub(super) fn short_list<T: std::fmt::Display + Ord>(names: impl Iterator<Item =
         names.push(format!("{more} more"));
     }
     list(&names)
+}
+
+/// Names one job or several: `job a`, or `jobs a and b`. Returns `None` if there is none.
+pub(crate) fn named_jobs<'n>(jobs: impl Iterator<Item = &'n Name>) -> Option<String> {
+    match &*Vec::from_iter(jobs) {
+        [] => None,
+        [job] => Some(format!("job {job}")),
+        jobs => Some(format!("jobs {}", short_list(jobs.iter()))),
+    }
 }
 
 /// Groups the items with equal keys, in the order of each group's first item.

@@ -39,6 +39,17 @@ fn an_outage_without_an_election_has_a_row_with_its_cause() {
 }
 
 #[test]
+fn the_totals_begin_after_a_first_start_but_not_after_any_other_opening_gap() {
+    let page = data_of(&chart(JOURNALS));
+    assert_eq!(page["counted_from"], page["work"][0][0][0]);
+
+    for sample in ["incidents/rotated_in_crash_loop", "staged/wrong_ca_at_first_start"] {
+        let page = data_of(&chart(&[&format!("{sample}.journal.gz")]));
+        assert_eq!(page["counted_from"], 0, "{sample}");
+    }
+}
+
+#[test]
 fn a_lost_quorum_is_titled_with_its_cause() {
     for sample in ["kill_followers_restart", "jobs_without_quorum"] {
         let page = data_of(&chart(&[&format!("incidents/{sample}.journal.gz")]));

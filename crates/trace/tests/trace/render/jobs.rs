@@ -1,5 +1,6 @@
 //! The lanes of jobs.
 
+use hustings_trace::internal::explain::{Wanted, review};
 use hustings_trace::internal::render::Chart;
 use hustings_trace::{Fact, Record};
 use serde_json::Value;
@@ -9,7 +10,11 @@ use super::{chart, data_of};
 use crate::support::{browser, samples};
 
 const HANG: &[&str] = &["incidents/report_hangs.journal.gz"];
+const LOSSES: &[&str] = &["incidents/report_fails.journal.gz"];
+/// The leader freezes for 10 s, and is replaced. Its job `relay` is continuous.
+const FREEZE: &[&str] = &["frozen_scheduler.journal.gz"];
 /// The positions of marks in a job's lane, and in the work's.
+const UNOBSERVED: usize = 0;
 const WORKED: usize = 1;
 const HUNG: usize = 3;
 const TROUBLED: usize = 5;
@@ -23,6 +28,54 @@ fn a_hung_job_is_marked_in_its_lane_and_in_that_of_the_work() {
     assert_eq!(Vec::from_iter(hung.map(|job| &job[0])), ["report"]);
     assert!(!list(&page["work"][TROUBLED]).is_empty());
     assert!(chart.svg().contains(">report</text>") && chart.svg().contains("job hangs"));
+}
+
+#[test]
+fn a_continuous_job_works_under_both_leaders_and_not_while_the_first_is_frozen() {
+    let page = data_of(&chart(FREEZE));
+    let millis = |bands: &Value| {
+        let times = list(bands).iter().flat_map(list);
+        Vec::from_iter(times.map(|time| time.as_u64().expect("a time") / 1000))
+    };
+
+    assert_eq!(page["jobs"][1][0], "relay");
+    assert_eq!(millis(&page["jobs"][1][1][WORKED]), millis(&page["work"][0]));
+    assert_eq!(list(&page["work"][0]).len(), 2);
+    assert!(list(&page["jobs"][1][1][UNOBSERVED]).is_empty());
+}
+
+#[test]
+fn a_continuous_job_is_unobserved_if_no_sign_of_life_counts_it() {
+    let mut records = samples::read(FREEZE).0;
+    records.retain(|it| !matches!(it.fact, Fact::Alive(_)) || it.term < Some(2));
+    let page = data_of(&both(records).0);
+
+    let relay = &page["jobs"][1][1];
+    assert_eq!(list(&relay[WORKED]).len(), 1, "{relay}");
+    assert!(!list(&relay[UNOBSERVED]).is_empty(), "{relay}");
+}
+
+#[test]
+fn the_page_counts_the_lost_runs_that_why_lists() {
+    let (chart, history) = both(samples::read(LOSSES).0);
+    let json = review(&history, Wanted::Newest).expect("a review").to_json();
+    let lost = list(&json["state"]["jobs"]["lost"]).iter().filter_map(|it| it["count"].as_u64());
+
+    let lost: u64 = lost.sum();
+    assert!(lost > 0);
+    assert_eq!(data_of(&chart)["lost_runs"], lost);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_headline_has_the_lost_runs_and_not_the_first_start() {
+    let script = "return document.getElementById('totals').textContent;";
+
+    let totals = browser::ask("totals", &chart(LOSSES).html(), script);
+    assert!(
+        totals.starts_with("no time without work, ") && totals.contains(" lost run"),
+        "{totals}"
+    );
 }
 
 #[test]

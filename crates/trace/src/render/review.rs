@@ -1,0 +1,41 @@
+//! Extracts what a chart shows of a review. A whole review holds every lost run of the history, so
+//! a chart keeps none.
+
+use serde_json::{Value, json};
+
+use crate::explain::{Form, Review};
+use crate::printable;
+
+/// The diagnosis of one downtime.
+#[derive(Debug)]
+pub(super) struct Reviewed {
+    pub(super) headline: Option<String>,
+    /// Whether it found only starts and planned changes.
+    pub(super) is_routine: bool,
+    pub(super) lines: Option<Value>,
+}
+
+impl Reviewed {
+    pub(super) fn of(review: &Review, duration: String) -> Reviewed {
+        Reviewed {
+            headline: review.explanation.as_ref().map(|it| it.cause.headline()),
+            is_routine: review.is_routine(),
+            lines: review_lines(review, duration),
+        }
+    }
+}
+
+/// Returns a review as `[label, text]` lines; `None` if it has no explanation.
+pub(super) fn review_lines(review: &Review, duration: String) -> Option<Value> {
+    let explanation = review.explanation.as_ref()?;
+    let causes = review.cause_lines(Form::Full);
+    let mut lines = Vec::new();
+    for line in &causes {
+        let (label, text) = line.text.split_once(": ").unwrap_or(("", &line.text));
+        lines.extend((!text.is_empty()).then(|| (label, text.to_owned())));
+        lines.extend(line.remedy.clone().map(|remedy| ("Do", remedy)));
+    }
+    lines.push(("Duration", duration));
+    lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
+    Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
+}
