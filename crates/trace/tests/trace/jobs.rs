@@ -11,6 +11,7 @@ mod remedies;
 mod requests;
 mod selection;
 mod summary;
+mod together;
 mod undone;
 
 use std::collections::BTreeMap;
