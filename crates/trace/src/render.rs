@@ -371,6 +371,11 @@ impl Chart {
         self.groups.iter().map(|group| group.tasks.count()).sum()
     }
 
+    /// Adds a note on the input, which the picture shows with its own.
+    pub fn add_remark(&mut self, remark: String) {
+        self.remarks.push(remark);
+    }
+
     /// Returns notes on corrected clocks and omitted events.
     #[must_use]
     pub fn remarks(&self) -> &[String] {

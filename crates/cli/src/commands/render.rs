@@ -44,8 +44,8 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         (None, None) => Part::All,
     };
     let mut timeline = Timeline::new(part);
-    let acts = match input.records_and_acts(&mut timeline, Timeline::add) {
-        Ok((acts, _)) => acts,
+    let (acts, notes) = match input.records_and_acts(&mut timeline, Timeline::add) {
+        Ok(read) => read,
         Err(reason) => return reject_input(out, &reason),
     };
 
@@ -60,10 +60,11 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         }
     };
 
-    let chart = match timeline.finish() {
+    let mut chart = match timeline.finish() {
         Ok(chart) => chart,
         Err(nothing) => return reject_input(out, &format!("nothing to draw: {nothing}{hint}")),
     };
+    notes.left_out_note().into_iter().for_each(|note| chart.add_remark(note));
     let drawn = draw(&chart);
     if let Err(error) = fs::write(output, &drawn) {
         return reject_input(out, &format!("{shown} cannot be written: {error}"));

@@ -60,6 +60,23 @@ fn a_large_file_is_refused_with_its_limit() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn a_member_refuses_a_huge_file_of_addresses() {
+    let data = tempfile::tempdir().expect("a directory");
+    let file = File::create(data.path().join("addresses.json")).expect("a file");
+    file.set_len(65 << 20).expect("a hole");
+
+    let [a, b] = [(); 2].map(|()| crate::support::ports::free());
+    let (peers, data) =
+        ([format!("a={a}"), format!("b={b}")], data.path().to_str().expect("UTF-8"));
+    let (code, _, err) = run(&[
+        "run", "--id", "a", "--data", data, "--peer", &peers[0], "--peer", &peers[1], "--", "true",
+    ]);
+
+    assert!(code == 2 && err.contains("larger than 64 MiB"), "{code}: {err}");
+}
+
 #[test]
 fn a_large_file_of_trusted_authorities_is_refused_only_if_a_backend_is_asked() {
     let folder = tempfile::tempdir().expect("a folder");

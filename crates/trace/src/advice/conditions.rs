@@ -90,7 +90,7 @@ fn of_membership(it: &Situation<'_>) -> Option<Advice> {
 }
 
 fn of_election(it: &Situation<'_>) -> Option<Advice> {
-    use ConditionKind::{NoLeader, NoQuorum};
+    use ConditionKind::{NoLeader, NoQuorum, StorageFailed};
     let reporters = named(&it.reporters).unwrap_or_else(|| "the member".to_owned());
 
     Some(match (it.kind, it.leader) {
@@ -110,6 +110,11 @@ fn of_election(it: &Situation<'_>) -> Option<Advice> {
              The file addresses.json in a data directory overrides the peer list.",
             it.subject()?
         )),
+        (StorageFailed, _) => Advice::new(
+            "free space on the disk, or repair it or its mount, and stop no other member until \
+             then. A restart is needed only if the message says so.",
+        )
+        .on(it.subject()),
         (NoLeader, None) => {
             Advice::new("if this lasts, remove the reason for which the voters refuse: ")
                 + Command::on_cluster("status").flag("--elections")

@@ -1,6 +1,6 @@
 //! The file with the addresses of added and moved members. It is replaced whole.
 
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use super::directory::{ADDRESSES, sync_directory};
@@ -9,9 +9,16 @@ use crate::host::private_files;
 use crate::host::storage::StorageError;
 
 const STAGED: &str = "addresses.json.new";
+const MIB_MAX: u64 = 64;
 
 pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
     let path = directory.join(ADDRESSES);
+    if path.metadata().is_ok_and(|file| file.len() > MIB_MAX << 20) {
+        let source = io::Error::other(format!("it is larger than {MIB_MAX} MiB"));
+        let advice = "delete it, and list every member among the peers: it holds no votes";
+        return Err(StorageError::Io { action: "read", path, source, advice });
+    }
+
     match std::fs::read(&path) {
         Ok(bytes) => {
             Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()))

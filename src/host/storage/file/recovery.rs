@@ -69,7 +69,11 @@ fn read_shared(path: &Path) -> Result<Vec<Slot>, StorageError> {
 }
 
 fn read_file(path: &Path) -> Result<Slot, StorageError> {
-    let bytes = std::fs::read(path).map_err(|source| io_error("read", path, source))?;
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).map(|file| file.take(2 * SLOT_LEN as u64));
+    let read = file.and_then(|mut slots| slots.read_to_end(&mut bytes));
+    read.map_err(|source| io_error("read", path, source))?;
+
     let (first, second) = bytes.split_at(SLOT_LEN.min(bytes.len()));
     let slots = [slot::decode(first), slot::decode(second)];
     // Accept the owner that the file names.

@@ -90,8 +90,7 @@ pub(super) fn describe<'s>(visited: impl Iterator<Item = &'s Visit>, otherwise: 
         names.push(format!("`{}`", printable(name)));
     }
     let kind = |(what, mut names): (&str, Vec<String>)| {
-        let more = names.len().saturating_sub(NAMES_MAX);
-        names.truncate(NAMES_MAX);
+        let more = if names.len() > NAMES_MAX + 1 { names.split_off(NAMES_MAX).len() } else { 0 };
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         format!("{}{more} ({what})", names.join(", "))
     };
