@@ -158,7 +158,7 @@ fn a_window_of_a_long_export_has_exact_totals_and_an_empty_one_names_the_whole_i
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow: .ci/faults runs it"]
 fn beyond_the_limit_the_newest_calls_are_a_lower_bound_and_decide_no_objective() {
     let spans = calls(0..1_050_000) + &export(&[chat(5, [1, 1, 0], 1 << 31, 1 << 31)]);
     let files = [("a.json", spans.as_bytes())];
