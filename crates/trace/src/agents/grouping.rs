@@ -42,17 +42,17 @@ pub(super) fn group_some(acts: &[Act], mut order: Vec<usize>) -> Vec<Vec<usize>>
 
 /// Divides the acts of one trace by task. `trace` has their positions, sorted by span id.
 fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> {
-    let parent = |act: &&Act| {
-        let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
-        found.map(|at| &acts[trace[at]])
-    };
+    // A *place* is an index into `trace`.
+    let place_of = |id: u64| trace.binary_search_by_key(&id, |at| acts[*at].id).ok();
+    let parents = Vec::from_iter(trace.iter().map(|at| place_of(acts[*at].parent)));
 
     // Finds an act's task by walking up to the announcement. Without one, the parent span of the
     // task's topmost act stands in for it. `Err` means that there is no task, and holds the topmost
     // ancestor.
-    let owner = |act: &'a Act| {
-        let (mut key, mut top): (Key<'a>, _) = (None, act);
-        for act in successors(Some(act), parent).take(DEPTH_MAX) {
+    let owner = |place: usize| {
+        let (mut key, mut top): (Key<'a>, &'a Act) = (None, &acts[trace[place]]);
+        for place in successors(Some(place), |place| parents[*place]).take(DEPTH_MAX) {
+            let act = &acts[trace[place]];
             top = act;
             match &act.task {
                 Some(task) if key.is_some_and(|(own, _)| own != task) => break,
@@ -63,7 +63,7 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
         }
         key.ok_or(top)
     };
-    let owners: Vec<_> = trace.iter().map(|at| owner(&acts[*at])).collect();
+    let owners: Vec<_> = (0..trace.len()).map(owner).collect();
 
     // The announcement's span may be lost, but a worker's span and a leader's still name it.
     let by_span: BTreeMap<u64, &Name> =

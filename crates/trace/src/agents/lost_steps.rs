@@ -129,12 +129,17 @@ fn attribute_orphans(acts: &mut [Act], task: &[usize], lost: &[usize]) {
     // its leader is replaced. The last lost award before that start is preferred to other awards.
     let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
     orphans.order_by_key(|at| acts[*at].start);
+    let mut awards = Vec::from_iter(task.iter().filter(|at| acts[**at].kind == Kind::Awarded));
+    awards.order_by_key(|at| acts[**at].start);
+    let is_lost: HashSet<&usize> = lost.iter().collect();
+    let lost = Vec::from_iter(awards.iter().copied().filter(|at| is_lost.contains(at)));
+
     for at in orphans {
         let orphan = &acts[at];
         let Some(mut pending) = children.remove(&(orphan.trace, orphan.parent)) else { continue };
-        let awards = task.iter().filter(|at| acts[**at].kind == Kind::Awarded);
-        let earlier = awards.filter(|at| acts[**at].start <= orphan.start);
-        let award = earlier.max_by_key(|at| (lost.contains(at), acts[**at].start));
+        let award = [&lost, &awards].into_iter().find_map(|all| {
+            all[..all.partition_point(|at| acts[**at].start <= orphan.start)].last().copied()
+        });
         let election = award.and_then(|at| acts[*at].election.clone());
 
         while let Some(at) = pending.pop() {

@@ -71,11 +71,12 @@ fn the_page_counts_the_lost_runs_that_why_lists() {
 fn the_headline_has_the_lost_runs_and_not_the_first_start() {
     let script = "return document.getElementById('totals').textContent;";
 
-    let totals = browser::ask("totals", &chart(LOSSES).html(), script);
-    assert!(
-        totals.starts_with("no time without work, ") && totals.contains(" lost run"),
-        "{totals}"
-    );
+    let totals = browser::ask("losses", &chart(LOSSES).html(), script);
+    assert!(totals.contains(" without work, 9 lost runs, "), "{totals}");
+
+    // The first start took 2.66 s, and the failover up to 2.64 s.
+    let totals = browser::ask("freeze", &chart(FREEZE).html(), script);
+    assert!(totals.starts_with("7.1 ms to 2.64 s without work, 2 elections"), "{totals}");
 }
 
 #[test]
