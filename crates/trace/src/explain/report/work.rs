@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::remedies::FINISH_REQUESTS_SOONER;
-use super::words::{grouped, short_list};
+use super::words::{grouped, named_jobs, short_list};
 use crate::advice::{self, Advice, Command};
 use crate::explain::diagnosis::{DroppedWork, IdleJob, IdleReason, Refusal, WorkState, WorkStatus};
 use crate::explain::timeline::{
@@ -157,16 +157,17 @@ impl Gap {
 
     pub(crate) fn length(&self) -> String {
         let most = spoken(self.downtime_max);
-        if let Some(job) = &self.job {
+        if let Some(jobs) = named_jobs(self.jobs()) {
             return match self.after {
                 None => {
-                    format!("no success of job {job} for up to {most}, to the end of the evidence")
+                    format!("no success of {jobs} for up to {most}, to the end of the evidence")
                 }
-                Some(Work::Unrecorded) => format!("no success of job {job} for at least {most}"),
+                Some(Work::Unrecorded) => format!("no success of {jobs} for at least {most}"),
                 Some(Work::Unproven) => {
-                    format!("job {job} failed for {most}, and its retry still runs")
+                    let which = if self.other_jobs.is_empty() { "its" } else { "a" };
+                    format!("{jobs} failed for {most}, and {which} retry still runs")
                 }
-                Some(_) => format!("no success of job {job} for up to {most}"),
+                Some(_) => format!("no success of {jobs} for up to {most}"),
             };
         }
 
@@ -217,6 +218,7 @@ impl Gap {
             "max_s": self.proven_downtime_max().map(|it| it.as_secs_f64()),
             "failures": self.failures.len(),
             "job": self.job.as_deref(),
+            "jobs": self.jobs().map(|job| &**job).collect::<Value>(),
             "requests": self.is_of_requests,
         })
     }
