@@ -7,10 +7,11 @@ const CLI: &str = "crates/cli/src";
 const PARTS: [&str; 7] =
     ["terminal", "verdict", "cluster", "evidence", "default_address", "commands", "help"];
 /// The same within `cluster`: asking, then judging, then the words for the result.
-const CLUSTER: [&str; 9] = [
+const CLUSTER: [&str; 10] = [
     "survey",
     "admin",
     "jobs",
+    "health::remedies",
     "health::problem",
     "health::disks",
     "health::partial",
