@@ -111,8 +111,8 @@ impl<T: Timed> Bounded<T> {
         self.margin.push(item);
         if self.margin.len() == MARGIN_MAX {
             let distance = |item: &T| window.distance(item.period());
-            self.width =
-                distance(self.margin.select_nth_unstable_by_key(MARGIN_MAX / 2, distance).1);
+            let (_, middle, _) = self.margin.select_nth_unstable_by_key(MARGIN_MAX / 2, distance);
+            self.width = window.distance(middle.period());
             for far in self.margin.drain(MARGIN_MAX / 2..) {
                 self.dropped.add_outside(far.period());
             }
