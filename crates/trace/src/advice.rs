@@ -64,6 +64,10 @@ impl Advice {
         self.parts.iter().any(|it| matches!(it, Part::Command(command) if command.needs_address()))
     }
 
+    pub(crate) fn suggests(&self, verb: &str) -> bool {
+        self.parts.iter().any(|it| matches!(it, Part::Command(command) if command.verb == verb))
+    }
+
     /// Returns the same steps, wherever they are taken.
     pub(crate) fn anywhere(&self) -> Advice {
         Advice { place: None, ..self.clone() }

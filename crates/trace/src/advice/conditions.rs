@@ -24,11 +24,12 @@ pub fn root(
 ) -> ConditionKind {
     use ConditionKind::{
         ClusterExists, CommitStalled, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing,
-        JobOverdue, JobTable, LeadsWithoutWork, NoLeader, NoQuorum, NotAMember, StorageFailed,
-        TermExhausted, TooFar, WaitsForMembers, WorkFailing,
+        JobGaveUp, JobMissed, JobOverdue, JobTable, LeadsWithoutWork, NoLeader, NoQuorum,
+        NotAMember, StorageFailed, TermExhausted, TooFar, WaitsForMembers, WorkFailing,
     };
     let causes: &[ConditionKind] = match (kind, has_leader) {
         (JobFailing, _) => &[WorkFailing],
+        (JobGaveUp | JobMissed, false) => &[DiskAdmissionImpossible, NoQuorum],
         (JobOverdue, true) => &[LeadsWithoutWork, CommitStalled, JobTable],
         (JobOverdue | DiskNotAdmitted, false) => &[DiskAdmissionImpossible, NoQuorum, NoLeader],
         (NoQuorum | NotAMember | ClusterExists | WaitsForMembers, false) => {
@@ -71,7 +72,8 @@ fn of_membership(it: &Situation<'_>) -> Option<Advice> {
         (NotAMember | UnknownNode, ..) => {
             let node = only(if it.kind == NotAMember { &it.reporters } else { &it.peers });
             let add = Command::on_group("add-member").operand(node, "NODE");
-            Advice::new(format!("stop {who}, or add it with "))
+            let object = if node.is_some() { "it" } else { "each" };
+            Advice::new(format!("stop {who}, or add {object} with "))
                 + add.operand(None, "HOST:PORT")
                 + ". A pod that joins automatically is added within seconds."
         }

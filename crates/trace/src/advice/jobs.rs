@@ -37,7 +37,9 @@ pub fn repeat(losses: &Losses<'_>, list: Command) -> Advice {
         if losses.due.is_some() {
             retry = retry.option("--due", losses.due, "TIME");
         }
-        Advice::new(format!("{when}repeat the run with ")) + retry + ", if it still matters."
+        Advice::new(format!("{when}repeat the last lost run with "))
+            + retry
+            + ", if it still matters."
     } else if losses.has_intended {
         Advice::new(format!("{when}repeat each run that matters with "))
             + retry.operand(job, "NAME").option("--due", None, "TIME")

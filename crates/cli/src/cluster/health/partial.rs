@@ -2,7 +2,7 @@
 //! replied.
 
 use hustings::NodeId;
-use hustings::message::Willingness;
+use hustings::message::{CallError, Willingness};
 use hustings::observer::{ConditionKind, Severity};
 use hustings::status::{FaultStatus, MemberStatus, Status};
 use hustings_trace::internal::printable;
@@ -73,8 +73,18 @@ pub(super) fn problem(group: &Group, node: &NodeId) -> Option<Problem> {
 pub(super) fn unreachable_remedy(group: &Group) -> String {
     let is_lost = |node: &&NodeId| group.partial.is_none() || contact(group, node) == Contact::Lost;
     let nodes = Vec::from_iter(group.absent().into_iter().filter(is_lost).map(NodeId::as_str));
-    let object = if nodes.len() == 1 { "it" } else { "them" };
-    format!("Start {}, or repair the network to {object}.", printable(&listed(&nodes)))
+    let (names, object) = (listed(&nodes), if nodes.len() == 1 { "it" } else { "them" });
+
+    // The host of a member that has exited refuses connections.
+    let is_silent = |(_, error): &(String, CallError)| *error == CallError::Timeout;
+    let remedy = match group.partial.is_none() && group.unreachable.values().any(is_silent) {
+        true => format!(
+            "Check the process and the host of {names}: resume or start it if it is frozen or \
+             down. Otherwise repair the network."
+        ),
+        false => format!("Start {names}, or repair the network to {object}."),
+    };
+    printable(&remedy).into_owned()
 }
 
 fn problem_in_contact(group: &Group, member: &MemberStatus) -> Option<Problem> {

@@ -134,9 +134,15 @@ fn declares_no_job(group: &Group) -> bool {
 fn of_failing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
     use ConditionKind::{JobFailing, JobRetrying, WorkFailing};
     let failing = jobs::of(group).iter().filter(|job| job.error.is_some());
-    let jobs = BTreeSet::from_iter(failing.map(|job| &*job.name));
-    if jobs.is_empty() || ![WorkFailing, JobFailing, JobRetrying].contains(&kind) {
+    let (paused, active): (Vec<_>, Vec<_>) = failing.partition(|job| job.paused.is_some());
+    if ![WorkFailing, JobFailing, JobRetrying].contains(&kind) {
         return None;
+    }
+
+    let jobs = BTreeSet::from_iter(active.iter().map(|job| &*job.name));
+    if jobs.is_empty() {
+        let job = Some(&*paused.first()?.name).filter(|_| paused.len() == 1);
+        return Some(advice::resume(job, true));
     }
 
     let case =

@@ -95,7 +95,7 @@ fn a_forgotten_process_is_named_and_does_not_stop_the_failover() {
 
     // Nobody calls the old process any more, so it is no reason to stop a rollout.
     let status = it.wait_for_status(SECOND_PROCESS);
-    assert!(status.contains("Stop the process that should not run"), "{status}");
+    assert!(status.contains("On c: stop the process that should not run"), "{status}");
     wait_for("a rollout to be allowed", || it.cluster.status_code("a") == Some(0));
 
     // It asks for pre-votes many times a second, and none of them may count as the member's own.

@@ -98,8 +98,14 @@ impl JobProblems {
         let mut lines = vec![Line::new(title)];
         for group in errors {
             let mut line = group[0].line("  ", from, now);
-            line.text
-                .extend((group.len() > 1).then(|| format!(" Likewise: {}.", names(&group[1..]))));
+            let (alike, retried): (Vec<_>, Vec<_>) = group[1..]
+                .iter()
+                .copied()
+                .partition(|it| it.attempt.gave_up == group[0].attempt.gave_up);
+            for (label, others) in [("Likewise", alike), ("Without giving up", retried)] {
+                line.text
+                    .extend((!others.is_empty()).then(|| format!(" {label}: {}.", names(&others))));
+            }
             lines.push(line);
         }
         let rest = format!("  With other errors: {}.", names(&others));

@@ -14,8 +14,8 @@ use crate::advice::Advice;
 use crate::explain::diagnosis::{Cause, Fault};
 use crate::explain::timeline::Reported;
 use hustings::internal::conditions::ConditionKind::{
-    self, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue, JobPaused, JobRetrying,
-    LeadsWithoutWork, NoLeader, NoQuorum, WaitsForMembers, WorkFailing,
+    self, DiskAdmissionImpossible, DiskNotAdmitted, JobFailing, JobGaveUp, JobMissed, JobOverdue,
+    JobPaused, JobRetrying, LeadsWithoutWork, NoLeader, NoQuorum, WaitsForMembers, WorkFailing,
 };
 
 pub(super) const ASKS_EACH: &str = ", which asks each member what is wrong.";
@@ -53,6 +53,14 @@ impl Review {
             // Each leader records only the losses of its own terms.
             lost.text.extend(self.silence.is_some().then_some(" Missing journals may have more."));
             lines.push(lost);
+        }
+
+        // Only a leader takes an order about a job, and a recovery forgets the lost runs.
+        let holds = |kind: ConditionKind| state.conditions.contains_key(kind.code());
+        if state.leader.is_none() && (holds(NoQuorum) || holds(DiskAdmissionImpossible)) {
+            for line in &mut lines {
+                line.remedy.take_if(|remedy| remedy.suggests("job retry"));
+            }
         }
         remove_repeated_remedies(lines.iter_mut().rev());
         lines

@@ -9,6 +9,7 @@ use crate::advice::{self, Advice, Case, Command, Situation};
 use crate::explain::diagnosis::cause::Cause;
 use crate::explain::diagnosis::fault::{Doubt, Fault, Remedy};
 use crate::explain::diagnosis::lost_steps::LostStep;
+use crate::explain::diagnosis::sign::Sign;
 use hustings::internal::conditions::{ConditionKind, REQUESTS_JOB};
 
 pub(super) const LET_RUNS_FINISH: &str = "to let a run finish at a deploy, set `drain_limit` above its length \
@@ -152,10 +153,7 @@ impl Fault {
                 "find out what the job on {members} waited for, and roll back if a deploy caused \
                  that. Its `timeout` should be several times its longest step."
             ),
-            Remedy::FindKiller => format!(
-                "find out what ended the work's process on {members}: check its log and the \
-                 kernel log (out of memory). If the failures began with a deploy, roll it back."
-            ),
+            Remedy::FindKiller => return self.advice_on_killer(),
             Remedy::StopCopies(node) => format!(
                 "stop every process of {node}, and start one at the address that the other \
                  members have for it. Never start a copy of a data directory."
@@ -192,6 +190,27 @@ impl Fault {
             ),
         };
         Advice::new(words)
+    }
+
+    /// A job that was running at each of several deaths may be their cause.
+    fn advice_on_killer(&self) -> Advice {
+        let advice = Advice::new(format!(
+            "find out what ended the work's process on {}: check its log and the kernel log (out \
+             of memory). If the failures began with a deploy, roll it back.",
+            list(&self.members)
+        ));
+        let is_repeated = matches!(&self.signs[0], Sign::WorkFailed(runs) if runs.count > 1);
+        let running = self.signs.iter().find_map(|sign| match sign {
+            Sign::JobsRunning(jobs) if is_repeated && !self.is_past => Some(jobs),
+            _ => None,
+        });
+
+        let Some(jobs) = running else { return advice };
+        let job = Some(&*jobs[0]).filter(|_| jobs.len() == 1);
+        advice
+            + " If a job kills it, "
+            + Command::on_group("job pause").operand(job, "NAME")
+            + " skips that job's runs, and saves the others."
     }
 
     /// Returns the remedy of a condition, for a fault of the present leader alone.

@@ -49,6 +49,23 @@ async fn a_hung_run_gets_the_remedy_for_that_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_retry_is_advised_only_while_a_leader_can_take_it() {
+    let export = Job::scheduled("export", "5s", |_, _| async { Err("no table".into()) });
+    let group = Recorded::start(3, [export.attempts(1)]).await;
+    sleep(20 * SECOND).await;
+    assert!(why(&group.journal()).brief().contains("job retry"));
+
+    for member in &group.cluster.members()[1..] {
+        group.cluster.kill(member).await;
+    }
+    sleep(20 * SECOND).await;
+
+    let review = why(&group.journal());
+    assert!(review.brief().contains("\nLost: "), "{review}");
+    assert!(!(review.brief() + &review.advice()).contains("job retry"), "{review}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_shutdown_of_each_leader_needs_action_but_a_deploy_does_not() {
     // Whom each restart hits: the leader, or the members in the order of their names.
     for (restarts, hits_leader, is_fine) in [(5, true, false), (2, true, true), (6, false, true)] {

@@ -1,5 +1,6 @@
 //! Tests that `status` prints the one remedy that fits, for the member that it concerns.
 
+use hustings::message::CallError;
 use serde_json::{Value, json};
 
 use super::screen::{condition, job, printed, survey};
@@ -27,7 +28,8 @@ fn two_emptied_disks_have_one_remedy() {
         (status["ready"], status["unready"]) = (false.into(), "no leader".into());
         let own =
             if status["node"] == "n1" { "disk_admission_impossible" } else { "disk_not_admitted" };
-        status["conditions"] = json!([own, "no_leader", "job_overdue"].map(condition));
+        status["conditions"] =
+            json!([own, "no_leader", "job_overdue", "job_gave_up"].map(condition));
     });
 
     assert!(all.len() == 1 && all[0].starts_with("Reattach a lost disk"), "{all:?}");
@@ -85,6 +87,31 @@ fn runs_that_an_operator_has_skipped_are_not_repeated_with_the_others() {
         });
 
         assert!(all[0].contains(expected), "{all:?}");
+    }
+}
+
+#[test]
+fn a_paused_job_is_not_paused_again() {
+    let all = remedies(|status| {
+        status["conditions"] = json!([condition("work_failing")]);
+        status["jobs"] = json!([job("report")]);
+        status["jobs"][0]["error"] = "no table".into();
+        status["jobs"][0]["paused"] = json!({"by": "ops", "at": "noon"});
+    });
+
+    assert!(all.len() == 1 && all[0].contains("repair that first, and then run"), "{all:?}");
+}
+
+#[test]
+fn a_member_that_does_not_answer_in_time_may_be_frozen() {
+    for (error, expected) in [(CallError::Refused, "Do: Start n3,"), (CallError::Timeout, "frozen")]
+    {
+        let mut survey = survey(|_| {});
+        let group = survey.groups.get_mut("demo/main").expect("the group");
+        let (node, _) = group.statuses.pop_last().expect("n3");
+        group.unreachable.insert(node, ("127.0.0.1:7303".to_owned(), error));
+
+        assert!(printed(&survey).contains(expected), "{}", printed(&survey));
     }
 }
 
