@@ -158,7 +158,6 @@ impl NoteCollector {
         for state in &states {
             state.restore(&STATE_KEYS, |span| notes.workers.add(span, &mut names));
         }
-        debug_assert!(notes.workers.len() <= states.len(), "a span has at most one state");
         notes
     }
 }

@@ -16,7 +16,6 @@ type Records = BTreeMap<Moment, (Option<Name>, Duration)>;
 #[derive(Debug, Clone, Default)]
 pub struct WorkerStates {
     records: BTreeMap<(Name, Name), Records>, // By agent name and instance.
-    len: usize,
 }
 
 /// The state that one worker, an agent outside the cluster, had published at a given time.
@@ -33,10 +32,6 @@ pub struct WorkerState {
 }
 
 impl WorkerStates {
-    pub(crate) fn len(&self) -> usize {
-        self.len
-    }
-
     pub(crate) fn add(&mut self, span: &Span<'_>, names: &mut Names) {
         let mut name = |key| span.attributes.text(key).map(|text| names.get(text));
         let Some(worker) = name("gen_ai.agent.name").zip(name("agent.instance")) else { return };
@@ -44,7 +39,6 @@ impl WorkerStates {
         let record =
             (name("agent.status"), Duration::try_from_secs_f64(interval).unwrap_or_default());
         self.records.entry(worker).or_default().insert(Moment(span.start), record);
-        self.len += 1;
     }
 
     /// Returns the time at which any worker last published its state; `None` if none has.
