@@ -148,8 +148,12 @@ impl<'a> Scheduler<'a> {
             read_clocks(lead),
         );
         if let [first, others @ ..] = machine.excluded().as_slice() {
-            let others = others.len();
-            let problem = format!("the job table has no room for job {first} and {others} more");
+            let others = match others {
+                [] => String::new(),
+                [other] => format!(" and job {other}"),
+                _ => format!(" and {} more", others.len()),
+            };
+            let problem = format!("the job table has no room for job {first}{others}");
             session.set_job_table_problem(Some(problem));
         }
         if let (Some((due, job)), true) = (machine.next_due(), store.is_usable) {

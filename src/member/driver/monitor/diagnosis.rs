@@ -7,6 +7,7 @@
 mod anomalies;
 mod certificates;
 mod conditions;
+mod details;
 mod discovery;
 mod disks;
 mod jobs;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use self::overdue::Overdue;
 use super::conditions::Finding;
+use super::details::shortened;
 use crate::host::clock::Clock;
 use crate::member::work::running::RunningWork;
 use crate::observe::conditions::ConditionKind;
@@ -374,11 +375,8 @@ impl Jobs {
             return Some(known.clone());
         }
 
-        let named = affected.iter().take(NAMED_JOBS_MAX);
-        let mut parts: Vec<_> = named.map(|(name, words)| format!("job {name}{words}")).collect();
-        if jobs.len() > NAMED_JOBS_MAX {
-            parts.push(format!("and {} more", jobs.len() - NAMED_JOBS_MAX));
-        }
+        let parts = affected.iter().map(|(name, words)| format!("job {name}{words}"));
+        let parts = shortened(parts, NAMED_JOBS_MAX);
         Some(JobProblem {
             kind,
             jobs,

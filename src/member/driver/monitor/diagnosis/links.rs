@@ -1,13 +1,14 @@
 //! The condition `followers_disconnected`, which a leader raises for its followers.
 
 use super::conditions::Finding;
+use super::details::shortened;
 use crate::member::driver::peers::Peers;
 use crate::member::driver::peers::links::BrokenLink;
 use crate::observe::conditions::ConditionKind;
 use crate::raft::node::Node;
 use crate::raft::types::Time;
 
-/// The most links that the message names.
+/// The message names this many links, and counts the rest.
 const NAMED_MAX: usize = 8;
 
 /// Returns the finding, and the time at which a link that has just broken will count.
@@ -19,11 +20,7 @@ pub(super) fn finding(now: Time, node: &Node, peers: &Peers) -> (Option<Finding>
         return (None, next_at);
     }
 
-    let named = lasting.iter().take(NAMED_MAX);
-    let mut parts = Vec::from_iter(named.map(describe));
-    if lasting.len() > NAMED_MAX {
-        parts.push(format!("and {} more", lasting.len() - NAMED_MAX));
-    }
+    let mut parts = shortened(lasting.iter().map(describe), NAMED_MAX);
     let blocks_rollout = peers.lacks_connected_successor(node);
     if blocks_rollout {
         parts.push("if the leader stops, no successor is connected to a majority".to_owned());

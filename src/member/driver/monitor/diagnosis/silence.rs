@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::conditions::Finding;
+use super::details::shortened;
 use crate::member::work::running::{RunningWork, SilentWork};
 use crate::observe::conditions::ConditionKind;
 use crate::raft::types::Time;
@@ -32,11 +33,7 @@ impl Silence {
         let since = self.silent.iter().map(|work| work.since).min()?;
         let jobs = self.silent.iter().filter_map(|work| work.job.clone()).collect();
 
-        let mut parts: Vec<_> = self.silent.iter().map(|work| describe(work, now)).collect();
-        if parts.len() > NAMED_MAX {
-            parts.truncate(NAMED_MAX);
-            parts.push(format!("and {} more", self.silent.len() - NAMED_MAX));
-        }
+        let parts = shortened(self.silent.iter().map(|work| describe(work, now)), NAMED_MAX);
 
         let finding = Finding::new(ConditionKind::WorkSilent).since(Some(since));
         Some(finding.about_jobs(jobs, Vec::new()).with_detail(parts.join("; ")))
