@@ -27,7 +27,7 @@ pub use crate::raft::{promise, quorum};
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::bridge::TRACING_OPENTELEMETRY_VERSION;
 #[cfg(feature = "otlp")]
-pub use crate::telemetry::otlp::backend_proxy;
+pub use crate::telemetry::otlp::{backend_proxy, check_system_cas};
 #[cfg(feature = "_internals")]
 pub use crate::{
     member::driver::bench::Watch, net::transport::grpc::address::check_address,

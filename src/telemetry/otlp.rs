@@ -14,7 +14,7 @@ pub use init::{Exporter, Init, init};
 pub(crate) use init::{flush_service_exporter, init_if_needed};
 pub(crate) use live::default_spans;
 pub use settings::Resolved;
-pub use settings::backend_proxy;
+pub use settings::{backend_proxy, check_system_cas};
 
 /// Fuzzes OTLP settings (`variable` reads the environment). Panics on an unusable or empty result.
 #[cfg(feature = "_internals")]

@@ -11,6 +11,7 @@ mod proxy;
 mod route;
 mod service;
 mod signal;
+mod system_cas;
 mod tracing;
 pub(super) mod unread;
 
@@ -22,6 +23,7 @@ pub(super) use route::FileSetting;
 pub(super) use route::Route;
 pub(super) use service::{Attributes, Service};
 pub(super) use signal::{Protocol, Signal};
+pub use system_cas::check_system_cas;
 pub(super) use tracing::Tracing;
 
 /// The default interval between metric exports, in milliseconds. With the usual minute, an alert on

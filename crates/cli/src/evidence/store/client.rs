@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::Read;
 use std::time::Duration;
 
-use hustings::internal::backend_proxy;
+use hustings::internal::{backend_proxy, check_system_cas};
 use hustings_trace::internal::printable;
 use reqwest::blocking::Response;
 use reqwest::{Proxy, StatusCode, Url, redirect};
@@ -16,8 +16,6 @@ use super::secrets;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// As for the members' certificates.
-const CA_FILE_MIB_MAX: u64 = 16;
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
 const BACKOFF: Duration = Duration::from_millis(250);
@@ -65,7 +63,7 @@ impl Client {
             _ => Err("--header must have the form `Name: value`".to_owned()),
         };
         let headers = headers.iter().map(split).collect::<Result<_, _>>()?;
-        check_ca_file()?;
+        check_system_cas()?;
 
         #[allow(
             deprecated,
@@ -188,15 +186,6 @@ impl Backend<'_> {
             causes(&error.without_url()) + if is_tls { HTTPS_REMEDY } else { "" }
         })
     }
-}
-
-/// Refuses a file of trusted CAs that is far too large, because the TLS library reads any size.
-fn check_ca_file() -> Result<(), String> {
-    let file = std::env::var_os("SSL_CERT_FILE").and_then(|path| std::fs::metadata(path).ok());
-    if file.is_some_and(|file| file.len() > CA_FILE_MIB_MAX << 20) {
-        return Err(format!("SSL_CERT_FILE is larger than {CA_FILE_MIB_MAX} MiB: name a PEM file"));
-    }
-    Ok(())
 }
 
 /// Returns the variable and the URL of the proxy that the environment names for `url`, if any.

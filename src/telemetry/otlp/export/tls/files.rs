@@ -11,7 +11,7 @@ use webpki::EndEntityCert;
 
 use crate::net::transport::crypto::pem;
 use crate::net::transport::crypto::rejection::{UNUSABLE_KEY, explain};
-use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
+use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route, check_system_cas};
 
 const NO_SYSTEM_CAS: &str =
     "this system has no trusted CA certificates: set OTEL_EXPORTER_OTLP_CERTIFICATE to a CA file";
@@ -62,6 +62,7 @@ fn verifier(
             roots.add(certificate.clone()).map_err(damaged)?;
         }
     } else {
+        check_system_cas().map_err(|problem| route.invalid(&problem))?;
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         if roots.is_empty() {
             return Err(route.invalid(NO_SYSTEM_CAS));
