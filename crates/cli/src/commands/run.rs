@@ -146,9 +146,12 @@ fn run_guard(arguments: &[OsString]) -> ExitCode {
 
 #[cfg(unix)]
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
+    // Tokio panics if it cannot open its pipe for signals, which follows three other files.
+    let files = (0..3).map(|_| std::os::unix::net::UnixStream::pair());
+    let runtime = files
+        .collect::<std::io::Result<Vec<_>>>()
+        .map(drop)
+        .and_then(|()| tokio::runtime::Builder::new_current_thread().enable_all().build())
         .map_err(|error| format!("cannot start a runtime: {error}"))?;
     Ok(runtime.block_on(future))
 }

@@ -48,7 +48,7 @@ fn mistakes_are_refused_before_anything_is_written() {
 #[test]
 fn a_lack_of_files_gets_no_other_remedy() {
     let mut cluster = RunCluster::of(&["a", "b", "c"]);
-    for limit in 8..12 {
+    for limit in 4..12 {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!(r#"ulimit -n {limit}; exec "$0" "$@""#), HUSTINGS]);
         cluster.spawn("a", cluster.member(shell, "a").args(["--", "true"]));
