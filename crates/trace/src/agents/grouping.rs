@@ -3,8 +3,9 @@
 //! Both refer to acts by their positions in `acts`. An *orphan* is an act below a span that was
 //! never exported, and an *award* is a leader's assignment of a step to a worker.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::iter::successors;
+use std::ops::Bound::{Excluded, Unbounded};
 
 use super::awards::lost_awards;
 use super::{Act, DEPTH_MAX, Kind};
@@ -108,18 +109,24 @@ struct LostStep<'a> {
 
 /// Returns the lost attempts among a task's acts `own`, each with the time by which it was over.
 fn lost_steps<'a>(acts: &'a [Act], task: Key<'a>, own: &[usize]) -> Vec<LostStep<'a>> {
+    // The starts of the acts that can end an attempt. `detail` is the name of an awarded step.
+    let mut starts: HashMap<(Kind, Option<&Name>), BTreeSet<u64>> = HashMap::new();
+    for act in own.iter().map(|at| &acts[*at]) {
+        if matches!(act.kind, Kind::Awarded | Kind::Resumed | Kind::Reported) {
+            let step = act.detail.as_ref().filter(|_| act.kind == Kind::Awarded);
+            starts.entry((act.kind, step)).or_default().insert(act.start);
+        }
+    }
+
     let step = |at: usize| {
         let award = &acts[at];
-        let ends_it = |act: &&Act| match act.kind {
-            // A new leader has taken over, which ends a step that the former one ran itself.
-            Kind::Resumed => award.by == award.about,
-            // The same step was awarded again: `detail` is its name.
-            Kind::Awarded => act.detail == award.detail,
-            kind => kind == Kind::Reported,
-        };
-        let later = own.iter().map(|at| &acts[*at]).filter(|act| act.start > award.start);
-        let until = later.filter(ends_it).map(|act| act.start).min().unwrap_or(u64::MAX);
-        LostStep { task, award, until }
+        let next = |key| starts.get(&key)?.range((Excluded(award.start), Unbounded)).next();
+
+        // A new leader ends a step that the former one ran itself.
+        let takeover = next((Kind::Resumed, None)).filter(|_| award.by == award.about);
+        let repeat = next((Kind::Awarded, award.detail.as_ref()));
+        let ends = [takeover, repeat, next((Kind::Reported, None))];
+        LostStep { task, award, until: ends.into_iter().flatten().min().map_or(u64::MAX, |it| *it) }
     };
     lost_awards(acts, own, &HashSet::new()).into_iter().map(step).collect()
 }
