@@ -64,6 +64,29 @@ fn a_past_incident_nearby_is_named_once() {
 
 /// n1 has restarted on a backup, and its disk still has no vote.
 #[test]
+fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
+    let (_, review) = whole("second_leader_frozen.journal");
+    let brief = review.brief();
+
+    assert!(brief.contains("Do: bring n1 back") && !brief.contains("what paused n2"), "{brief}");
+    assert!(brief.contains("1 other incident: PAUSED PROCESS of n2"), "{brief}");
+}
+
+#[test]
+fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
+    let (_, review) = whole("job_kills_its_process.journal");
+    let expected = "If a job kills it, `hustings job pause ADDRESS NAME` skips that job's runs";
+    assert!(review.advice().contains(expected), "{review}");
+
+    // One death may hit any job by chance.
+    let mut early = records("job_kills_its_process.journal");
+    early.retain(|it| it.wall.is_none_or(|wall| Moment(wall).clock().as_str() < "19:05:55.070"));
+    let first = self::review(&history(early).expect("a group"), Wanted::Newest).expect("a review");
+    assert!(first.advice().contains("what ended the work's process"), "{first}");
+    assert!(!first.advice().contains("job pause"), "{first}");
+}
+
+#[test]
 fn the_fault_that_began_a_present_problem_is_not_earlier() {
     let text = whole("restored_follower.journal").1.brief();
     assert!(text.contains("LOST DISK of n1") && !text.contains("Earlier"), "{text}");

@@ -133,7 +133,7 @@ impl Review {
         // The short report counts the faults that are other incidents, unless it has no cause left.
         let has_title = lines.iter().any(|it| !it.text.is_empty())
             || others.iter().any(|it| it.cause.is_finding() && !self.period.lists_as_over(it));
-        if !in_full && (has_title || self.is_requested_change()) {
+        if !in_full && (has_title || self.is_requested_change() || self.is_of_missing_member()) {
             others.retain(|fault| !self.period.lists_as_over(fault));
         }
         others.retain(|fault| in_full || fault.cause != Cause::JobLost);
@@ -178,6 +178,13 @@ impl Review {
     fn is_requested_change(&self) -> bool {
         let causes = &self.verdict.causes;
         !self.is_newest && !causes.is_empty() && causes.iter().all(Fault::is_routine)
+    }
+
+    /// Whether the cause concerns a member that is still missing. Even if it is unknown, a fault
+    /// that is over must not stand in for it.
+    fn is_of_missing_member(&self) -> bool {
+        let mut members = self.verdict.causes.iter().take(1).flat_map(|cause| &cause.members);
+        members.any(|node| self.state.missing.contains(node))
     }
 
     /// Nothing is to be done about a cluster that another has replaced.
