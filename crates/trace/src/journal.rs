@@ -295,22 +295,26 @@ impl LineParser<'_> {
         let mut name = |key| Some(self.names.get(fields.text(key)?));
         let (cluster, group, node) = (name("cluster")?, name("group")?, name("node")?);
         let incarnation = fields.number("incarnation")?;
-        let who = Who { cluster, group, node, incarnation, disk: hex("disk"), start: None };
-
-        if self.offsets.len() >= KEPT_MAX {
-            self.offsets.clear();
-        }
-        self.offsets.extend(offset.map(|offset| (who.clone(), offset)));
-        let offset = self.offsets.get(&who).copied();
 
         // The process id is `start` in a `run`, `start_id` in an event, and `life` in version 1.
         let start = hex("start").and_then(|start| u64::try_from(start).ok());
         let start = start.or_else(|| fields.number("start_id")).or_else(|| fields.number("life"));
+        let who = Who { cluster, group, node, incarnation, disk: hex("disk"), start };
         let hash = fields.number("cluster_hash").unwrap_or(0);
 
         // A journal has no OpenTelemetry resource, and so neither an instance nor an environment.
-        self.processes.select(Who { start, ..who }, hash, (None, None), self.on_record);
-        self.processes.current()?.offset = offset;
+        let is_same = self.processes.select(who, hash, (None, None), self.on_record);
+        let process = self.processes.current()?;
+        if is_same && offset.is_none() {
+            return Some(());
+        }
+
+        if self.offsets.len() >= KEPT_MAX {
+            self.offsets.clear();
+        }
+        let key = Who { start: None, ..Who::clone(&process.who) };
+        process.offset = offset.or_else(|| self.offsets.get(&key).copied());
+        self.offsets.extend(offset.map(|offset| (key, offset)));
         Some(())
     }
 }

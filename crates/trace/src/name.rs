@@ -1,13 +1,14 @@
-//! Interned strings, and escaping for terminals.
+//! Interned strings, and how names are printed.
 
 use std::borrow::{Borrow, Cow};
+use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
 /// A shared string that is cheap to clone: a node name, a reason or an outcome.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 // One pointer wide, because hundreds of thousands of records consist mostly of names.
 pub struct Name(Arc<Box<str>>);
 
@@ -34,6 +35,19 @@ impl AsRef<str> for Name {
 impl Borrow<str> for Name {
     fn borrow(&self) -> &str {
         &self.0
+    }
+}
+
+/// Most comparisons find a name in a map, and so end at the same interned string.
+impl Ord for Name {
+    fn cmp(&self, other: &Name) -> Ordering {
+        if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+    }
+}
+
+impl PartialOrd for Name {
+    fn partial_cmp(&self, other: &Name) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -122,6 +136,15 @@ fn cache_slot(text: &str) -> usize {
     let bytes = text.as_bytes();
     let end = |byte: Option<&u8>| byte.copied().map_or(0, usize::from);
     (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % CACHE_SLOTS
+}
+
+/// Joins names as in a sentence: `a, b and c`.
+pub(crate) fn list<T: fmt::Display>(names: &[T]) -> String {
+    let names: Vec<String> = names.iter().map(T::to_string).collect();
+    match names.split_last() {
+        Some((last, first)) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => names.concat(),
+    }
 }
 
 /// Formats a code for display: `already_voted` becomes `already voted`.

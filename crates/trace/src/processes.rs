@@ -27,6 +27,8 @@ pub(super) struct Processes {
     processes: Vec<Process>,
     /// The selected process, and the index into its `bootstraps`.
     current: (usize, Option<usize>),
+    /// The arguments that selected it. Most records are by the writer of the record before.
+    selected: Option<(Who, u64, Resource)>,
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
     /// The start ids and bootstrap hashes seen, for `canonical_id`.
     ids: BTreeSet<u64>,
@@ -63,12 +65,29 @@ pub(super) struct Process {
 
 impl Processes {
     /// Selects the process that the next records belong to. `hash` is 0 if unknown.
-    pub(super) fn select(&mut self, mut who: Who, hash: u64, resource: Resource, each: Each<'_>) {
+    /// Returns whether it was selected already.
+    pub(super) fn select(
+        &mut self,
+        who: Who,
+        hash: u64,
+        resource: Resource,
+        each: Each<'_>,
+    ) -> bool {
+        let asked = (who, hash, resource);
+        if self.selected.as_ref() == Some(&asked) {
+            return true;
+        }
+
         if self.processes.len().max(self.ids.len()) >= KEPT_MAX {
             self.end(each);
             *self = Processes::default();
         }
+        self.selected = Some(asked.clone());
+        self.switch_to(asked);
+        false
+    }
 
+    fn switch_to(&mut self, (mut who, hash, resource): (Who, u64, Resource)) {
         // An earlier release writes 0 for "none".
         who.start = who.start.filter(|start| *start != 0).map(|start| self.canonical_id(start));
         let (hash, (instance, environment)) = (self.canonical_id(hash), resource);

@@ -3,15 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Name;
-
-/// Joins names as in a sentence: `a, b and c`.
-pub(crate) fn list<T: std::fmt::Display>(names: &[T]) -> String {
-    let names: Vec<String> = names.iter().map(T::to_string).collect();
-    match names.split_last() {
-        Some((last, first)) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
-        _ => names.concat(),
-    }
-}
+pub(crate) use crate::name::list;
 
 /// Joins the distinct names, and counts the last of many: `a, b, c, d and 5 more`.
 pub(super) fn short_list<T: std::fmt::Display + Ord>(names: impl Iterator<Item = T>) -> String {
