@@ -15,7 +15,11 @@ pub(crate) fn active(status: &Status) -> impl Iterator<Item = &JobStatus> {
     status.jobs.iter().filter(|job| job.declared && job.paused.is_none())
 }
 
-/// Leaves out the due times of a pause while it lasts, because they keep growing.
-pub(crate) fn last_loss(job: &JobStatus) -> Option<&JobLossStatus> {
-    job.lost.iter().rfind(|loss| job.paused.is_none() || loss.reason != "paused")
+/// Leaves out the due times of a pause while it lasts: they keep growing, and the leader records
+/// them only at its end.
+pub(crate) fn losses(job: &JobStatus) -> impl Iterator<Item = &JobLossStatus> {
+    let is_growing = |loss: &JobLossStatus| {
+        loss.reason == "paused" && job.paused.as_ref().is_some_and(|pause| loss.due >= pause.at)
+    };
+    job.lost.iter().filter(move |loss| !is_growing(loss))
 }

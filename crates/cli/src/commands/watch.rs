@@ -239,15 +239,14 @@ fn condition_fact(name: &str, group: &Group, status: &Status, condition: &Condit
 /// Leaves out successes, which would make a line of every run.
 fn job_fact(job: &JobStatus) -> Option<Fact> {
     let mut parts = summary::jobs::orders(job);
-    if let Some(JobLossStatus { first, due, count, reason, .. }) = jobs::last_loss(job) {
+    if let Some(JobLossStatus { first, due, count, reason, .. }) = jobs::losses(job).last() {
         parts.push(match count {
             1 => format!("last lost the run due {due} ({reason})"),
             _ => format!("last lost {count} runs, due {first} to {due} ({reason})"),
         });
     }
 
-    let fields =
-        json!({ "paused": job.paused, "ordered": job.ordered, "last_loss": jobs::last_loss(job) });
+    let fields = json!({ "paused": job.paused, "ordered": job.ordered, "last_loss": jobs::losses(job).last() });
     (!parts.is_empty()).then(|| Fact { fields, ..Fact::new(Topic::Condition, parts.join("; ")) })
 }
 

@@ -127,7 +127,7 @@ fn of_election(it: &Situation<'_>) -> Option<Advice> {
 }
 
 fn of_work(it: &Situation<'_>) -> Option<Advice> {
-    use ConditionKind::{LeadsWithoutWork, WorkSilent, WorkStalled};
+    use ConditionKind::{LeadsWithoutWork, WorkFailing, WorkSilent, WorkStalled};
     let who = it.subject_or("the leader");
 
     // `resign` goes to the present leader, which may be another member by now, and healthy.
@@ -159,6 +159,10 @@ fn of_work(it: &Situation<'_>) -> Option<Advice> {
             "start or restart the application on {who}. A program that embeds the member must \
              start its work again after it ends."
         )),
+        (WorkFailing, Case::Recovered) => Advice::new(
+            "wait: each job that failed has succeeded since, so this ends by itself. If the \
+             failures return, repair what the error names.",
+        ),
         (WorkStalled, _) => {
             restart
                 + " Then find what it was blocked on. With the setting `work_timeout`, the leader \

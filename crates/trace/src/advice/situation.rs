@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use hustings::internal::conditions::{ConditionKind, Subject};
 
+use crate::name::list;
+
 /// A condition, and what is known around it. `status` takes that from the members' answers, and
 /// `why` from their records.
 #[derive(Debug, Clone)]
@@ -39,6 +41,8 @@ pub enum Case<'a> {
     Standby(Option<&'a str>),
     /// The jobs have failed only on the leader, and another member could run them.
     FailsOnlyOnLeader,
+    /// Only jobs have failed, and each has succeeded since.
+    Recovered,
     /// The job's last attempt has failed.
     Failed,
     /// The job's run before still runs.
@@ -83,11 +87,7 @@ impl<'a> Situation<'a> {
 
 /// `a, b and c`
 pub(super) fn named(nodes: &BTreeSet<&str>) -> Option<String> {
-    let nodes = Vec::from_iter(nodes.iter().copied());
-    Some(match nodes.split_last()? {
-        (last, []) => (*last).to_owned(),
-        (last, first) => format!("{} and {last}", first.join(", ")),
-    })
+    (!nodes.is_empty()).then(|| list(&Vec::from_iter(nodes)))
 }
 
 /// Returns the name, if there is exactly one.

@@ -6,7 +6,7 @@ use hustings::internal::conditions::{ConditionKind, Subject, pause_advice};
 use hustings_trace::internal::advice::{Case, Situation, Target, remedy, root};
 use hustings_trace::internal::explain::{Cause, Diagnosis};
 
-const CASES: [Case<'_>; 16] = [
+const CASES: [Case<'_>; 17] = [
     Case::Usual,
     Case::SecondProcess,
     Case::FollowerDisk,
@@ -14,6 +14,7 @@ const CASES: [Case<'_>; 16] = [
     Case::Standby(None),
     Case::Standby(Some("drained")),
     Case::FailsOnlyOnLeader,
+    Case::Recovered,
     Case::Failed,
     Case::StillRuns,
     Case::Waits("backoff"),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
-use hustings::status::{ConditionStatus, JobStatus, Status};
+use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use hustings_trace::internal::advice::{self, Advice, Case, Command, Losses, Situation, Target};
 use hustings_trace::internal::printable;
 
@@ -97,6 +97,7 @@ fn case<'g>(group: &'g Group, status: &'g Status, situation: &Situation<'g>) -> 
             Some(work) if work.state == "finished" => Case::Finished,
             _ => Case::Usual,
         },
+        (ConditionKind::WorkFailing, _) if has_recovered(group, situation) => Case::Recovered,
         (ConditionKind::JobPaused, Some(job)) if job.failures > 0 => Case::Failed,
         (ConditionKind::JobOverdue, _) if declares_no_job(group) => Case::NoJobs,
         (ConditionKind::JobOverdue, Some(job)) => match job.waits_for.as_deref() {
@@ -119,6 +120,28 @@ fn wrong_clock(group: &Group) -> Option<&str> {
 
     let mut common = pairs.first()?.iter().filter(|node| pairs.iter().all(|it| it.contains(node)));
     common.next().filter(|_| common.next().is_none()).map(|node| node.as_str())
+}
+
+/// Whether the last failure of each reporter is that of a job which has succeeded since.
+fn has_recovered(group: &Group, situation: &Situation<'_>) -> bool {
+    let last_success = |job: &str| {
+        let works = group.statuses.values().filter_map(|status| status.work.as_ref());
+        works.filter_map(|work| work.jobs.get(job)?.succeeded_ago_ms).min()
+    };
+    let is_over = |status: &Status| {
+        let work = status.work.as_ref()?;
+        let failure = work.last_failure.as_ref()?;
+        let is_cause =
+            |own: &OwnJobStatus| own.error.as_ref().is_some_and(|it| failure.message.ends_with(it));
+
+        let mut jobs = work.jobs.iter().filter(|(_, own)| is_cause(own)).peekable();
+        jobs.peek()?;
+        Some(jobs.all(|(job, _)| last_success(job).is_some_and(|ago| ago < failure.ago_ms)))
+    };
+
+    let mut reporters =
+        group.statuses.values().filter(|it| situation.reporters.contains(it.node.as_str()));
+    reporters.all(|status| is_over(status) == Some(true))
 }
 
 /// An application that is down or has not been asked may have jobs.

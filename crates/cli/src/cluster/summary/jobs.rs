@@ -108,7 +108,7 @@ pub(crate) fn explains_last_failure(group: &Group, status: &Status) -> bool {
 
 /// `lost 12 runs of billing and export`, if any job has lost a run.
 pub(crate) fn lost(jobs: &[JobStatus]) -> Option<String> {
-    let losses = jobs.iter().flat_map(|job| &job.lost);
+    let losses = jobs.iter().flat_map(jobs::losses);
     let count = losses.map(|loss| loss.count).reduce(u64::saturating_add)?;
     let plus = if jobs.iter().any(|job| job.lost.len() >= LOSSES_MAX) { "at least " } else { "" };
     let runs = if count == 1 { "run" } else { "runs" };
@@ -116,6 +116,6 @@ pub(crate) fn lost(jobs: &[JobStatus]) -> Option<String> {
 }
 
 /// Returns the names of the jobs that have lost a run.
-pub(super) fn losers(jobs: &[JobStatus]) -> Vec<String> {
-    jobs.iter().filter(|job| !job.lost.is_empty()).map(|job| job.name.clone()).collect()
+fn losers(jobs: &[JobStatus]) -> Vec<&str> {
+    jobs.iter().filter(|job| jobs::losses(job).next().is_some()).map(|job| &*job.name).collect()
 }

@@ -7,6 +7,7 @@ use hustings_trace::internal::printable;
 
 use super::jobs::relative;
 use crate::cluster::health::filled_in;
+use crate::cluster::jobs::losses;
 use crate::cluster::summary::jobs;
 use crate::cluster::survey::{Group, format_age};
 use crate::terminal::text::{grouped, listed};
@@ -17,7 +18,7 @@ pub(super) fn of_jobs(group: &Group, entries: &[String], now: Moment) -> Vec<Str
     let is_new = |line: &String| !entries.iter().any(|entry| entry.contains(line));
     let mut lines = Vec::from_iter(jobs::errors(group).into_iter().filter(is_new));
 
-    let last = table.iter().flat_map(|job| &job.lost).map(|loss| &loss.due).max();
+    let last = table.iter().flat_map(losses).map(|loss| &loss.due).max();
     if let Some((lost, last)) = jobs::lost(table).filter(is_new).zip(last) {
         let list = filled_in(group, &Command::on_group("job list").into());
         lines.push(format!("{lost}, the last due {}: see {list}", relative(last, now)));

@@ -103,6 +103,49 @@ fn a_paused_job_is_not_paused_again() {
 }
 
 #[test]
+fn a_rollback_is_advised_until_the_failed_job_has_succeeded() {
+    // In the last case the process dies for another reason, while its job succeeds.
+    for (message, succeeded_ago_ms, is_over) in [
+        ("job report: no table", 1_000, true),
+        ("job report: no table", 9_000, false),
+        ("signal 9", 1_000, false),
+    ] {
+        let all = remedies(|status| {
+            let failure = json!({"kind": "error", "message": message, "term": 1, "ago_ms": 5_000});
+            let own = json!({"succeeded_ago_ms": succeeded_ago_ms, "error": "no table"});
+            status["work"] = json!({
+                "state": "waiting", "failures": 3, "last_failure": failure, "jobs": {"report": own},
+            });
+            status["conditions"] = json!([condition("work_failing")]);
+            status["jobs"] = json!([job("report")]);
+        });
+
+        assert_eq!(all[0].starts_with("Wait: "), is_over, "{all:?}");
+        assert_eq!(all[0].contains("roll it back"), !is_over, "{all:?}");
+    }
+}
+
+#[test]
+fn the_due_times_of_a_pause_are_lost_only_when_it_has_ended() {
+    for (paused_at, expected) in [
+        (Some("2020-01-04T10:00:00.500Z"), "lost 1 run of report"),
+        (Some("2020-01-04T12:00:00.500Z"), "lost 5 runs of report"),
+        (None, "lost 5 runs of report"),
+    ] {
+        let text = printed(&survey(|status| {
+            let loss = |due, count, reason| json!({"first": due, "due": due, "count": count, "reason": reason});
+            let (failed, skipped) = ("2020-01-04T09:00:00Z", "2020-01-04T11:00:00Z");
+            status["jobs"] = json!([job("report")]);
+            status["jobs"][0]["lost"] =
+                json!([loss(failed, 1, "failed"), loss(skipped, 4, "paused")]);
+            status["jobs"][0]["paused"] = paused_at.map(|at| json!({"by": "ops", "at": at})).into();
+        }));
+
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn a_member_that_does_not_answer_in_time_may_be_frozen() {
     for (error, expected) in [(CallError::Refused, "Do: Start n3,"), (CallError::Timeout, "frozen")]
     {
