@@ -125,14 +125,14 @@ fn a_pause_is_printed_once() {
     let paused = |count: u64| {
         let jobs = json!([{
             "name": "report", "declared": true, "attempt": 2, "failures": 2, "missed": 0,
-            "outcome": "failed", "error": "error", "paused": {"at": "noon", "by": "ann"},
-            "lost": [{"first": "noon", "due": "later", "count": count, "reason": "paused"}],
+            "outcome": "failed", "error": "error", "paused": {"at": "12:00", "by": "ann"},
+            "lost": [{"first": "12:05", "due": "13:00", "count": count, "reason": "paused"}],
         }]);
         changed(attempt(1, ""), |it| it.jobs = serde_json::from_value(jobs.clone()).expect("jobs"))
     };
 
     let first = facts(&paused(1));
-    assert_eq!(first["demo/main job report"].state, "paused by ann at noon");
+    assert_eq!(first["demo/main job report"].state, "paused by ann at 12:00");
     assert_eq!(first, facts(&paused(2)));
 }
 

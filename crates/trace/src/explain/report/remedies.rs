@@ -238,7 +238,7 @@ impl Fault {
                  the next."
             }
             Cause::NoWorker => {
-                "read in the application's log why it did not ask for leadership at that time."
+                "read in the application's log why it did not ask for leadership then."
             }
             Cause::WorkSilent => {
                 "look in the work's log for errors that it caught, and set a timeout."
