@@ -84,6 +84,23 @@ pub fn resume(job: Option<&str>, has_failed: bool) -> Advice {
     }
 }
 
+/// Returns the remedy for work whose process ends on these `members`.
+#[must_use]
+pub fn find_killer(members: &str) -> Advice {
+    Advice::new(format!(
+        "find out what ended the work's process on {members}: check its log and the kernel log \
+         (out of memory). If the failures began with a deploy, roll it back."
+    ))
+}
+
+/// Continues [`find_killer`], if jobs were running at several deaths. `job` is the likeliest cause.
+#[must_use]
+pub fn pause_killer(job: Option<&str>) -> Advice {
+    Advice::new(" If a job kills it, ")
+        + Command::on_group("job pause").operand(job, "NAME")
+        + " skips that job's runs, and saves the others."
+}
+
 /// Returns the remedy for the failing health check of `Requests`.
 #[must_use]
 pub fn repair_check() -> Advice {

@@ -73,9 +73,21 @@ fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
 }
 
 #[test]
+fn no_rollback_is_advised_for_jobs_that_have_recovered() {
+    // In the first, `work_failing` still holds.
+    for (sample, expected) in [
+        ("frozen_job_holder.journal", "wait: each job that failed has succeeded since"),
+        ("report_fails.journal", "if the failures return, repair"),
+    ] {
+        let brief = whole(sample).1.brief();
+        assert!(brief.contains(expected) && !brief.contains("roll it back"), "{brief}");
+    }
+}
+
+#[test]
 fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
     let (_, review) = whole("job_kills_its_process.journal");
-    let expected = "If a job kills it, `hustings job pause ADDRESS NAME` skips that job's runs";
+    let expected = "If a job kills it, `hustings job pause ADDRESS report` skips that job's runs";
     assert!(review.advice().contains(expected), "{review}");
 
     // One death may hit any job by chance.

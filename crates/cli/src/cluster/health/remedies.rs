@@ -10,7 +10,7 @@ use hustings_trace::internal::printable;
 
 use crate::cluster::jobs;
 use crate::cluster::survey::{Group, has_condition};
-use crate::terminal::text::untrusted_argument;
+use crate::terminal::text::{listed, untrusted_argument};
 
 /// Returns the remedy for a member's condition. It covers every member that has the same.
 pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus) -> String {
@@ -18,7 +18,8 @@ pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus
     let Some(kind) = ConditionKind::from_code(&condition.kind) else {
         return printable(&condition.advice).into_owned();
     };
-    if let Some(advice) = of_failing_jobs(group, kind).or_else(|| of_lost_runs(group, kind)) {
+    let of_jobs = of_killing_jobs(group, kind).or_else(|| of_failing_jobs(group, kind));
+    if let Some(advice) = of_jobs.or_else(|| of_lost_runs(group, kind)) {
         return filled_in(group, &advice);
     }
 
@@ -151,6 +152,22 @@ fn declares_no_job(group: &Group) -> bool {
         work.is_some_and(|it| it.jobs.is_empty() && it.application.as_deref() == Some("ready"))
     };
     group.absent().is_empty() && group.statuses.values().all(|it| it.witness || has_none(it))
+}
+
+/// While the work fails, a job whose run has given up after deaths of its process may cause them.
+fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
+    let is_suspect = |job: &&JobStatus| {
+        let loss = job.lost.iter().rfind(|loss| Some(&loss.due) == job.gave_up.as_ref());
+        job.paused.is_none() && loss.is_some_and(|loss| loss.reason == "crashed")
+    };
+    let suspects = Vec::from_iter(jobs::of(group).iter().filter(is_suspect));
+    let failing = group.statuses.values().filter(|it| has_condition(it, "work_failing"));
+    let members = Vec::from_iter(failing.map(|status| status.node.as_str()));
+
+    let is_shared = matches!(kind, ConditionKind::WorkFailing | ConditionKind::JobFailing);
+    let job = Some(&*suspects.first()?.name).filter(|_| suspects.len() == 1);
+    (is_shared && !members.is_empty())
+        .then(|| advice::find_killer(&listed(&members)) + advice::pause_killer(job))
 }
 
 /// Failing jobs raise up to three conditions, which share one remedy.

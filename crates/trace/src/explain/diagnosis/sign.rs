@@ -221,7 +221,11 @@ pub(crate) enum Sign {
     RunsLost(Vec<LostRuns>),
     StepLost(LostStep),
     /// The scheduled jobs that were running when the process died.
-    JobsRunning(Vec<Name>),
+    JobsRunning {
+        jobs: Vec<Name>,
+        /// The one that was running more often than any other.
+        suspect: Option<Name>,
+    },
     /// A condition, and a time up to which it was observed.
     Condition(Reported, Moment),
 

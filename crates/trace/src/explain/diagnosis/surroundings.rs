@@ -1,7 +1,7 @@
 //! Adds to the diagnosis (`Verdict`) of an outage or fault (`Episode`) what happened around it.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cause::Cause;
@@ -161,8 +161,13 @@ fn name_running_jobs(fault: &mut Fault, history: &History, episode: &Episode<'_>
         (attempt.due.is_some() && fault.members.contains(ran_on)).then(|| attempt.job.clone())
     });
 
-    let jobs = Vec::from_iter(BTreeSet::from_iter(jobs));
-    fault.signs.extend((!jobs.is_empty()).then_some(Sign::JobsRunning(jobs)));
+    let mut deaths = BTreeMap::<Name, usize>::new();
+    jobs.for_each(|job| *deaths.entry(job).or_default() += 1);
+    let Some(most) = deaths.values().max() else { return };
+
+    let mut suspects = deaths.iter().filter(|(_, count)| *count == most).map(|(job, _)| job);
+    let suspect = suspects.next().filter(|_| suspects.next().is_none()).cloned();
+    fault.signs.push(Sign::JobsRunning { jobs: deaths.into_keys().collect(), suspect });
 }
 
 /// If `REPEATED` or more cuts share a member with the cut `first`, turns it into a flapping link

@@ -71,7 +71,16 @@ impl Facts {
 
     /// Returns the code of what the scheduler has recorded that `job` waits for.
     pub(super) fn wait_of(&self, job: &str) -> Option<&str> {
-        self.jobs.rows.iter().find(|row| row.json["job"] == job)?.json["waits_for"].as_str()
+        self.row_of(job)?["waits_for"].as_str()
+    }
+
+    /// Whether the last attempt of `job` has succeeded, and nothing holds it up.
+    pub(super) fn has_succeeded(&self, job: &str) -> bool {
+        self.row_of(job).is_some_and(|row| row["state"] == jobs::State::Succeeded.code())
+    }
+
+    fn row_of(&self, job: &str) -> Option<&Value> {
+        self.jobs.rows.iter().map(|row| &row.json).find(|row| row["job"] == job)
     }
 
     pub(super) fn to_json(&self) -> Value {

@@ -10,7 +10,7 @@ use super::review::Review;
 use super::signs::describe_condition;
 use super::words::grouped;
 use crate::OrderBy;
-use crate::advice::Advice;
+use crate::advice::{self, Advice, Case, Situation};
 use crate::explain::diagnosis::{Cause, Fault};
 use crate::explain::timeline::Reported;
 use hustings::internal::conditions::ConditionKind::{
@@ -134,6 +134,10 @@ impl Review {
             Some(NoLeader | NoQuorum | WaitsForMembers) => absent.or(cause.map(advice)),
             Some(JobOverdue) if self.state.leader.is_none() => absent.or(cause.map(advice)),
             Some(DiskNotAdmitted) => absent,
+            Some(WorkFailing) if cause.is_none() && self.has_recovered() => {
+                let case = Case::Recovered;
+                Some(advice::remedy(&Situation { case, ..Situation::new(WorkFailing, []) }))
+            }
             Some(JobFailing | JobRetrying | WorkFailing) => {
                 cause.filter(|it| it.cause == Cause::WorkFailed).map(advice)
             }
@@ -142,6 +146,18 @@ impl Review {
         };
         let wait = root.jobs().iter().find_map(|job| facts.wait_of(job));
         exact.or_else(|| self.state.remedy_for(root, wait)).unwrap_or_else(|| ask_status(ASKS_EACH))
+    }
+
+    /// Whether each report of `work_failing` quotes the error of a job that has succeeded since.
+    fn has_recovered(&self) -> bool {
+        let is_over = |report: &Reported| {
+            let text = report.details.as_ref().map_or("", |it| &it.text);
+            let attempts = self.state.jobs.failures.values().map(|failure| &failure.attempt);
+            let mut quoted =
+                attempts.filter(|it| it.error.as_deref().is_some_and(|error| text.contains(error)));
+            quoted.clone().next().is_some() && quoted.all(|it| self.facts.has_succeeded(&it.job))
+        };
+        self.state.reported.iter().filter(|it| it.is(WorkFailing)).all(is_over)
     }
 
     fn present_cause(&self) -> Option<&Fault> {

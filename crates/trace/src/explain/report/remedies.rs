@@ -194,23 +194,17 @@ impl Fault {
 
     /// A job that was running at each of several deaths may be their cause.
     fn advice_on_killer(&self) -> Advice {
-        let advice = Advice::new(format!(
-            "find out what ended the work's process on {}: check its log and the kernel log (out \
-             of memory). If the failures began with a deploy, roll it back.",
-            list(&self.members)
-        ));
+        let advice = advice::find_killer(&list(&self.members));
         let is_repeated = matches!(&self.signs[0], Sign::WorkFailed(runs) if runs.count > 1);
-        let running = self.signs.iter().find_map(|sign| match sign {
-            Sign::JobsRunning(jobs) if is_repeated && !self.is_past => Some(jobs),
+        let suspect = self.signs.iter().find_map(|sign| match sign {
+            Sign::JobsRunning { suspect, .. } if is_repeated && !self.is_past => Some(suspect),
             _ => None,
         });
 
-        let Some(jobs) = running else { return advice };
-        let job = Some(&*jobs[0]).filter(|_| jobs.len() == 1);
-        advice
-            + " If a job kills it, "
-            + Command::on_group("job pause").operand(job, "NAME")
-            + " skips that job's runs, and saves the others."
+        match suspect {
+            Some(job) => advice + advice::pause_killer(job.as_deref()),
+            None => advice,
+        }
     }
 
     /// Returns the remedy of a condition, for a fault of the present leader alone.
@@ -243,6 +237,7 @@ impl Fault {
             Cause::WorkSilent => {
                 "look in the work's log for errors that it caught, and set a timeout."
             }
+            Cause::WorkFailed => "if the failures return, repair what the error names.",
             Cause::JobUndeclared => "declare all jobs in one list, in every process.",
             Cause::JobPaused => "avoid pausing job requests: no member admits requests meanwhile.",
             Cause::StartFailed => "check what the error names before the next restart.",

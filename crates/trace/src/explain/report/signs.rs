@@ -177,7 +177,7 @@ impl Sign {
                 let end = if *gave_up { ", and has given up" } else { "" };
                 format!("step {step} of task {task} was cut off{times}{end}")
             }
-            Sign::JobsRunning(jobs) => {
+            Sign::JobsRunning { jobs, .. } => {
                 let was = if jobs.len() == 1 { "was" } else { "were" };
                 format!("{} {was} running when the process ended", describe_work(jobs))
             }

@@ -153,8 +153,7 @@ impl Review {
         // The stall may be that of another incident, which a short report only counts.
         let is_stall = |fault: &Fault| matches!(fault.cause, Cause::Paused | Cause::StarvedCpu);
         let shows_stall = self.verdict.causes.iter().chain(others).any(is_stall);
-        let hides_stall = !shows_stall && self.verdict.all().any(is_stall);
-        if let Some(pause) = self.around.pause.filter(|_| !hides_stall) {
+        if let Some(pause) = self.around.pause.filter(|_| in_full || shows_stall) {
             let fact = Line::new(format!("A stall of up to {} cost a lease.", spoken(pause)));
             lines.push(fact.with_remedy(pause_advice(pause).map(|it| Advice::new(it + "."))));
         }

@@ -103,6 +103,22 @@ fn a_paused_job_is_not_paused_again() {
 }
 
 #[test]
+fn a_job_is_suspected_of_killing_its_process_only_if_its_run_gave_up_for_that() {
+    for (reason, is_suspect) in [("crashed", true), ("planned_stop", false)] {
+        let all = remedies(|status| {
+            status["conditions"] = json!([condition("work_failing")]);
+            status["jobs"] = json!([job("report"), job("tick")]);
+            status["jobs"][0]["gave_up"] = "noon".into();
+            status["jobs"][0]["lost"] =
+                json!([{"first": "noon", "due": "noon", "count": 1, "reason": reason}]);
+        });
+
+        let pause = "If a job kills it, `hustings job pause 127.0.0.1:7301 report`";
+        assert_eq!(all[0].contains(pause), is_suspect, "{all:?}");
+    }
+}
+
+#[test]
 fn a_rollback_is_advised_until_the_failed_job_has_succeeded() {
     // In the last case the process dies for another reason, while its job succeeds.
     for (message, succeeded_ago_ms, is_over) in [

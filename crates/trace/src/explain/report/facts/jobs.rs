@@ -37,7 +37,7 @@ struct Job<'h> {
 
 /// A job's state at the end of the evidence: the first of these that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum State {
+pub(super) enum State {
     Undeclared,
     Paused,
     Failed,
@@ -212,7 +212,7 @@ fn replay<'h>(history: &'h History, state: &Health) -> BTreeMap<&'h Name, Job<'h
 }
 
 impl State {
-    fn code(self) -> &'static str {
+    pub(super) fn code(self) -> &'static str {
         match self {
             State::Undeclared => "undeclared",
             State::Paused => "paused",
