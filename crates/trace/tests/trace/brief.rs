@@ -62,7 +62,6 @@ fn a_past_incident_nearby_is_named_once() {
     assert!(review.to_string().contains("Also at 02:41:48.555: CRASH of b"), "{review}");
 }
 
-/// n1 has restarted on a backup, and its disk still has no vote.
 #[test]
 fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
     let (_, review) = whole("second_leader_frozen.journal");
@@ -98,6 +97,7 @@ fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
     assert!(!first.advice().contains("job pause"), "{first}");
 }
 
+/// n1 has restarted on a backup, and its disk still has no vote.
 #[test]
 fn the_fault_that_began_a_present_problem_is_not_earlier() {
     let text = whole("restored_follower.journal").1.brief();

@@ -18,7 +18,7 @@ pub(crate) fn remedy(group: &Group, status: &Status, condition: &ConditionStatus
     let Some(kind) = ConditionKind::from_code(&condition.kind) else {
         return printable(&condition.advice).into_owned();
     };
-    let of_jobs = of_killing_jobs(group, kind).or_else(|| of_failing_jobs(group, kind));
+    let of_jobs = of_failing_jobs(group, kind).or_else(|| of_killing_jobs(group, kind));
     if let Some(advice) = of_jobs.or_else(|| of_lost_runs(group, kind)) {
         return filled_in(group, &advice);
     }

@@ -119,6 +119,20 @@ fn a_job_is_suspected_of_killing_its_process_only_if_its_run_gave_up_for_that() 
 }
 
 #[test]
+fn an_old_crash_of_a_rare_job_does_not_hide_the_error_of_another() {
+    let all = remedies(|status| {
+        status["conditions"] = json!([condition("work_failing")]);
+        status["jobs"] = json!([job("monthly"), job("report")]);
+        status["jobs"][0]["gave_up"] = "noon".into();
+        status["jobs"][0]["lost"] =
+            json!([{"first": "noon", "due": "noon", "count": 1, "reason": "crashed"}]);
+        status["jobs"][1]["error"] = "no table".into();
+    });
+
+    assert!(all[0].contains("what the error names") && !all[0].contains("monthly"), "{all:?}");
+}
+
+#[test]
 fn a_rollback_is_advised_until_the_failed_job_has_succeeded() {
     // In the last case the process dies for another reason, while its job succeeds.
     for (message, succeeded_ago_ms, is_over) in [
