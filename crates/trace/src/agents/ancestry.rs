@@ -39,6 +39,8 @@ struct Class {
 struct Entry {
     key: Key,
     parent: u64,
+    /// The parent's position among the sorted spans of the trace, or `u32::MAX` without one.
+    above: u32,
     /// An index into `classes`.
     class: u32,
 }
@@ -134,7 +136,7 @@ impl Ancestry {
                 self.is_incomplete = true;
             }
 
-            self.spans.push(Entry { key, parent, class });
+            self.spans.push(Entry { key, parent, above: u32::MAX, class });
             if !links.is_empty() {
                 self.links.entry(key).or_default().extend(links);
             }
@@ -147,6 +149,11 @@ impl Ancestry {
         let mut offset = 0;
         for trace in self.spans.chunk_by_mut(|one, next| one.key.0 == next.key.0) {
             trace.sort_unstable_by_key(|span| span.key.1);
+            for at in 0..trace.len() {
+                if let Some(above) = position(trace, trace[at].parent) {
+                    trace[at].above = above as u32;
+                }
+            }
             self.traces.push((trace[0].key.0, offset..offset + trace.len()));
             offset += trace.len();
         }
@@ -259,12 +266,14 @@ impl Ancestry {
     fn chain(&self, key: Key) -> impl Iterator<Item = &Entry> {
         let trace = self.traces.binary_search_by_key(&key.0, |(trace, _)| *trace);
         let spans = &self.spans[trace.map_or(0..0, |at| self.traces[at].1.clone())];
-        let get = move |id: u64| {
-            let at = spans.binary_search_by_key(&id, |span| span.key.1).ok()?;
-            (id != 0).then(|| &spans[at])
-        };
-        successors(get(key.1), move |span| get(span.parent)).take(DEPTH_MAX)
+        let first = position(spans, key.1).map(|at| &spans[at]);
+        successors(first, |span| spans.get(span.above as usize)).take(DEPTH_MAX)
     }
+}
+
+/// Finds the span `id` among the sorted spans of one trace. The id 0 means no span.
+fn position(trace: &[Entry], id: u64) -> Option<usize> {
+    trace.binary_search_by_key(&id, |span| span.key.1).ok().filter(|_| id != 0)
 }
 
 impl Authority {
