@@ -1,15 +1,18 @@
 //! Finds the facts that decide a condition's remedy, and the member to which its commands go.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
 use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use hustings_trace::internal::advice::{self, Advice, Case, Command, Losses, Situation, Target};
+use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 
 use crate::cluster::jobs;
 use crate::cluster::survey::{Group, has_condition};
+use crate::evidence::store;
 use crate::terminal::text::{listed, untrusted_argument};
 
 /// Returns the remedy for a member's condition. It covers every member that has the same.
@@ -156,9 +159,14 @@ fn declares_no_job(group: &Group) -> bool {
 
 /// While the work fails, a job whose run has given up after deaths of its process may cause them.
 fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
+    // A rare job keeps its last loss until its next run, long after it could have killed anything.
+    const RECENT: Duration = Duration::from_secs(600);
+    let now = store::now();
+    let is_recent = |due: &str| Moment::parse(due, now).is_ok_and(|due| now.since(due) < RECENT);
+
     let is_suspect = |job: &&JobStatus| {
         let loss = job.lost.iter().rfind(|loss| Some(&loss.due) == job.gave_up.as_ref());
-        job.paused.is_none() && loss.is_some_and(|loss| loss.reason == "crashed")
+        job.paused.is_none() && loss.is_some_and(|it| it.reason == "crashed" && is_recent(&it.due))
     };
     let suspects = Vec::from_iter(jobs::of(group).iter().filter(is_suspect));
     let failing = group.statuses.values().filter(|it| has_condition(it, "work_failing"));

@@ -1,5 +1,7 @@
 //! Tests that `status` prints the one remedy that fits, for the member that it concerns.
 
+use std::time::{Duration, SystemTime};
+
 use hustings::message::CallError;
 use serde_json::{Value, json};
 
@@ -103,14 +105,18 @@ fn a_paused_job_is_not_paused_again() {
 }
 
 #[test]
-fn a_job_is_suspected_of_killing_its_process_only_if_its_run_gave_up_for_that() {
-    for (reason, is_suspect) in [("crashed", true), ("planned_stop", false)] {
+fn a_job_is_suspected_of_killing_its_process_only_if_a_recent_run_gave_up_for_that() {
+    for (reason, minutes_ago, is_suspect) in
+        [("crashed", 1, true), ("planned_stop", 1, false), ("crashed", 60, false)]
+    {
+        let due = SystemTime::now() - Duration::from_secs(60 * minutes_ago);
+        let due = humantime::format_rfc3339_seconds(due).to_string();
         let all = remedies(|status| {
             status["conditions"] = json!([condition("work_failing")]);
             status["jobs"] = json!([job("report"), job("tick")]);
-            status["jobs"][0]["gave_up"] = "noon".into();
+            status["jobs"][0]["gave_up"] = json!(due);
             status["jobs"][0]["lost"] =
-                json!([{"first": "noon", "due": "noon", "count": 1, "reason": reason}]);
+                json!([{"first": due, "due": due, "count": 1, "reason": reason}]);
         });
 
         let pause = "If a job kills it, `hustings job pause 127.0.0.1:7301 report`";
@@ -119,13 +125,14 @@ fn a_job_is_suspected_of_killing_its_process_only_if_its_run_gave_up_for_that() 
 }
 
 #[test]
-fn an_old_crash_of_a_rare_job_does_not_hide_the_error_of_another() {
+fn a_crash_of_one_job_does_not_hide_the_error_of_another() {
+    let due = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
     let all = remedies(|status| {
         status["conditions"] = json!([condition("work_failing")]);
         status["jobs"] = json!([job("monthly"), job("report")]);
-        status["jobs"][0]["gave_up"] = "noon".into();
+        status["jobs"][0]["gave_up"] = json!(due);
         status["jobs"][0]["lost"] =
-            json!([{"first": "noon", "due": "noon", "count": 1, "reason": "crashed"}]);
+            json!([{"first": due, "due": due, "count": 1, "reason": "crashed"}]);
         status["jobs"][1]["error"] = "no table".into();
     });
 
