@@ -94,6 +94,22 @@ fn a_large_file_of_trusted_authorities_is_refused_only_if_a_backend_is_asked() {
     assert!(code == 2 && error.contains("SSL_CERT_FILE is larger than 16 MiB"), "{error}");
 }
 
+#[cfg(unix)]
+#[test]
+fn the_exporter_refuses_a_large_file_of_trusted_authorities() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let authorities = folder.path().join("ca.pem");
+    File::create(&authorities).and_then(|file| file.set_len(17 << 20)).expect("a file");
+
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
+    command.current_dir(&folder).env_clear().env("SSL_CERT_FILE", &authorities);
+    command.env("OTEL_EXPORTER_OTLP_ENDPOINT", "https://127.0.0.1:0");
+    command.args(["run", "--single", "--listen", "127.0.0.1:0", "--data", "data", "--", "/bin/sh"]);
+    let (code, _, error) = code_and_output(&command.output().expect("it runs"));
+
+    assert!(code == 2 && error.contains("SSL_CERT_FILE is larger than 16 MiB"), "{error}");
+}
+
 #[test]
 fn an_archive_may_have_large_files_and_long_names_but_no_huge_headers() {
     let (padding, journals) = ("\n".repeat(2 * MIB), journals());

@@ -57,7 +57,7 @@ fn a_past_incident_nearby_is_named_once() {
     let (_, review) = whole("default_crash_then_freeze.journal");
     let text = review.brief();
 
-    assert!(text.contains("Cause: PAUSED PROCESS of a"), "{text}");
+    assert!(text.contains("Cause: PAUSED PROCESS of a") && text.contains("A stall of"), "{text}");
     assert_eq!(text.matches("CRASH of b").count(), 1, "{text}");
     assert!(review.to_string().contains("Also at 02:41:48.555: CRASH of b"), "{review}");
 }
@@ -69,6 +69,7 @@ fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
 
     assert!(brief.contains("Do: bring n1 back") && !brief.contains("what paused n2"), "{brief}");
     assert!(brief.contains("1 other incident: PAUSED PROCESS of n2"), "{brief}");
+    assert!(!brief.contains("A stall of") && review.to_string().contains("A stall of"), "{brief}");
 }
 
 #[test]
