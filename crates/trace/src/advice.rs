@@ -13,7 +13,7 @@ use std::ops::Add;
 
 pub use command::{Command, Target};
 pub use conditions::{remedy, root};
-pub use jobs::{Losses, find_killer, pause_killer, repair_check, repeat, resume};
+pub use jobs::{Losses, ROLL_BACK, find_killer, pause_killer, repair_check, repeat, resume};
 pub use situation::{Case, Situation};
 
 use crate::printable;

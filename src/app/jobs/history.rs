@@ -2,10 +2,9 @@
 
 use super::schedule::Schedule;
 use crate::observe::job_table::{
-    AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime,
+    AttemptDetails, Entry, LOSSES_MAX, Loss, Outcome, Reason, RunDetails, WallTime,
 };
 
-const LOSSES_MAX: usize = 10;
 /// After this many crashes in a row, a job waits for a crashed member (a *victim*) to return.
 pub(super) const VICTIMS_MAX: usize = 2;
 /// The most cron times to count. That is done one by one, on a thread that may renew the lease.

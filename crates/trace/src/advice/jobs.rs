@@ -23,6 +23,8 @@ pub struct Losses<'a> {
     pub is_uncertain: bool,
     /// Whether an operator has paused or cancelled a run that `job retry --all` would repeat too.
     pub has_intended: bool,
+    /// Whether a retry has passed over one that the job table may have dropped.
+    pub may_be_dropped: bool,
 }
 
 /// Returns the remedy for lost runs. `list` is the command that shows their due times.
@@ -56,6 +58,10 @@ pub fn repeat(losses: &Losses<'_>, list: Command) -> Advice {
     };
 
     let additions = [
+        (
+            losses.may_be_dropped,
+            " The job table keeps ten losses of a job: make up older ones without hustings.",
+        ),
         (losses.is_uncertain, " A run may have done its work: check, then add --force."),
         (
             has(&["interrupted", "planned_stop"]),
@@ -84,16 +90,19 @@ pub fn resume(job: Option<&str>, has_failed: bool) -> Advice {
     }
 }
 
-/// Returns the remedy for work whose process ends on these `members`.
+/// Continues the remedy for failures that still go on.
+pub const ROLL_BACK: &str = " If the failures began with a deploy, roll it back.";
+
+/// Returns the remedy for work whose process has ended on these `members`.
 #[must_use]
 pub fn find_killer(members: &str) -> Advice {
     Advice::new(format!(
         "find out what ended the work's process on {members}: check its log and the kernel log \
-         (out of memory). If the failures began with a deploy, roll it back."
+         (out of memory)."
     ))
 }
 
-/// Continues [`find_killer`], if jobs were running at several deaths. `job` is the likeliest cause.
+/// Continues a remedy, if jobs were running at several deaths. `job` is the likeliest cause.
 #[must_use]
 pub fn pause_killer(job: Option<&str>) -> Advice {
     Advice::new(" If a job kills it, ")

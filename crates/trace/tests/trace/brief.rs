@@ -16,6 +16,13 @@ fn seen_by(sample: &str, node: &str, until: &str) -> Review {
     review(&history(records).expect("a group"), Wanted::Newest).expect("a review")
 }
 
+/// Returns the review of what all members had recorded by that time of day.
+fn until(sample: &str, time: &str) -> Review {
+    let mut records = records(sample);
+    records.retain(|it| it.wall.is_none_or(|wall| Moment(wall).clock().as_str() < time));
+    review(&history(records).expect("a group"), Wanted::Newest).expect("a review")
+}
+
 #[test]
 fn a_usual_incident_fits_one_screen_with_its_cause_and_each_vote() {
     for (sample, cause) in [
@@ -73,14 +80,16 @@ fn an_older_pause_does_not_stand_in_for_the_silence_of_the_last_leader() {
 }
 
 #[test]
-fn no_rollback_is_advised_for_jobs_that_have_recovered() {
+fn no_rollback_is_advised_for_work_that_has_recovered() {
     // In the first, `work_failing` still holds.
     for (sample, expected) in [
         ("frozen_job_holder.journal", "wait: each job that failed has succeeded since"),
         ("report_fails.journal", "if the failures return, repair"),
+        ("follower_copied.journal", "find out what ended the work's process on n1"),
+        ("report_hangs.journal", "find out what the job on n2 waited for"),
     ] {
         let brief = whole(sample).1.brief();
-        assert!(brief.contains(expected) && !brief.contains("roll it back"), "{brief}");
+        assert!(brief.contains(expected) && !brief.contains("roll "), "{brief}");
     }
 }
 
@@ -91,11 +100,32 @@ fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
     assert!(review.advice().contains(expected), "{review}");
 
     // One death may hit any job by chance.
-    let mut early = records("job_kills_its_process.journal");
-    early.retain(|it| it.wall.is_none_or(|wall| Moment(wall).clock().as_str() < "19:05:55.070"));
-    let first = self::review(&history(early).expect("a group"), Wanted::Newest).expect("a review");
+    let first = until("job_kills_its_process.journal", "19:05:55.070");
     assert!(first.advice().contains("what ended the work's process"), "{first}");
     assert!(!first.advice().contains("job pause"), "{first}");
+}
+
+/// Each run kills the leader's member, until an operator pauses the job.
+#[test]
+fn a_restart_loop_names_its_job_before_the_last_death_is_recorded() {
+    let during = until("job_kills_its_member.journal", "05:52:24.400");
+    assert!(during.brief().contains("job command was running when the process ended"), "{during}");
+    assert!(during.advice().contains("`hustings job pause ADDRESS command`"), "{during}");
+    assert!(during.brief().contains("RESTART LOOP of n1 and n2."), "{during}");
+
+    let after = whole("job_kills_its_member.journal").1.brief();
+    assert!(!after.contains("job pause ADDRESS") && !after.contains("keeps exiting"), "{after}");
+}
+
+/// `job retry --all` makes up ten of 13 losses. The job table has dropped the first three.
+#[test]
+fn the_remedy_says_when_a_retry_has_left_losses_that_the_table_may_lack() {
+    let limit = "The job table keeps ten losses of a job";
+    let before = until("job_kills_its_member.journal", "05:52:50").brief();
+    assert!(before.contains("command --all") && !before.contains(limit), "{before}");
+
+    let after = whole("job_kills_its_member.journal").1.brief();
+    assert!(after.contains("10 made up") && after.contains(limit), "{after}");
 }
 
 /// n1 has restarted on a backup, and its disk still has no vote.

@@ -174,8 +174,9 @@ fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
 
     let is_shared = matches!(kind, ConditionKind::WorkFailing | ConditionKind::JobFailing);
     let job = Some(&*suspects.first()?.name).filter(|_| suspects.len() == 1);
-    (is_shared && !members.is_empty())
-        .then(|| advice::find_killer(&listed(&members)) + advice::pause_killer(job))
+    (is_shared && !members.is_empty()).then(|| {
+        advice::find_killer(&listed(&members)) + advice::ROLL_BACK + advice::pause_killer(job)
+    })
 }
 
 /// Failing jobs raise up to three conditions, which share one remedy.

@@ -1,5 +1,6 @@
 //! The words for the state of a group's jobs.
 
+use hustings::internal::LOSSES_MAX;
 use hustings::status::{JobStatus, Status};
 use hustings_trace::internal::printable;
 
@@ -7,9 +8,6 @@ use crate::cluster::health::requests;
 use crate::cluster::jobs::{self, active};
 use crate::cluster::survey::{Group, has_condition};
 use crate::terminal::text::{grouped, listed};
-
-/// The most losses that the job table keeps for one job.
-const LOSSES_MAX: usize = 10;
 
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
 /// affect the exit status.

@@ -149,7 +149,8 @@ fn name_running_jobs(fault: &mut Fault, history: &History, episode: &Episode<'_>
         Sign::WorkFailed(runs) => runs.last.has_died && runs.jobs.is_empty(),
         _ => matches!(fault.cause, Cause::Crash | Cause::RestartLoop),
     };
-    let events = history.during(fault.at.before(REPORT_DELAY), episode.until.after(REPORT_DELAY));
+    let from = if fault.cause == Cause::RestartLoop { episode.from } else { fault.at };
+    let events = history.during(from.before(REPORT_DELAY), episode.until.after(REPORT_DELAY));
     let jobs = events.iter().filter(|_| has_died).filter_map(|event| {
         let Fact::JobAttempt(attempt) = &event.record.fact else { return None };
         // A member reports the runs of its dead program, and the next leader those of a dead member.

@@ -1,8 +1,9 @@
 //! The text and JSON of the jobs' failures, lost and repeated runs, and orders.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hustings::internal::LOSSES_MAX;
 use serde_json::{Value, json};
 
 use super::due_times::{describe_due, describe_made_up, due_ranges};
@@ -61,7 +62,7 @@ impl JobProblems {
             let remedy = repeat
                 .as_ref()
                 .filter(|it| series.contains(it))
-                .map(|it| advice_on_losses(&[it], 1, &[]));
+                .map(|it| advice_on_losses(&[it], 1, &lost));
             let text =
                 format!("    Lost: {}{}.", count_losses(series), due_ranges(series, now).concat());
             lines.push(Line::new(text).with_remedy(remedy));
@@ -228,12 +229,29 @@ fn advice_on_losses(all: &[&LostRuns], count: u64, every: &[LostRuns]) -> Advice
     let losses = Losses {
         jobs,
         has_intended,
+        may_be_dropped: may_be_dropped(all, every),
         reasons: reasons.collect(),
         count,
         due: due.map(|it| &**it),
         is_uncertain: all.iter().any(|it| it.is_uncertain),
     };
     advice::repeat(&losses, Command::on_evidence("explain"))
+}
+
+/// Whether a table's worth of losses follows one of the `open` ones, and a retry has made up some.
+fn may_be_dropped(open: &[&LostRuns], every: &[LostRuns]) -> bool {
+    // By job: its oldest open loss, the number of later losses, and whether any is made up.
+    let mut jobs = BTreeMap::new();
+    for lost in open {
+        jobs.entry(&lost.job).or_insert((lost.at, 0, false));
+    }
+    for lost in every {
+        if let Some((_, later, is_retried)) = jobs.get_mut(&lost.job).filter(|it| it.0 < lost.at) {
+            *later += 1;
+            *is_retried |= !lost.made_up.is_empty();
+        }
+    }
+    jobs.values().any(|&(_, later, is_retried)| later >= LOSSES_MAX && is_retried)
 }
 
 fn total<'l>(losses: impl IntoIterator<Item = &'l LostRuns>) -> u64 {

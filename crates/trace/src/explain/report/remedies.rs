@@ -47,7 +47,7 @@ impl Cause {
                  and the orchestrator's events."
             ),
             Cause::RestartLoop => format!(
-                "find out why {who} keeps exiting: check its log, exit code, memory limit and \
+                "find out why {who} exited each time: check its log, exit code, memory limit and \
                  liveness probe."
             ),
             Cause::Paused => format!(
@@ -114,7 +114,9 @@ impl Fault {
     /// in.
     pub(crate) fn advice(&self, general: Advice) -> Advice {
         let members = list(&self.members);
+        let roll_back = if self.is_past { "" } else { advice::ROLL_BACK };
         let words = match &self.remedy {
+            Remedy::General if self.cause == Cause::RestartLoop => return self.with_pause(general),
             Remedy::General => {
                 let check = self.doubts.first().and_then(Doubt::describe_check);
                 let check = check.map(|check| match &*self.members {
@@ -138,8 +140,7 @@ impl Fault {
             ),
             Remedy::FindProgram => format!(
                 "check that the command exists on {members}: status 127 usually means that a \
-                 program was not found or could not be started. If this began with a deploy, \
-                 roll it back."
+                 program was not found or could not be started.{roll_back}"
             ),
             Remedy::InspectTask(LostStep { task, step, .. }) => format!(
                 "find out whether step {step} of task {task} kills its process: check its input, \
@@ -150,10 +151,12 @@ impl Fault {
                  frozen, or its event loop was blocked."
             ),
             Remedy::FindJobWait => format!(
-                "find out what the job on {members} waited for, and roll back if a deploy caused \
-                 that. Its `timeout` should be several times its longest step."
+                "find out what the job on {members} waited for. Its `timeout` should be several \
+                 times its longest step.{roll_back}"
             ),
-            Remedy::FindKiller => return self.advice_on_killer(),
+            Remedy::FindKiller => {
+                return self.with_pause(advice::find_killer(&members) + roll_back);
+            }
             Remedy::StopCopies(node) => format!(
                 "stop every process of {node}, and start one at the address that the other \
                  members have for it. Never start a copy of a data directory."
@@ -193,9 +196,9 @@ impl Fault {
     }
 
     /// A job that was running at each of several deaths may be their cause.
-    fn advice_on_killer(&self) -> Advice {
-        let advice = advice::find_killer(&list(&self.members));
-        let is_repeated = matches!(&self.signs[0], Sign::WorkFailed(runs) if runs.count > 1);
+    fn with_pause(&self, advice: Advice) -> Advice {
+        let is_repeated = self.cause == Cause::RestartLoop
+            || matches!(&self.signs[0], Sign::WorkFailed(runs) if runs.count > 1);
         let suspect = self.signs.iter().find_map(|sign| match sign {
             Sign::JobsRunning { suspect, .. } if is_repeated && !self.is_past => Some(suspect),
             _ => None,

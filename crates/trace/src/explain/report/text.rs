@@ -139,11 +139,12 @@ impl Review {
         others.retain(|fault| in_full || fault.cause != Cause::JobLost);
         others.order_by_key(|fault| fault.at);
 
-        // In the short report, the crashes share a line, and only an error or a job is quoted.
-        let is_joined =
-            |it: &Fault| !in_full && it.cause == Cause::Crash && it.remedy == Remedy::General;
-        for group in grouped(others.iter().enumerate(), |(at, it)| (!is_joined(it)).then_some(*at))
-        {
+        // In the short report, crashes or restart loops share a line, and only an error or a job
+        // is quoted.
+        let is_exit = |it: &Fault| matches!(it.cause, Cause::Crash | Cause::RestartLoop);
+        let is_joined = |it: &Fault| !in_full && is_exit(it) && it.remedy == Remedy::General;
+        let key = |at: usize, it: &Fault| (it.cause, (!is_joined(it)).then_some(at));
+        for group in grouped(others.iter().enumerate(), |(at, it)| key(*at, it)) {
             let mut fault = (*group[0].1).clone();
             group[1..].iter().for_each(|(_, other)| fault.join((**other).clone()));
             let has_evidence = in_full || QUOTED.contains(&fault.cause);
