@@ -245,7 +245,8 @@ fn describe(order: &JobOrderStatus) -> String {
 fn warn_of_other_run(status: &Status, order: &JobOrderStatus) {
     let Some(job) = status.jobs.iter().find(|job| job.name == order.job) else { return };
     let Some(ordered) = &job.ordered else { return };
-    let remedy = format!("To end it, use `hustings job cancel` with --due {}", ordered.due);
+    let remedy =
+        format!("To end the ordered run, use `hustings job cancel` with --due {}", ordered.due);
 
     let is_retrying = job.retry_at.is_some() && job.paused.is_none();
     if order.action == "pause" {

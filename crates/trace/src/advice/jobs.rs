@@ -107,7 +107,7 @@ pub fn find_killer(members: &str) -> Advice {
 pub fn pause_killer(job: Option<&str>) -> Advice {
     Advice::new(" If a job kills it, ")
         + Command::on_group("job pause").operand(job, "NAME")
-        + " skips that job's runs, and saves the others."
+        + " skips that job's runs, and saves the others. Resume it if the exits go on."
 }
 
 /// Returns the remedy for the failing health check of `Requests`.

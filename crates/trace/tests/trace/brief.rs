@@ -98,6 +98,7 @@ fn a_pause_is_advised_only_while_a_job_may_keep_killing_its_process() {
     let (_, review) = whole("job_kills_its_process.journal");
     let expected = "If a job kills it, `hustings job pause ADDRESS report` skips that job's runs";
     assert!(review.advice().contains(expected), "{review}");
+    assert!(review.advice().contains("Resume it if the exits go on"), "{review}");
 
     // One death may hit any job by chance.
     let first = until("job_kills_its_process.journal", "19:05:55.070");
