@@ -36,7 +36,6 @@ pub use crate::{
 pub use methods::*;
 
 pub const JOURNAL_VERSION: u64 = crate::observe::journal::JOURNAL_VERSION;
-pub const LOSSES_MAX: usize = crate::observe::job_table::LOSSES_MAX;
 pub const QUEUE_MAX: usize = crate::observe::journal::QUEUE_MAX;
 pub const RECORD_LEN_MAX: usize = crate::net::wire::RECORD_LEN_MAX;
 pub const TARGET: &str = crate::observe::observer::log::TARGET;

@@ -21,8 +21,6 @@ pub(crate) use run::{Reason, RunDetails};
 /// The first bytes of a table of any version. The version follows.
 const PREFIX: &[u8] = br#"{"hustings_jobs":"#;
 pub(crate) const VERSION: u64 = 1;
-/// The most losses that the table keeps for one job.
-pub(crate) const LOSSES_MAX: usize = 10;
 
 /// The bounds of the wait before a retry, which doubles. Readers need them to tell what is overdue.
 pub(crate) const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);

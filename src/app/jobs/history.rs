@@ -1,8 +1,9 @@
 //! Writes a job's record in the table: how its attempts ended, and which due times are lost.
 
 use super::schedule::Schedule;
+use crate::observe::conditions::table::LOSSES_MAX;
 use crate::observe::job_table::{
-    AttemptDetails, Entry, LOSSES_MAX, Loss, Outcome, Reason, RunDetails, WallTime,
+    AttemptDetails, Entry, Loss, Outcome, Reason, RunDetails, WallTime,
 };
 
 /// After this many crashes in a row, a job waits for a crashed member (a *victim*) to return.

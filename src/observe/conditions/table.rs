@@ -41,6 +41,9 @@ pub const SECOND_PROCESS_ADVICE: &str = "Stop the process that should not run, w
 
 /// The job that serves requests, and its advice for `job_failing`: a pause would refuse them all.
 pub const REQUESTS_JOB: &str = "requests";
+
+/// The most losses that the job table keeps for one job, and so that a retry can reach.
+pub const LOSSES_MAX: usize = 10;
 /// The advice for a condition of that job.
 pub const REQUESTS_ADVICE: &str = "Repair what the error names, such as the way to a database. \
      Requests are admitted again as soon as the leader's health check passes.";

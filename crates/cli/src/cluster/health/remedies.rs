@@ -1,18 +1,16 @@
 //! Finds the facts that decide a condition's remedy, and the member to which its commands go.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use hustings::NodeId;
 use hustings::observer::ConditionKind;
 use hustings::status::{ConditionStatus, JobStatus, OwnJobStatus, Status};
 use hustings_trace::internal::advice::{self, Advice, Case, Command, Losses, Situation, Target};
-use hustings_trace::internal::explain::Moment;
 use hustings_trace::internal::printable;
 
 use crate::cluster::jobs;
 use crate::cluster::survey::{Group, has_condition};
-use crate::evidence::store;
 use crate::terminal::text::{listed, untrusted_argument};
 
 /// Returns the remedy for a member's condition. It covers every member that has the same.
@@ -161,8 +159,8 @@ fn declares_no_job(group: &Group) -> bool {
 fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
     // A rare job keeps its last loss until its next run, long after it could have killed anything.
     const RECENT: Duration = Duration::from_secs(600);
-    let now = store::now();
-    let is_recent = |due: &str| Moment::parse(due, now).is_ok_and(|due| now.since(due) < RECENT);
+    let since = SystemTime::now() - RECENT;
+    let is_recent = |due: &str| humantime::parse_rfc3339(due).is_ok_and(|due| due > since);
 
     let is_suspect = |job: &&JobStatus| {
         let loss = job.lost.iter().rfind(|loss| Some(&loss.due) == job.gave_up.as_ref());

@@ -1,6 +1,6 @@
 //! The words for the state of a group's jobs.
 
-use hustings::internal::LOSSES_MAX;
+use hustings::internal::conditions::LOSSES_MAX;
 use hustings::status::{JobStatus, Status};
 use hustings_trace::internal::printable;
 

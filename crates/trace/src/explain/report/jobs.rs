@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use hustings::internal::LOSSES_MAX;
+use hustings::internal::conditions::LOSSES_MAX;
 use serde_json::{Value, json};
 
 use super::due_times::{describe_due, describe_made_up, due_ranges};
