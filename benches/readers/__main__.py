@@ -14,9 +14,8 @@ import spans
 
 RATIO_MAX = 12
 WHY_TO_TERMS_MAX = 2
-# Times are noisy, so a measurement has at least this many runs, which take at least this long.
-RUNS_MIN = 2
-MEASURED_SECONDS_MIN = 0.3
+# A shared machine's speed changes within seconds, so the two sizes take turns.
+ROUNDS = 5
 
 OF_MEMBERS = ("terms", "why", "explain", "who", "merge", "state", "stats", "check", "render")
 OF_JOBS = ("terms", "why", "explain", "stats", "check", "render")
@@ -86,7 +85,7 @@ def compare(program: Path, name: str, shape: Shape, folder: Path) -> list[str]:
 
     misses, seconds = [], {}
     for command in shape.commands:
-        usual, large = (measure(program, command, file) for file in files)
+        usual, large = measure(program, command, files)
         ratios = large.seconds / usual.seconds, large.megabytes / usual.megabytes
         cells = [f"{it.seconds:.2f} s, {it.megabytes:.0f} MB" for it in (usual, large)]
         cells += [f"{ratio:.1f}" for ratio in ratios]
@@ -104,12 +103,10 @@ def compare(program: Path, name: str, shape: Shape, folder: Path) -> list[str]:
     return misses
 
 
-def measure(program: Path, command: str, file: Path) -> Cost:
-    """Returns the cost of the quickest run."""
-    costs: list[Cost] = []
-    while len(costs) < RUNS_MIN or sum(cost.seconds for cost in costs) < MEASURED_SECONDS_MIN:
-        costs.append(run(program, command, file))
-    return min(costs)
+def measure(program: Path, command: str, files: list[Path]) -> list[Cost]:
+    """Returns the cost of the median run on each file."""
+    rounds = [[run(program, command, file) for file in files] for _ in range(ROUNDS)]
+    return [sorted(costs)[ROUNDS // 2] for costs in zip(*rounds)]
 
 
 def run(program: Path, command: str, file: Path) -> Cost:
