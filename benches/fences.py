@@ -5,8 +5,6 @@ With `cost`, it compares the CPU time and the round trips of one fenced write wi
 It builds both releases' writers first. `cost check` only shows that this works, on debug builds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math
@@ -82,7 +80,7 @@ async def compare(url: str) -> None:
         await AsyncPostgresSaver(pool).setup()
         rounds = [await measure_round(pool, token) for token in range(1, ROUNDS + 1)]
 
-    plain, fenced = map(statistics.median, zip(*rounds))
+    plain, fenced = map(statistics.median, zip(*rounds, strict=True))
     print(f"{plain:.2f} s without the fence, {fenced:.2f} s with it, ratio {fenced / plain:.2f}")
 
 
@@ -125,7 +123,7 @@ def compare_cost(database: Database, driver: str, options: dict[str, Any]) -> st
 
     # The first half has warmed up Node's compiler.
     rounds = rounds[COST_ROUNDS:]
-    old, new = map(statistics.median, zip(*rounds))
+    old, new = map(statistics.median, zip(*rounds, strict=True))
     low, ratio, high = statistics.quantiles([new / old for old, new in rounds])
     return f"{old:.0f} | {new:.0f} | {ratio:.3f} ({low:.2f} to {high:.2f}) | {trips[0]}, {trips[1]}"
 

@@ -5,8 +5,6 @@ Usage: example_types.py python|node SCRATCH_FOLDER [ARGUMENT_OF_THE_CHECKER...]
 Each code block becomes a file that is named after its page, and keeps its line numbers.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -33,7 +31,7 @@ follow_imports = silent
 [mypy-django.*]
 ignore_missing_imports = True
 """
-TSC_FLAGS = "--strict --allowJs --checkJs --noEmit --skipLibCheck --module node16 --target es2022"
+TSC_FLAGS = "--strict --allowJs --checkJs --noEmit --skipLibCheck --module nodenext --target es2025"
 
 
 def check_python(folder: Path, arguments: list[str]) -> int:

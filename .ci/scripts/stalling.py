@@ -6,8 +6,6 @@ The program and its descendants run for about 0.1 s, are suspended for 0.3 s, an
 process gets a signal. A process that a test has suspended stays suspended. Linux only.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

@@ -5,8 +5,6 @@ A `way` (the column "way in") is how the jobs are run: "embedded" in a Rust prog
 which is measured alongside for comparison.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

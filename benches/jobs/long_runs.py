@@ -1,7 +1,5 @@
 """Puts a nightly run of 60 s through deploys and database outages, under each system."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import subprocess

@@ -8,8 +8,6 @@ threads inherit the mask, and it stays pending until the main thread takes it wi
 `sigtimedwait`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -17,7 +15,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -46,7 +44,7 @@ def await_due() -> datetime:
     log("replica", "ready")
     while not Path("../due").exists():
         time.sleep(0.25)
-    return datetime.fromtimestamp(int(Path("../due").read_text()), timezone.utc)
+    return datetime.fromtimestamp(int(Path("../due").read_text()), UTC)
 
 
 def step() -> None:

@@ -1,7 +1,5 @@
 """Runs hustings, APScheduler and DBOS side by side, under the same restarts and kills."""
 
-from __future__ import annotations
-
 import random
 import statistics
 import sys

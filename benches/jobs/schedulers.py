@@ -3,8 +3,6 @@
 The arguments are the system and PostgreSQL's port. SIGTERM lets its runs end, and then exits.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

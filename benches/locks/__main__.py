@@ -1,11 +1,9 @@
 """Compares the time without work under hustings, an etcd lock and locks in PostgreSQL.
 
-It needs Linux, Python 3.11, psycopg, `etcd` and `haproxy` on PATH, and Debian's PostgreSQL. The
+It needs Linux, Python 3.15, psycopg, `etcd` and `haproxy` on PATH, and Debian's PostgreSQL. The
 method is in benches/README.md. It exits with 1 if hustings does not recover, or its exclusive work
 overlaps or is interrupted by a proxy's restart.
 """
-
-from __future__ import annotations
 
 import argparse
 import json

@@ -1,7 +1,5 @@
 """Runs a batch of trials at once: starts their groups, causes their faults, and watches."""
 
-from __future__ import annotations
-
 import os
 import sched
 import time

@@ -3,8 +3,6 @@
 SIGTERM makes it release the lock and exit. SIGUSR1 makes its work hang.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

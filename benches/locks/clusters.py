@@ -1,7 +1,5 @@
 """Clusters of hustings and etcd whose Raft leader crashes, for the benchmark of slow disks."""
 
-from __future__ import annotations
-
 import json
 import signal
 from abc import ABC, abstractmethod

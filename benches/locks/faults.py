@@ -1,7 +1,5 @@
 """The faults. Each acts on a group, given the number of its holder."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM, SIGUSR1

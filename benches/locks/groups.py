@@ -5,8 +5,6 @@ that has it. A *view* is the list of ports at which one host reaches the servers
 differ if each goes through its own proxy.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 from dataclasses import dataclass
@@ -100,7 +98,7 @@ class Groups:
     def _client_proxies(self, ports: list[int]) -> tuple[list[Server], list[list[int]]]:
         """Returns each candidate's proxy, and the ports at which that offers the servers."""
         views = [[free_port() for _ in ports] for _ in NAMES]
-        return [self._servers.proxy(dict(zip(view, ports))) for view in views], views
+        return [self._servers.proxy(dict(zip(view, ports, strict=False))) for view in views], views
 
     def _lock_servers(self, is_etcd: bool, are_own: bool) -> tuple[list[Server], list[int]]:
         start = self._servers.etcd if is_etcd else self._servers.postgres

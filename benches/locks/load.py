@@ -1,7 +1,5 @@
 """The CPU time of the benchmark, and of the whole machine."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from pathlib import Path

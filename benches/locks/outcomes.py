@@ -1,7 +1,5 @@
 """Derives the outcome of a trial from the steps that its work logged."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass
 
@@ -56,7 +54,7 @@ class Incident:
         """Adds up the changes of holder and the silences, as far as they lie after the fault."""
         return sum(
             later.at - max(earlier.at, self.at)
-            for earlier, later in zip(steps, steps[1:])
+            for earlier, later in itertools.pairwise(steps)
             if later.at > self.at
             and (later.tenure != earlier.tenure or later.at - earlier.at > SILENCE)
         )

@@ -3,8 +3,6 @@
 With TMPDIR=/dev/shm the members' syncs cost nothing, which shows the disk's share.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json
@@ -45,11 +43,11 @@ def main() -> None:
     for fault, system in SYSTEM_OF_FAULT.items():
         with scratch_folder() as template, Servers(program, template) as servers:
             trials = measure(servers, system, fault)
-        columns.append([f"{statistics.median(phase):.1f}" for phase in zip(*trials)])
+        columns.append([f"{statistics.median(phase):.1f}" for phase in zip(*trials, strict=False)])
 
     print("| median, ms |", " | ".join(FAULTS[fault].title for fault in SYSTEM_OF_FAULT), "|")
     print("|---" * (1 + len(columns)) + "|")
-    for row in zip(PHASES, *columns):
+    for row in zip(PHASES, *columns, strict=False):
         print("|", " | ".join(row), "|")
 
 
@@ -87,7 +85,7 @@ def phases(group: Group, holder: int, fault_at: float) -> list[float]:
             first.setdefault(line["event"]["kind"]["event"], at)
 
     times = [fault_at, *(first[event] for event in EVENTS), later[0].at]
-    intervals = [*zip(times, times[1:]), (times[0], times[-1])]
+    intervals = [*itertools.pairwise(times), (times[0], times[-1])]
     return [1000 * (end - start) for start, end in intervals]
 
 

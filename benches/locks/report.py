@@ -1,7 +1,5 @@
 """The table of results, in Markdown."""
 
-from __future__ import annotations
-
 import statistics
 
 from batches import Trial

@@ -1,7 +1,5 @@
 """Clients of the locks in etcd and PostgreSQL, each set to bear a pause of 2 s."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -1,7 +1,5 @@
 """The servers behind the locks: members of hustings, etcd and PostgreSQL, all on loopback."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools
@@ -85,10 +83,13 @@ class Servers(contextlib.ExitStack):
             self._start(
                 folder,
                 *(self._program, "run", f"--id={name}", f"--data={name}", f"--socket={name}.sock"),
-                *(f"--peer={peer}=127.0.0.1:{port}" for peer, port in zip(NAMES, view)),
+                *(
+                    f"--peer={peer}=127.0.0.1:{port}"
+                    for peer, port in zip(NAMES, view, strict=True)
+                ),
                 *(*HUSTINGS_OPTIONS, f"--start-when={start_when}"),
             )
-            for name, view in zip(NAMES, views)
+            for name, view in zip(NAMES, views, strict=True)
         ]
         ports = [view[at] for at, view in enumerate(views)]
         return members, ports, [str(folder / f"{name}.sock") for name in NAMES]
@@ -108,7 +109,7 @@ class Servers(contextlib.ExitStack):
         folder, ports = self._folder(), [free_port() for _ in NAMES]
         peers = [f"http://127.0.0.1:{free_port()}" for _ in NAMES]
         clients = [f"http://127.0.0.1:{port}" for port in ports]
-        cluster = ",".join(f"{name}={peer}" for name, peer in zip(NAMES, peers))
+        cluster = ",".join(f"{name}={peer}" for name, peer in zip(NAMES, peers, strict=True))
         servers = [
             self._start(
                 folder,
@@ -116,7 +117,7 @@ class Servers(contextlib.ExitStack):
                 *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
                 *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
             )
-            for name, peer, client in zip(NAMES, peers, clients)
+            for name, peer, client in zip(NAMES, peers, clients, strict=True)
         ]
         return servers, ports
 

@@ -1,11 +1,9 @@
 """Compares the time to a working leader after a crash, with slow disks, in hustings and etcd.
 
-It needs Linux, Python 3.11, psycopg, and `etcd` and `strace` on PATH. The method is in
+It needs Linux, Python 3.15, psycopg, and `etcd` and `strace` on PATH. The method is in
 benches/README.md. It exits with 1 if hustings takes longer than one lease plus five syncs, or uses
 more than three terms.
 """
-
-from __future__ import annotations
 
 import argparse
 import contextlib

@@ -1,7 +1,5 @@
 """The work that all systems run, and the log of its steps."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

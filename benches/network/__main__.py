@@ -1,7 +1,5 @@
 """Disturbs clusters on the kernel's TCP, and prints how often their work stops. It needs root."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import itertools
@@ -50,7 +48,9 @@ def main() -> None:
 
     if START in names:
         clusters = {name: programs for name, programs in systems.items() if name != LOCK}
-        starts = dict(zip(clusters, throttled_starts(list(clusters.values()), options.trials)))
+        starts = dict(
+            zip(clusters, throttled_starts(list(clusters.values()), options.trials), strict=True)
+        )
         for figure in ("seconds", "connections"):
             figures = (
                 summary([getattr(it, figure) for it in starts.get(name, [])]) for name in systems

@@ -1,7 +1,5 @@
 """The cells of the benchmark: a cluster's setup, and one trial in it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Five members with RSA 4096 start while each runs for only 5 ms of every 100."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A client that holds an etcd lock, in the place of a cluster's leader."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import time

@@ -106,7 +106,7 @@ def compare(program: Path, name: str, shape: Shape, folder: Path) -> list[str]:
 def measure(program: Path, command: str, files: list[Path]) -> list[Cost]:
     """Returns the cost of the median run on each file."""
     rounds = [[run(program, command, file) for file in files] for _ in range(ROUNDS)]
-    return [sorted(costs)[ROUNDS // 2] for costs in zip(*rounds)]
+    return [sorted(costs)[ROUNDS // 2] for costs in zip(*rounds, strict=True)]
 
 
 def run(program: Path, command: str, file: Path) -> Cost:

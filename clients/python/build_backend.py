@@ -5,8 +5,6 @@ To complete a wheel of `maturin build`, install `wheel` and run
 `python build_backend.py WHEEL...`.
 """
 
-from __future__ import annotations
-
 import importlib
 import os
 import runpy

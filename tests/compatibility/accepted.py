@@ -4,8 +4,6 @@ Each needs an upgrade step in the changelog. The gate runs the program unchanged
 it shows the symptom. It then takes the step, after which the program may not differ at all.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

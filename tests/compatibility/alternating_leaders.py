@@ -4,8 +4,6 @@ that take turns.
 `.ci/compatibility jobs` runs these tests. An old member runs the released Python package.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

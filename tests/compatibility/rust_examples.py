@@ -4,17 +4,15 @@ The release's library is replaced by one that re-exports this one. So its exampl
 sources, their manifests and their dependencies.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil
 import subprocess
+import tomllib
 from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-import tomllib
 from accepted import Check, accepted, upgrade_files
 
 ROOT = Path(__file__).resolve().parents[2]

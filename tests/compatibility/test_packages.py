@@ -56,7 +56,7 @@ def check_suite(check, suite, member, chosen):
     rows = accepted(check)
     with ThreadPoolExecutor() as pool:
         unchanged = list(pool.map(lambda row: run_suite(suite, member, row.program), rows))
-    for row, done in zip(rows, unchanged):
+    for row, done in zip(rows, unchanged, strict=False):
         assert done.returncode == 1 and row.symptom in done.stdout, (
             f"{row.is_gone()}\n{done.stdout}"
         )

@@ -1,10 +1,8 @@
 """Waits, ports, HTTP, process trees and PostgreSQL for the Python tests and benchmarks.
 
 The harnesses run in different environments, so this module needs only Linux and the standard
-library of Python 3.9. Each harness chooses its own timeouts, which are in seconds.
+library. Each harness chooses its own timeouts, which are in seconds.
 """
-
-from __future__ import annotations
 
 import contextlib
 import http.client
@@ -18,9 +16,7 @@ import time
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 NOBODY = 65534
 # Options for `subprocess`. PostgreSQL refuses to run as root.
@@ -32,7 +28,9 @@ POSTGRES_PORT = 5432
 open_url = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
 
 
-def poll(condition: Callable[[], T | None], what: str, timeout: float, interval: float = 0.02) -> T:
+def poll[T](
+    condition: Callable[[], T | None], what: str, timeout: float, interval: float = 0.02
+) -> T:
     """Returns the first true result of `condition`, or raises TimeoutError.
 
     `what` completes the message "waited 20 s", as in "for a leader".

@@ -4,8 +4,6 @@ A stall excuses only late work, and a loss that a member has reported. It never 
 at once, a repeated success or an unreported loss.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import tempfile

@@ -4,8 +4,6 @@ The span has three attributes and no exporter, which would only lower the ratio.
 without linking alternate, and count CPU time, so other load affects both alike.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 

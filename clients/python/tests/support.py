@@ -1,7 +1,5 @@
 """Real processes for the tests: members and services."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

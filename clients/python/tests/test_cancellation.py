@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import json
 import socket
-import sys
 import threading
 import time
 
@@ -35,12 +34,16 @@ async def swallow_twice():
 
 
 async def prompt_replies():
-    """Before Python 3.12, this swallows every cancellation of its task."""
+    """Drops a cancellation if the reply is there, which it is whenever a timer runs."""
     loop = asyncio.get_running_loop()
     while True:
         reply = loop.create_future()
         loop.call_soon(lambda it=reply: it.done() or it.set_result(None))
-        await asyncio.wait_for(reply, 3600)
+        try:
+            await asyncio.wait([reply])
+        except asyncio.CancelledError:
+            if not reply.done():
+                raise
         time.sleep(0.003)  # noqa: ASYNC251
 
 
@@ -62,9 +65,7 @@ async def in_task_group(step):
         await asyncio.sleep(3600)
 
 
-NESTINGS = [directly, in_gather, in_wait_for]
-if sys.version_info >= (3, 11):
-    NESTINGS.append(in_task_group)
+NESTINGS = [directly, in_gather, in_wait_for, in_task_group]
 
 
 def as_work(step):

@@ -1,7 +1,5 @@
 """A failure reaches the member with its causes."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -10,7 +10,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from databases import Store, each_driver, each_postgres_driver, in_loop, leader, with_drivers
@@ -219,7 +219,7 @@ def test_the_documented_work_writes_until_its_fence_is_refused(folder, monkeypat
             await asyncio.to_thread(member.grant, 8)
             await asyncio.to_thread(member.advance, 30)
 
-    with FakeMember(timeout=PATIENCE, start=datetime.fromtimestamp(0, timezone.utc)) as member:
+    with FakeMember(timeout=PATIENCE, start=datetime.fromtimestamp(0, UTC)) as member:
         asyncio.run(main(member))
     assert store.committed() == [1, 2, 3]
     (failure,) = member.failures

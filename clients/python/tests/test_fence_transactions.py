@@ -157,8 +157,7 @@ async def test_enter_commits_pending_writes_only_under_the_fence(store, db):
 
 def test_sqlites_implicit_transaction_is_committed(request):
     store = Store("sqlite3", request)
-    has_autocommit = hasattr(sqlite3.Connection, "autocommit")
-    modes = [{}, {"autocommit": False}] if has_autocommit else [{}]
+    modes = [{}, {"autocommit": False}]
 
     for mode in modes:
         with contextlib.closing(sqlite3.connect(store.place, **mode)) as db:

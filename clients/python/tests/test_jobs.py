@@ -34,7 +34,7 @@ def run_of(lead):
 
 
 def date_of(text):
-    return datetime.fromisoformat(text.replace("Z", "+00:00"))
+    return datetime.fromisoformat(text)
 
 
 def start_async(work):
@@ -333,7 +333,6 @@ def test_advance_waits_for_every_loop_that_it_has_woken(fake):
         assert counts == {1: 10, 5: 2}
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
 def test_the_error_of_a_task_group_names_its_cause(fake):
     async def work(lead):
         async with asyncio.TaskGroup():

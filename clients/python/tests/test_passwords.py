@@ -1,7 +1,5 @@
 """The passwords of URLs reach neither the member, nor the log, nor spans."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -9,7 +9,7 @@ import contextlib
 import itertools
 import json
 import math
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from support import ROOT
@@ -19,7 +19,7 @@ import hustings
 from hustings.testing import FakeMember
 
 SCENARIOS = json.loads((ROOT / "clients/conformance/scenarios.json").read_text())
-START = datetime(2030, 1, 1, tzinfo=timezone.utc)
+START = datetime(2030, 1, 1, tzinfo=UTC)
 
 
 def job_of(events, is_async, name, fails=0, takes=0, **options):
@@ -75,7 +75,7 @@ def test_scenario(scenario, start):
             events.clear()
             if "failures" in step:
                 assert len(member.failures) == len(step["failures"])
-                assert all(map(str.startswith, member.failures, step["failures"]))
+                assert all(map(str.startswith, member.failures, step["failures"], strict=False))
 
         if hustings.is_leader():
             member.revoke()

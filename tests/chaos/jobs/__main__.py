@@ -7,8 +7,6 @@ A *reference* cluster runs a typical service's jobs under deploys, outages and o
 an attempt's start or outcome (nemesis.py).
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random
@@ -76,7 +74,7 @@ def main() -> None:
     workers = min(len(plans), 5 * (os.cpu_count() or 1))
     delays = [index % workers for index in range(len(plans))]
     with ProcessPoolExecutor(workers) as pool:
-        for each, count in zip(plans, pool.map(play, plans, delays)):
+        for each, count in zip(plans, pool.map(play, plans, delays), strict=True):
             counts[each.way] += count
 
     total = sum(counts.values(), Counter[str]())

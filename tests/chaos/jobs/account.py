@@ -9,8 +9,6 @@ crash does, and a planned stop does not. A start is *withdrawn* if the leader co
 may no longer run it, and restores the entry from before.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ run --schedule`, or in a Python or Node application under `--standby`. Members h
 letter, so a `nodes` argument such as "ab" names several.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -16,13 +14,11 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from evidence import Disk, Job, Line, parse_line, read_disk
 from harness import PROGRAM, Lab
 from processes import descendants, poll, signal_all
-
-T = TypeVar("T")
 
 HERE = Path(__file__).resolve().parent
 EMBEDDED = Path(os.environ.get("HUSTINGS_EMBEDDED", Path(PROGRAM).parent / "examples/embedded"))
@@ -36,7 +32,7 @@ NODES = "abc"
 TIMEOUT = 60
 
 
-def until(condition: Callable[[], T | None], what: str, timeout: float = TIMEOUT) -> T:
+def until[T](condition: Callable[[], T | None], what: str, timeout: float = TIMEOUT) -> T:
     return poll(condition, f"for {what}", timeout)
 
 

@@ -1,7 +1,5 @@
 """Reads the jobs' log and the job tables in state files. Times are seconds since 1970."""
 
-from __future__ import annotations
-
 import json
 import struct
 import zlib

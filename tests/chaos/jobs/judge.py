@@ -3,8 +3,6 @@
 The jobs' log says what ran. The tables on the members' disks say only what was committed.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each fault is the method of its name. A job's mode ("fail", "die" or "hold", whi
 is described in worker.py. An "other list" is a release whose list of jobs lacks one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

@@ -1,7 +1,5 @@
 """The jobs of a typical service, scaled in time, under deploys, outages and an operator's orders."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

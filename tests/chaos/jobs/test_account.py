@@ -10,8 +10,6 @@ that was cut off. The positional fields are:
 - `Fault(name, began, ended, disturbed jobs)`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from account import Account, Answer

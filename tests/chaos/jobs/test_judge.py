@@ -5,8 +5,6 @@ The job is due every 10 s. `run(time, attempt)` logs an attempt for the due time
 returns the violations as text, so `not judge(...)` means that the history is correct.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from evidence import Disk, Entry, Job, Line, Loss, committed

@@ -6,8 +6,6 @@ NAME.mode makes it `fail`, `die` with its process, or `hold`. While the file NOD
 that host has no database, and every job fails there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ from Jaeger with the ledger of their model.
 Start it with .ci/scripts/harness ledger.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Three replicas of a service, each with its member: embedded in Rust, or else as a sidecar."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import signal

@@ -1,7 +1,5 @@
 """The real Jaeger, and the calls that have reached it. No code of hustings reads them here."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

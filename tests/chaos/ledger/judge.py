@@ -6,8 +6,6 @@ model calls and a tool call. A kill loses spans, so a report must equal the call
 to Jaeger, and be marked `lower_bound` where the traces show a loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 

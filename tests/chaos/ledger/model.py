@@ -4,8 +4,6 @@ A run makes two calls: the first is answered with a tool call, and the second wi
 prompt names the caller, so the ledger does not depend on any trace context.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import threading

@@ -4,8 +4,6 @@ Each fault happens while the mock model delays its answer to the second call of 
 functions return those calls. `holder` kills the service's process, and `member` its sidecar.
 """
 
-from __future__ import annotations
-
 import signal
 
 from deployment import Deployment

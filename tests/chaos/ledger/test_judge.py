@@ -1,7 +1,5 @@
 """Tests judge.py: it accepts a true report, and names each way in which one can be false."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

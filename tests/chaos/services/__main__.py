@@ -4,8 +4,6 @@ Start it with .ci/scripts/harness services. A run named with a hyphen is a contr
 passes only if the judge finds the damage.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import subprocess
@@ -22,6 +20,8 @@ sys.path.append(str(Path(__file__).resolve().parents[3] / "clients/conformance")
 sys.path.append(str(Path(__file__).resolve().parents[3] / "benches/locks"))
 sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/chaos/jobs"))
 sys.path.append(str(Path(__file__).resolve().parents[3] / "tests/support"))
+
+import itertools
 
 import scenario
 from deployment import Deployment, Safeguards
@@ -135,7 +135,7 @@ def longest_gap(rows: list[Row], since: float) -> float:
     gaps = [0.0]
     for job in JOBS:
         times = [row.written for row in rows if row.job == job]
-        gaps += [after - before for before, after in zip(times, times[1:]) if after > since]
+        gaps += [after - before for before, after in itertools.pairwise(times) if after > since]
     return max(gaps)
 
 

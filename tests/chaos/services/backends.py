@@ -1,7 +1,5 @@
 """The servers that a service depends on: PostgreSQL, and an upstream API that can hold a call."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Three replicas of a service, and the operator's steps from docs/guide/8-releases.md."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,7 @@ Each job must write exactly one row for each due time, on time and with a fencin
 falls. Only a recorded `Outage` excuses a missing or late row.
 """
 
-from __future__ import annotations
-
+import itertools
 import math
 from collections import Counter
 from collections.abc import Iterator
@@ -69,7 +68,7 @@ def judge_rows(rows: list[Row], outages: list[Outage], ended: float) -> Iterator
         excuses = [it for it in outages if job in it.jobs]
         yield from judge_due_times(job, rows, excuses)
         yield from judge_gaps(job, [*(row.written for row in own), ended], excuses)
-        for before, after in zip(own, own[1:]):
+        for before, after in itertools.pairwise(own):
             if after.fence < before.fence:
                 yield Violation("fence went back", f"{after} follows fence {before.fence}")
 
@@ -86,7 +85,7 @@ def judge_due_times(job: str, rows: list[Row], outages: list[Outage]) -> Iterato
 
 
 def judge_gaps(job: str, times: list[float], outages: list[Outage]) -> Iterator[Violation]:
-    for before, after in zip(times, times[1:]):
+    for before, after in itertools.pairwise(times):
         # The next row is expected after a period, or at the end of an outage that has begun.
         ends = [it.began + it.length_max for it in outages if it.began < after]
         if after > max([before + PERIOD, *ends]) + SLACK:
@@ -94,7 +93,7 @@ def judge_gaps(job: str, times: list[float], outages: list[Outage]) -> Iterator[
 
 
 def judge_conversation(checkpoints: list[list[str]], rows: list[Row]) -> Iterator[Violation]:
-    for before, after in zip(checkpoints, checkpoints[1:]):
+    for before, after in itertools.pairwise(checkpoints):
         if lost := set(before) - set(after):
             yield Violation("conversation shrank", f"a checkpoint lost {sorted(lost)}")
 

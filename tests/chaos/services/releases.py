@@ -4,8 +4,6 @@ A release is a copy of a service's sources. The release "slow" gets a first line
 start, and "bad" gets one that makes it crash. Any other name leaves the sources as they are.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The phases that every service goes through. Each asserts that its fault has happened."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -3,8 +3,6 @@
 It never sends SIGKILL, so a service that does not exit after SIGTERM fails the scenario.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import subprocess

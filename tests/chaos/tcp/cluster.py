@@ -1,7 +1,5 @@
 """Three members of hustings or etcd on a `Network`, and the times at which each one worked."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

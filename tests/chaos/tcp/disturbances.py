@@ -1,7 +1,5 @@
 """Disturbances of a leader's link. Each function returns when its disturbance has passed."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import signal

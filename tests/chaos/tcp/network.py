@@ -4,8 +4,6 @@ Each host is a nameless network namespace whose only link is a TUN device. One t
 packets between those devices. No packet can leave, and the namespaces vanish with the process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import fcntl
@@ -20,9 +18,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import NamedTuple, Optional, TypeVar
-
-T = TypeVar("T")
+from typing import NamedTuple
 
 CLONE_NEWNET = 0x40000000
 TUNSETIFF = 0x400454CA
@@ -49,7 +45,7 @@ class Packet(NamedTuple):
 
 
 # Returns a packet's further delay in seconds, or None to drop it.
-Fault = Callable[[Packet], Optional[float]]
+Fault = Callable[[Packet], float | None]
 
 
 def address(host: int) -> str:
@@ -139,7 +135,7 @@ class Network:
                 yield Packet(self._devices.index(device), data[19] - 1, data)
 
 
-def _in_new_thread(function: Callable[[], T]) -> T:
+def _in_new_thread[T](function: Callable[[], T]) -> T:
     """A namespace belongs to a thread, so this keeps a change of it from the caller."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(function).result()

@@ -112,7 +112,7 @@ def main():
     counts = defaultdict(Counter)
     backends = jaeger() if options.jaeger else contextlib.nullcontext((None, None))
     with backends as backend, ThreadPoolExecutor(options.jobs) as pool:
-        for name, readings in zip(names, pool.map(play, names)):
+        for name, readings in zip(names, pool.map(play, names), strict=True):
             for source, verdict, reasons in readings:
                 counts[source][verdict] += 1
                 if reasons:

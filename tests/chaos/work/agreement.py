@@ -4,8 +4,6 @@ These three are the *views*. The verdict of `hustings status` is the reference. 
 has a severity: `page` or the less urgent `ticket`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import pairwise

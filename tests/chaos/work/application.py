@@ -1,7 +1,5 @@
 """The application of a random incident. A file NODE.KIND is a fault; work.log gets what it did."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

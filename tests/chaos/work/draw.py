@@ -4,8 +4,6 @@ random_stage.py injects the faults into application.py and its members. A kind t
 list of choices is drawn more often. Times are in seconds.
 """
 
-from __future__ import annotations
-
 import random
 from typing import NamedTuple
 

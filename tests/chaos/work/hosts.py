@@ -5,8 +5,6 @@ member's faults from the files NODE.disk and NODE.clock, and routes its connecti
 `proxies`. The *views* are the answers of `status`, `why` and the alerts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import signal

@@ -15,7 +15,7 @@ ROUTINE = ("cold_start", "planned")
 
 
 def unix(text):
-    return datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp()
+    return datetime.fromisoformat(text).timestamp()
 
 
 class Reading:
@@ -116,7 +116,7 @@ class Reading:
         """
         runs = [run for run in self.runs if run[0] < self.end]
         starts = [first for first, _, _ in runs[1:]] + [self.end]
-        gaps = [(run[1], start) for run, start in zip(runs, starts)]
+        gaps = [(run[1], start) for run, start in zip(runs, starts, strict=False)]
         is_running = self.truth["state"] != "none" and gaps[-1][0] > self.end - 0.3
         gaps = [
             it for it in gaps[: -1 if is_running else None] if it[0] > self.truth["mark"] - SLACK

@@ -1,7 +1,5 @@
 """A loopback proxy for one member's connections to another."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import time

@@ -5,8 +5,6 @@ mentioned, and `expected` those that may be the headline. For the latter it samp
 without work every `STEP` seconds, and finds what blocked the work at that moment.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 
 from draw import DISKS, LINKS, STANDBY

@@ -1,7 +1,5 @@
 """One Prometheus for all clusters, with the shipped rules on a faster clock."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

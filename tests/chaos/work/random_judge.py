@@ -4,8 +4,6 @@ The verdict has two parts: whether the headline names an expected cause (model.p
 *breaches*, which are false statements such as an invented fault or wrong bounds on a gap.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Stages random incidents, or finds them staged, and sums up their scores."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import random
@@ -36,7 +34,7 @@ def deal(count: int, seed: int, names: list[str]) -> Iterator[Plan | ServicePlan
     rng = random.Random(seed)
     deck = names or DECK
     cards = (card for _ in itertools.count() for card in rng.sample(deck, len(deck)))
-    for number, card in zip(range(count), cards):
+    for number, card in zip(range(count), cards, strict=False):
         yield draw(seed, number) if card == "overlapping" else draw_service(rng, *card.split("."))
 
 

@@ -5,8 +5,6 @@ It judges the answers of `why` from each source (live, journals and spans), and 
 whose live answer is replaced by asking the current program about the stored journals.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from pathlib import Path

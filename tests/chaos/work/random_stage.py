@@ -1,7 +1,5 @@
 """Injects the faults of a plan into real processes, and records when each began and ended."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import signal
@@ -70,7 +68,7 @@ class RandomStage(Hosts):
         for fault in self.plan.faults:
             self.wait(began + fault.start - time.time())
             leader = self.last_start()[1]
-            roles = dict(zip("LFG", leader + NODES.replace(leader, "")))
+            roles = dict(zip("LFG", leader + NODES.replace(leader, ""), strict=True))
             injections += [pool.submit(self.inject, fault, roles[it]) for it in fault.targets]
 
         last = max(fault.start + (fault.length or 4) for fault in self.plan.faults)

@@ -11,8 +11,6 @@ Files stand in for the database: work.log gets each effect, and NODE.JOB holds t
   slow          A run takes 5 s.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

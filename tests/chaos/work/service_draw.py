@@ -9,8 +9,6 @@ how the workload runs. The step `nightfall` waits until the nightly job starts, 
 succeeds, and `mend` removes the injected faults.
 """
 
-from __future__ import annotations
-
 import random
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ a false statement, such as "nothing to do" after a lost run. A *control* is a ha
 such as a clean deploy, which must raise no alarm.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Plays an incident of the reference workload on real processes, and records the views."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json
@@ -82,7 +80,7 @@ class ServiceStage(Hosts):
         self.await_scrapes()
 
         leader = self.last_start()[1]
-        self.roles.update(zip("LFG", leader + NODES.replace(leader, "")))
+        self.roles.update(zip("LFG", leader + NODES.replace(leader, ""), strict=True))
 
     def perform(self, steps: list[str]) -> None:
         for step in steps:

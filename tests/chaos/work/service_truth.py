@@ -4,8 +4,7 @@ A *reading* is a moment at which the harness asked `status`, `why` and the alert
 fault, or "repair" after its repair. `calm` is the time just before the first fault.
 """
 
-from __future__ import annotations
-
+import itertools
 from typing import Any, NamedTuple
 
 from service_draw import KINDS, ServicePlan
@@ -43,7 +42,7 @@ class ServiceTruth:
     def outages(self) -> list[Gap]:
         """Returns the consumer's gaps. A handover may also take the drain limit."""
         times = [it.at for it in self.logged("consumer", "done")] + [self.end]
-        gaps = map(Gap, times, times[1:])
+        gaps = itertools.starmap(Gap, itertools.pairwise(times))
         return [it for it in gaps if it.length > OUTAGE + DRAIN_LIMIT * self.is_handover(it)]
 
     def is_handover(self, gap: Gap) -> bool:

@@ -101,7 +101,9 @@ class Stage:
             self.settle()
             self.wait(7 if self.jaeger else 3)  # a window needs a sign of life
             self.mark()
-            self.roles.update(zip("LFG", sorted("abc", key=lambda node: node != self.roles["W"])))
+            self.roles.update(
+                zip("LFG", sorted("abc", key=lambda node: node != self.roles["W"]), strict=True)
+            )
             calm = time.time()
             for step in filter(None, self.kind.steps.split("; ")):
                 name, *words = step.split()

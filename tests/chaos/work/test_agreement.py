@@ -1,7 +1,5 @@
 """Tests agreement.py, which compares the verdicts of `status`, `why` and the alerts."""
 
-from __future__ import annotations
-
 import re
 
 import pytest
@@ -20,8 +18,11 @@ def sample(status: tuple[str, int], why: str, *alerts: str, advises: bool = True
     return Sample(
         0,
         {"text": f"demo/main: a leads term 1\n  {status[0]}\n", "exit": status[1]},
-        {"state": dict(zip(("status", "severity"), why.split())), "nothing_to_do": not advises},
-        [dict(zip(("alertname", "severity"), alert.split())) for alert in alerts],
+        {
+            "state": dict(zip(("status", "severity"), why.split(), strict=False)),
+            "nothing_to_do": not advises,
+        },
+        [dict(zip(("alertname", "severity"), alert.split(), strict=False)) for alert in alerts],
     )
 
 

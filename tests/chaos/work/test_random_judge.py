@@ -5,9 +5,7 @@ member, begin, end). `period` is a time without work in an answer of `why`, with
 bound. A *breach* is a false statement.
 """
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -31,7 +29,7 @@ def fails(node: str, begin: int, end: int) -> str:
 def incident(log: str, *acts: tuple[str, str, int, int | None], way: str = "run") -> Truth:
     stored = {
         "plan": Plan(way, True, True, [], 60, False)._asdict(),
-        "acts": [dict(zip(("kind", "node", "begin", "end"), act)) for act in acts],
+        "acts": [dict(zip(("kind", "node", "begin", "end"), act, strict=False)) for act in acts],
         "calm": 0,
         "end": NOW,
     }
@@ -39,7 +37,7 @@ def incident(log: str, *acts: tuple[str, str, int, int | None], way: str = "run"
 
 
 def utc(seconds: float) -> str:
-    return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
+    return datetime.fromtimestamp(seconds, UTC).isoformat()
 
 
 def period(begin: int, end: int, least: float, most: float | None) -> dict[str, Any]:

@@ -5,8 +5,6 @@ and has a restart from 70 to 75. A gap above 2 s is an outage, or above 4 s at t
 *breach* is a false statement in an answer.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Container
 from typing import Any
@@ -35,7 +33,7 @@ def incident(kind: str, written: str, *pages: str) -> ServiceTruth:
     stored = {
         "plan": draw_service(random.Random(0), kind)._asdict(),
         "acts": [{"kind": "restart", "node": "a", "begin": 70, "end": 75}],
-        "roles": dict(zip("LFG", "abc")),
+        "roles": dict(zip("LFG", "abc", strict=True)),
         "calm": 10,
         "readings": {"fault": {"end": NOW}},
         "pages": pages,

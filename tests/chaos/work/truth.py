@@ -1,7 +1,6 @@
 """The facts of a random incident: what the harness did, and what the work wrote."""
 
-from __future__ import annotations
-
+import itertools
 import math
 from typing import Any, NamedTuple
 
@@ -63,7 +62,7 @@ class Truth:
         ticks = [it for it in self.lines if it.what == "tick" and not self.is_stale(it)]
         self.first_work = ticks[0].at
         times = [tick.at for tick in ticks if tick.at < self.end] + [self.end]
-        pauses = map(Gap, times, times[1:])
+        pauses = itertools.starmap(Gap, itertools.pairwise(times))
         self.gaps = [gap for gap in pauses if gap.length > self.period + 0.3]
 
     def is_stale(self, tick: Line) -> bool:

@@ -1,7 +1,5 @@
 """Asks `hustings why` and `hustings status`."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ worse without an upgrade step.
 Start it with `.ci/compatibility manuals`. The arguments select scenarios.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess
@@ -82,7 +80,7 @@ def main(chosen: list[str]) -> int:
         ]
         passed = [
             report(scenario, {variant: run.result() for variant, run in runs.items()})
-            for scenario, runs in zip(scenarios, started)
+            for scenario, runs in zip(scenarios, started, strict=True)
         ]
 
     print(f"{sum(passed)} of {len(passed)} programs passed")

@@ -1,7 +1,5 @@
 """Gives each run a database, and reads what it has stored."""
 
-from __future__ import annotations
-
 import contextlib
 import sqlite3
 from collections.abc import Iterator

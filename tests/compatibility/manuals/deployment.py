@@ -4,8 +4,6 @@ Each run has its own folder. situations.py drives it, and its exit codes and hea
 `outcome`, which judge.py compares with that of another build.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Samples a member's probes, `hustings status` and pages."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

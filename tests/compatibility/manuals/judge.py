@@ -1,7 +1,5 @@
 """Finds where a program fared worse on the candidate than on its own release."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Reads the programs out of a release's manual."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

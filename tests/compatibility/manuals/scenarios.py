@@ -1,7 +1,5 @@
 """The programs of the released manual and examples, and the situation that each is run in."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 

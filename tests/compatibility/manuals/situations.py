@@ -1,7 +1,5 @@
 """The courses that a run can take. A sleep here is part of the situation, and awaits no event."""
 
-from __future__ import annotations
-
 import time
 
 from deployment import Deployment

@@ -1,7 +1,5 @@
 """A PostgreSQL server with PgBouncer, and a proxy that delays and counts round trips."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -17,8 +17,6 @@ A step is SQL, a sleep in seconds, or `hold`. With asyncpg, `stall` leaves an ex
 With `fails_attempt`, Rust returns the error from its work, and prints what the member has recorded.
 """
 
-from __future__ import annotations
-
 import fcntl
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Starts and cancels the attempts of jobs as the member orders, and reports how they ended."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

@@ -1,7 +1,5 @@
 """One leadership, as work without asyncio sees it."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Generator
 from queue import Empty, SimpleQueue
@@ -25,7 +23,7 @@ class Leadership(BaseLeadership):
         self._wait(self._lease.sleep(seconds))
         return not self.stopping
 
-    def _wait(self, timeouts: Generator[float, None, None]) -> None:
+    def _wait(self, timeouts: Generator[float]) -> None:
         changes: SimpleQueue[None] = SimpleQueue()
         with self._lease.watch(lambda: changes.put(None)), contextlib.closing(timeouts):
             for timeout in timeouts:

@@ -1,7 +1,5 @@
 """The calls that seek leadership in this process. Only one of a member's clients leads at a time."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import threading

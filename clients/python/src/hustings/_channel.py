@@ -1,7 +1,5 @@
 """The socket to the member. Unlike a transport of asyncio, any thread may send and read."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """One connection to the member: it waits for one leadership, and renews its lease."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math
@@ -481,7 +479,7 @@ def _lease_end_of(answer: Answer | None) -> float | None:
     """Returns None unless the answer grants a lease. The event loop reports an invalid one."""
     try:
         return None if answer is None else _lease_end(json.loads(answer.line), answer.asked_at)
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return None
 
 

@@ -3,8 +3,6 @@
 Each belongs to a thread, and never reconnects by itself. This module does not import Django.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -1,8 +1,5 @@
 """The errors of this package, and its logger."""
 
-from __future__ import annotations
-
-import builtins
 import logging
 import re
 import traceback
@@ -119,9 +116,9 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
     """Yields the error and the causes that its traceback shows, the root cause last."""
     seen = set()
     while True:
-        # The error of a TaskGroup only counts its causes. Python 3.11 added the class.
-        while isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
-            error = error.exceptions[0]  # type: ignore[attr-defined]
+        # The error of a TaskGroup only counts its causes.
+        while isinstance(error, BaseExceptionGroup):
+            error = error.exceptions[0]
         if id(error) in seen:
             return
         seen.add(id(error))

@@ -5,27 +5,23 @@ Code can swallow a cancellation, so it is repeated. A task that is cleaning up (
 cannot be cancelled, and are only waited for.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
 import os
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import REMINDER_INTERVAL, log
 from ._lease import Lease
 from ._system import now
 from ._task_state import AnyioCall, anyio_calls, executor_calls, is_cleaning_up, with_awaited
 
-T = TypeVar("T")
-
 # The seconds between the first cancellation and its first repetition.
 CLEANUP_MIN = 1.0
 REPEAT_INTERVAL = 0.1
-# Before Python 3.12, `wait_for` drops a cancellation if its result is there. In busy work, a timer
-# can meet that moment every time, so each repetition covers several turns of the event loop.
+# A library may drop a cancellation if its result is there. In busy work, a timer can meet that
+# moment every time, so each repetition covers several turns of the event loop.
 REPEAT_TURNS = 5
 
 
@@ -96,9 +92,8 @@ class Execution:
         # What a cleanup has started is spared with it, so it is not tracked by itself.
         cleanup = {it for task in filter(is_cleaning_up, awaited) for it in with_awaited(task)}
         for future in awaited - self._tasks:
-            if isinstance(future, asyncio.Task) and (
-                future not in cleanup or _was_cancelled(future)
-            ):
+            # A TaskGroup cancels its children only once.
+            if isinstance(future, asyncio.Task) and (future not in cleanup or future.cancelling()):
                 self._tasks.add(future)
                 future.add_done_callback(self._forget)
 
@@ -120,7 +115,9 @@ class Execution:
             self._on_end()
 
 
-async def keeping_failure(lease: Lease, work: Awaitable[T], *, may_exit: bool = False) -> T | None:
+async def keeping_failure[T](
+    lease: Lease, work: Awaitable[T], *, may_exit: bool = False
+) -> T | None:
     """Awaits the work. Its exception goes to `lease.failure`, and not to the task.
 
     With `may_exit`, SystemExit propagates, which ends the event loop.
@@ -130,7 +127,7 @@ async def keeping_failure(lease: Lease, work: Awaitable[T], *, may_exit: bool = 
         return await work
     except asyncio.CancelledError:
         pass
-    except (KeyboardInterrupt, GeneratorExit):
+    except KeyboardInterrupt, GeneratorExit:
         raise
     except BaseException as error:
         if os.getpid() != pid or (may_exit and isinstance(error, SystemExit)):
@@ -140,8 +137,3 @@ async def keeping_failure(lease: Lease, work: Awaitable[T], *, may_exit: bool = 
 
     # A task keeps the error that has cancelled it. Unlike the first, this one holds none of the work.
     raise asyncio.CancelledError
-
-
-def _was_cancelled(task: asyncio.Task[Any]) -> bool:
-    """A TaskGroup cancels its children only once. Python 3.11 added both it and `cancelling`."""
-    return hasattr(task, "cancelling") and bool(task.cancelling())

@@ -3,8 +3,6 @@
 Python shuts `concurrent.futures` down before it runs the handlers of `atexit`.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """The part of holding a leadership that a single loop and jobs share."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The declaration of a job. This module checks types, and the member checks names and schedules."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import re
@@ -139,7 +137,7 @@ def _check_work(name: str, work: object) -> None:
 
     try:
         signature = inspect.signature(work, follow_wrapped=False)
-    except (TypeError, ValueError, NameError):
+    except TypeError, ValueError, NameError:
         # Built-in functions have no signature, and an annotation may name what is not imported.
         return
     try:

@@ -1,7 +1,5 @@
 """One leadership, as the work sees it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Generator, Iterator
@@ -91,7 +89,7 @@ class Leadership(BaseLeadership):
         await self._wait(self._lease.sleep(seconds))
         return not self.stopping
 
-    async def _wait(self, timeouts: Generator[float, None, None]) -> None:
+    async def _wait(self, timeouts: Generator[float]) -> None:
         loop, changed = asyncio.get_running_loop(), asyncio.Event()
         with (
             self._lease.watch(lambda: loop.call_soon_threadsafe(changed.set)),

@@ -1,11 +1,9 @@
 """The lease of one leadership, and the attempts of jobs under it."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Callable, Generator, Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from ._errors import LeadershipLost, log
@@ -23,7 +21,7 @@ SLEEP_ENDLESS = 1e9
 BLOCKERS_MAX = 3
 # Only a test double grants a lease of more seconds.
 _LEASE_MAX = 3600
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # The jobs whose long sleep has been logged. None stands for plain work.
 _warned_of_sleep: set[str | None] = set()
 
@@ -235,13 +233,13 @@ class Lease:
         finally:
             self._watchers.discard(watcher)
 
-    def confirm(self) -> Generator[float, None, None]:
+    def confirm(self) -> Generator[float]:
         while not self.holds():
             if self.is_lost:
                 raise LeadershipLost(f"{self} has ended")
             yield WAIT_MAX
 
-    def sleep(self, seconds: float) -> Generator[float, None, None]:
+    def sleep(self, seconds: float) -> Generator[float]:
         self.on_activity()
         if seconds < SLEEP_ENDLESS:
             self._longest_sleep = max(self._longest_sleep, seconds)
@@ -258,7 +256,7 @@ class Lease:
             )
         return self.pass_time(self, seconds)
 
-    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float]:
         """Sleeps for this lease or one of its attempts. The test double overrides it."""
         until = now() + seconds
         while not sleeper.is_stopping and ((left := until - now()) > 0 or not sleeper.holds()):
@@ -295,7 +293,7 @@ class Attempt(Lease):
     def holds(self) -> bool:
         return not self.is_lost and self.parent.holds()
 
-    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float]:
         return self.parent.pass_time(sleeper, seconds)
 
 

@@ -1,7 +1,5 @@
 """Masks the secrets in an error. `src/raft/types/passwords.rs` explains the rules."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

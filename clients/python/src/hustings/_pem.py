@@ -1,7 +1,5 @@
 """Masks keys and certificates. `src/raft/types/pem.rs` explains the rules."""
 
-from __future__ import annotations
-
 import re
 
 MASK = "***"

@@ -1,7 +1,5 @@
 """The request lines of the lease protocol, as docs/internals/lease-protocol.md specifies."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Runs plain work, as opposed to jobs, under one leadership."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars
@@ -9,7 +7,6 @@ import inspect
 import threading
 import traceback
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeVar
 
 from . import _django
 from ._connection import Endpoint, Link
@@ -21,15 +18,13 @@ from ._lease import Lease
 from ._task_state import pending_contexts
 from ._tracing import traced
 
-T = TypeVar("T")
-
 # The tasks and timers that the work starts inherit it.
 _started_under: contextvars.ContextVar[Lease] = contextvars.ContextVar("hustings.lease")
 # These threads belong to this package, or stay idle in a pool after their calls.
 _HARMLESS_THREADS = ("hustings.", "asyncio_", "ThreadPoolExecutor-", "AnyIO worker")
 
 
-class SingleLoop(Holder, Generic[T]):
+class SingleLoop[T](Holder):
     def __init__(
         self,
         work: Callable[[Leadership], Awaitable[T]],

@@ -1,7 +1,5 @@
 """The calls that differ between Unix and Windows, where the client runs only without a member."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -1,10 +1,8 @@
 """Reads what a suspended task is doing.
 
 asyncio has no public interface for this, so all use of its internals is here. Where one is missing,
-these functions find less, and raise nothing. `.ci/scripts/clients pythons` tests them on several versions.
+these functions find less, and raise nothing.
 """
-
-from __future__ import annotations
 
 import asyncio
 import concurrent.futures
@@ -102,7 +100,7 @@ def _awaited_by(future: asyncio.Future[Any]) -> Iterator[object]:
             yield frame.f_locals.get("fut")
         for variable in frame.f_locals.values():
             # A group that another task has entered is not this task's to cancel.
-            is_group = _is(variable, getattr(asyncio, "TaskGroup", ()))
+            is_group = _is(variable, asyncio.TaskGroup)
             if is_group and getattr(variable, "_parent_task", None) is future:
                 yield from getattr(variable, "_tasks", ())
 

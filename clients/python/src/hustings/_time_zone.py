@@ -1,7 +1,5 @@
 """Refuses or warns of a time zone in this process's environment, which a sidecar cannot see."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Tells any process who leads, whether or not it seeks leadership."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

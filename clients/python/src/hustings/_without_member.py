@@ -1,7 +1,5 @@
 """HUSTINGS_LEAD: runs an application without a member, on the test double's model of jobs."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

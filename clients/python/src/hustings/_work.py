@@ -1,12 +1,10 @@
 """Runs the work under each leadership."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TypeVar, cast
+from typing import cast
 
 from . import _connection
 from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
@@ -18,10 +16,8 @@ from ._lease import Lease
 from ._single_loop import SingleLoop
 from ._tracing import flush_spans, preload
 
-T = TypeVar("T")
 
-
-async def while_leader(
+async def while_leader[T](
     work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
     *,
     socket: str | os.PathLike[str] | None = None,
@@ -49,7 +45,7 @@ async def while_leader(
 
     Libraries can swallow a cancellation. So after 1 s, cancelled work is cancelled again every
     0.1 s, with the tasks that it awaits. Cleanup in a `finally`, `except` or `async with` gets the
-    `drain_limit`. Before Python 3.11, `asyncio.run` cancels the runs at once on KeyboardInterrupt.
+    `drain_limit`.
 
     Args:
         work: An async function, or a list of `Job`.
@@ -95,7 +91,7 @@ def log_refusal(task: asyncio.Task[object]) -> None:
         log.error("this process will not lead", exc_info=error)
 
 
-async def contend(
+async def contend[T](
     work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
     endpoint: Endpoint,
     link: Link,
@@ -103,7 +99,7 @@ async def contend(
 ) -> T:
     try:
         result = await _lead_each_time(work, endpoint, link, call)
-    except (Exception, asyncio.CancelledError):
+    except Exception, asyncio.CancelledError:
         # Unlike `finally`, this leaves out a coroutine that is being closed, which cannot wait.
         await flush_spans()
         raise
@@ -112,7 +108,7 @@ async def contend(
     return result
 
 
-async def _lead_each_time(
+async def _lead_each_time[T](
     work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
     endpoint: Endpoint,
     link: Link,

@@ -11,8 +11,6 @@ Nothing can cancel a thread. After a lost leadership the work runs on until it r
 `lead.stopping`, or calls `lead.sleep` or `lead.confirm`. Only the fence stops its writes meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -25,7 +23,7 @@ import traceback
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Self, cast
 
 from . import _connection, _django, _exit, _leadership, _lease, _who_leads, _work
 from ._blocking_leadership import Leadership
@@ -35,8 +33,6 @@ from ._tracing import preload, traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
-T = TypeVar("T")
-R = TypeVar("R")
 
 # The module and function of callers that run in a process which should not lead.
 _WRONG_CALLERS = {
@@ -48,7 +44,7 @@ _WRONG_CALLERS = {
 }
 
 
-def while_leader(
+def while_leader[T](
     work: Callable[[Leadership], T] | Sequence[Job], *, socket: str | os.PathLike[str] | None = None
 ) -> T:
     """Calls `work(lead)` in this thread each time this process becomes the leader.
@@ -107,7 +103,7 @@ class Background:
         # The work cannot wait for its own end.
         self._runner.stop(wait=threading.current_thread() not in self._runner.work_threads)
 
-    def __enter__(self) -> Background:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -138,7 +134,7 @@ def _refuse_green_threads() -> None:
         )
 
 
-class _Runner(Generic[T]):
+class _Runner[T]:
     """Runs the asyncio client in a thread, and the work in new threads or in that of `serve`."""
 
     def __init__(
@@ -208,7 +204,7 @@ class _Runner(Generic[T]):
             self._ended.wait()
 
     @contextlib.contextmanager
-    def leaving_if_interrupted(self) -> Generator[None, None, None]:
+    def leaving_if_interrupted(self) -> Generator[None]:
         """Gives back the leadership in hand, and any that is on its way, if the block raises."""
         try:
             yield
@@ -259,7 +255,7 @@ class _Runner(Generic[T]):
         if _is_exit_status_0(attempt.failure):
             attempt.failure = None
 
-    async def _in_new_thread(self, name: str, lease: _lease.Lease, call: Callable[[], R]) -> R:
+    async def _in_new_thread[R](self, name: str, lease: _lease.Lease, call: Callable[[], R]) -> R:
         """A new thread has no stale thread-local state, such as a dead database connection."""
         ended: asyncio.Future[R] = self._loop.create_future()
 
@@ -296,7 +292,7 @@ class _Runner(Generic[T]):
         return ended.result()
 
 
-def _keeping_failure(lease: _lease.Lease, call: Callable[[], T]) -> T:
+def _keeping_failure[T](lease: _lease.Lease, call: Callable[[], T]) -> T:
     """Calls the work. Its exception goes to `lease.failure`, and the result is then not used."""
     try:
         return call()
@@ -315,7 +311,7 @@ def _is_exit_status_0(error: BaseException | None) -> bool:
     return isinstance(error, SystemExit) and error.code in (None, 0)
 
 
-def _call_work(work: Callable[[Leadership], T], lead: Leadership) -> T:
+def _call_work[T](work: Callable[[Leadership], T], lead: Leadership) -> T:
     with traced(lead._lease):
         return work(lead)
 

@@ -32,8 +32,6 @@ With Django:
 - Both calls work in a `TestCase`.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator, Iterator
 from typing import Any

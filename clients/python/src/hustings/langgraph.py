@@ -15,14 +15,12 @@ If you pass your own connection or pool, `setup` needs `autocommit=True`. It bui
 `CONCURRENTLY`, which would wait for the job's own open read.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import dataclasses
 import enum
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from ._fence.block import enter, transaction
 from ._fence.claim import DEFAULT_WAIT_MAX, Claim
@@ -47,8 +45,6 @@ __all__ = ["AsyncFencedPostgresSaver", "FencedPostgresSaver"]
 # Every statement of LangGraph's savers goes through this method. Without it, nothing is fenced.
 if not (hasattr(PostgresSaver, "_cursor") and hasattr(AsyncPostgresSaver, "_cursor")):
     raise ImportError("hustings cannot fence this langgraph-checkpoint-postgres: install version 3")
-
-_Saver = TypeVar("_Saver", "FencedPostgresSaver", "AsyncFencedPostgresSaver")
 
 
 class _Access(enum.Enum):
@@ -151,7 +147,7 @@ class FencedPostgresSaver(PostgresSaver):
         PostgresSaver.prune(_with(self, _Access.PRUNE), *args, **kwargs)
 
     @contextlib.contextmanager
-    def _cursor(self, *, pipeline: bool = False) -> Generator[Any, None, None]:
+    def _cursor(self, *, pipeline: bool = False) -> Generator[Any]:
         own = self._fence
         with super()._cursor() as cursor, contextlib.ExitStack() as stack:
             db = cursor.connection
@@ -237,7 +233,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
         await AsyncPostgresSaver.aprune(_with(self, _Access.PRUNE), *args, **kwargs)
 
     @contextlib.asynccontextmanager
-    async def _cursor(self, *, pipeline: bool = False) -> AsyncGenerator[Any, None]:
+    async def _cursor(self, *, pipeline: bool = False) -> AsyncGenerator[Any]:
         own = self._fence
         async with super()._cursor() as cursor, contextlib.AsyncExitStack() as stack:
             db = cursor.connection
@@ -256,7 +252,9 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
             yield cursor
 
 
-def _for_migrations(saver: _Saver) -> _Saver:
+def _for_migrations[Saver: (FencedPostgresSaver, AsyncFencedPostgresSaver)](
+    saver: Saver,
+) -> Saver:
     view = _with(saver, _Access.UNFENCED)
     # CREATE INDEX CONCURRENTLY waits for every older snapshot in the database, also that of the
     # job's own session, which cannot end meanwhile. A pipeline refuses it altogether.
@@ -264,7 +262,9 @@ def _for_migrations(saver: _Saver) -> _Saver:
     return view
 
 
-def _with(saver: _Saver, access: _Access) -> _Saver:
+def _with[Saver: (FencedPostgresSaver, AsyncFencedPostgresSaver)](
+    saver: Saver, access: _Access
+) -> Saver:
     """Returns a copy for one call, because parallel nodes use the saver at the same time."""
     view = copy.copy(saver)
     view._access = access

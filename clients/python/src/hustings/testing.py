@@ -8,8 +8,6 @@ For example:
         member.revoke()
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -18,8 +16,8 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from datetime import datetime, timezone
-from typing import Any, Literal, NamedTuple, Union
+from datetime import UTC, datetime
+from typing import Any, Literal, NamedTuple, Self
 
 from . import _connection
 from ._errors import log
@@ -33,14 +31,14 @@ from ._protocol import Ending
 
 __all__ = ["FakeMember"]
 
-_START = datetime(2030, 1, 1, tzinfo=timezone.utc)
+_START = datetime(2030, 1, 1, tzinfo=UTC)
 # Nothing announces the end of a thread, so a wait checks its condition this often.
 _POLL_INTERVAL = 0.002
 # Plain work is a single function that a client runs instead of a list of jobs. It is tracked like
 # an attempt, under an id that no attempt has: the scheduler counts from 1.
 _PLAIN_WORK_ID = 0
 
-_Sleeper = Union["asyncio.Task[Any]", threading.Thread]
+type _Sleeper = asyncio.Task[Any] | threading.Thread
 
 
 class FakeMember:
@@ -84,7 +82,7 @@ class FakeMember:
         self._waiting: list[_Link] = []
         self._holder: _Link | None = None
 
-    def __enter__(self) -> FakeMember:
+    def __enter__(self) -> Self:
         if _connection.double is not None:
             raise RuntimeError("another FakeMember is in use: leave its `with` block first")
         _connection.double = self._connect
@@ -440,7 +438,7 @@ class _Lease(Lease):
             self._changed.notify_all()
         return not self.is_lost
 
-    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float]:
         caller = _current_sleeper()
         with self._changed:
             alarm = _Alarm(rounded(self._member._time + seconds), sleeper)

@@ -1,7 +1,5 @@
 """One agent with one tool in each library, instrumented as that library's manual says."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any

@@ -7,8 +7,6 @@ caller, so the model's ledger of calls can be compared with what hustings report
 value runs a continuous and a scheduled job.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -3,8 +3,6 @@
 A function that is due rarely, or that no job declares, is also called once at the start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import inspect

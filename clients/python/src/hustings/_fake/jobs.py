@@ -1,7 +1,5 @@
 """The test double's model of a job: its due times, runs and losses, as in docs/jobs.md."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import deque

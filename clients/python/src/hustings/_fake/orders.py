@@ -1,8 +1,6 @@
 """Applies an operator's order to the test double's model of a job."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from .._errors import RefusedError
 from .._lease import rfc3339
@@ -84,4 +82,4 @@ def _refusal(job: FakeJob, problem: str) -> RefusedError:
 
 
 def _text(due: float) -> str:
-    return rfc3339(datetime.fromtimestamp(due, timezone.utc))
+    return rfc3339(datetime.fromtimestamp(due, UTC))

@@ -1,7 +1,5 @@
 """The test double's model of one run: whether and when it starts again, as in docs/jobs.md."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Literal

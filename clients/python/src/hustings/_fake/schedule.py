@@ -3,14 +3,12 @@
 Times are seconds since 1970. A *wall* time is a zone's local time, counted as if it were UTC.
 """
 
-from __future__ import annotations
-
 import bisect
 import calendar
 import functools
 import re
 import zoneinfo
-from datetime import datetime, timezone, tzinfo
+from datetime import UTC, datetime, tzinfo
 
 from .._job import parse_duration_ms
 
@@ -83,7 +81,7 @@ class Cron:
         raise ValueError("no such date exists. Check the day and the month")
 
     def _due_times(self, midnight: int) -> list[float]:
-        date = datetime.fromtimestamp(midnight, timezone.utc)
+        date = datetime.fromtimestamp(midnight, UTC)
         days_left = calendar.monthrange(date.year, date.month)[1] - date.day
         weeks = ["", str((date.day + 6) // 7), *(["l"] if days_left < 7 else [])]
         days = (
@@ -123,7 +121,7 @@ def parse(written: str) -> Period | Cron:
     if len(words) not in (5, 6):
         raise ValueError("FakeMember reads a period, or five cron fields and an optional zone")
 
-    cron = Cron(words[:5], _zone(words[5]) if len(words) == 6 else timezone.utc)
+    cron = Cron(words[:5], _zone(words[5]) if len(words) == 6 else UTC)
     # This raises for a date that never comes.
     cron.after(0)
     return cron
@@ -132,7 +130,7 @@ def parse(written: str) -> Period | Cron:
 @functools.cache
 def _zone(name: str) -> tzinfo:
     if name == "utc":
-        return timezone.utc
+        return UTC
     for known in zoneinfo.available_timezones():
         if known.lower() == name:
             return zoneinfo.ZoneInfo(known)

@@ -3,8 +3,6 @@
 It reads no clock. Its *answers* have the fields of the protocol's `leading`.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ The *mark* is a savepoint that is set right after the fence is taken. If it is g
 ends, the block has ended or failed the transaction, and the fence no longer holds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

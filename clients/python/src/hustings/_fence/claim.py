@@ -5,8 +5,6 @@ raise. A *block* is the body of `with transaction(...)`. An *entry* records a ca
 this attempt, with the `Facts` that it saw about the database and the fence's tables.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -1,7 +1,5 @@
 """The driver for Django's connections."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import re

@@ -4,18 +4,14 @@ The fence is written once, as coroutines. On a blocking library they never suspe
 runs them without an event loop.
 """
 
-from __future__ import annotations
-
 import abc
 import contextlib
 import enum
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from .._errors import HustingsError
-
-_T = TypeVar("_T")
 
 
 class State(enum.Enum):
@@ -126,12 +122,12 @@ def sqlstate(error: BaseException) -> object:
     return None
 
 
-def finish(coroutine: Coroutine[Any, Any, _T]) -> _T:
+def finish[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends."""
     try:
         coroutine.send(None)
     except StopIteration as end:
-        return cast("_T", end.value)
+        return cast("T", end.value)
     raise AssertionError("a blocking driver has suspended")
 
 

@@ -1,7 +1,5 @@
 """Lets each attempt enter a resource exclusively once, before any of its blocks shares the lock."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 import weakref

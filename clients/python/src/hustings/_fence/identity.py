@@ -4,8 +4,6 @@ The *token* orders leaders. A *group key* is a hash of the cluster's and the gro
 binds a resource to one group. A *stamp* tells apart two clusters with the same name and token.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from typing import NamedTuple

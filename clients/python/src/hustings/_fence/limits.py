@@ -4,8 +4,6 @@ It names the fence's `wait_max` if that has caused the error, or the session who
 (a `Blocker`). The errors keep their types and codes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

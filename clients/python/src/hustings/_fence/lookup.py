@@ -1,7 +1,5 @@
 """Chooses the driver for a connection, and imports no library that the user has not."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """The drivers for plain connections of sqlite3, psycopg and asyncpg."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import sys
@@ -22,8 +20,8 @@ class Sqlite(Driver):
 
     def __init__(self, db: Any) -> None:
         super().__init__(db)
-        # Python 3.12 added it. Unless it is a bool, `isolation_level` decides.
-        self._autocommit = getattr(db, "autocommit", None)
+        # Unless it is a bool, `isolation_level` decides.
+        self._autocommit = db.autocommit
 
         if id(db) in _read_only:
             self._allow_writes()

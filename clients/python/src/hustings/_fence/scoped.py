@@ -3,8 +3,6 @@
 It stands for another session in another task or Flask context, and after `remove`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import dataclasses

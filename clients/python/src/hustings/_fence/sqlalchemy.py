@@ -1,7 +1,5 @@
 """The drivers for SQLAlchemy's connections and sessions."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import time

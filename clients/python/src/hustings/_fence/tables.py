@@ -3,8 +3,6 @@
 A former leader that created lost tables again would find no newer token in them, and write.
 """
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The entry points of tracing. They do nothing without the package `opentelemetry-api`."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 

@@ -1,7 +1,5 @@
 """Sets up the tracing of the work. Importing this module needs `opentelemetry-api`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -213,7 +211,7 @@ def _command_work() -> Work | None:
             "group": variables.get("RAFT_FENCE_GROUP", "main"),
             "node": variables["HUSTINGS_NODE"],
         }
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
 
     # Otherwise TRACEPARENT names a scheduled attempt or an empty trace, and not the election.

@@ -3,8 +3,6 @@
 Each span gets its own attributes, because a kill loses all its open ancestors.
 """
 
-from __future__ import annotations
-
 import contextvars
 import os
 import re

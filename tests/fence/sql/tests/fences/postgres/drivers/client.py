@@ -8,8 +8,6 @@ The argument names the database driver: psycopg or asyncpg. The test steers it w
 4. It commits that job, prints `wrote`, and commits further jobs until its token is refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import os
