@@ -32,14 +32,13 @@ export type Link = Pick<Connection, keyof Connection>;
 
 /** Has at most two requests under way, apart from the release. */
 export class Connection {
+  readonly #outcome = Promise.withResolvers<Lease | Setback>();
   /** Rejects if trying again cannot help. */
-  readonly granted: Promise<Lease | Setback>;
+  readonly granted = this.#outcome.promise;
   /** The member has accepted all jobs, and was asked for leadership. */
   hasAskedToLead = false;
   /** The member has accepted any jobs, and has then shown that it lacks a part of the protocol. */
   isTooOld = false;
-  #settle!: (outcome: Lease | Setback) => void;
-  #refuse!: (error: HustingsError) => void;
   readonly #path: string;
   readonly #socket: Socket;
   #lease: Lease | undefined;
@@ -57,9 +56,6 @@ export class Connection {
   #timer: NodeJS.Timeout | undefined;
 
   constructor(path: string, jobs: readonly Job[], warn: Warn) {
-    this.granted = new Promise((resolve, reject) => {
-      [this.#settle, this.#refuse] = [resolve, reject];
-    });
     this.#path = path;
     this.#undeclared = [...jobs];
     this.#hasJobs = jobs.length > 0;
@@ -78,10 +74,10 @@ export class Connection {
       });
     });
     this.#socket.on("error", (error: NodeJS.ErrnoException) => {
-      if (error.syscall === "connect") this.#settle({ cause: error.message, error });
+      if (error.syscall === "connect") this.#outcome.resolve({ cause: error.message, error });
     });
     this.#socket.on("close", () => {
-      this.#settle({ cause: "the member closed the connection" });
+      this.#outcome.resolve({ cause: "the member closed the connection" });
       if (this.#lease === undefined || this.#lease.signal.aborted) return;
       // The job in hand gets the rest of the lease. No answer can come, so there is no grace.
       this.#lease.stop();
@@ -170,7 +166,7 @@ export class Connection {
     } catch (cause) {
       const problem = `cannot use the answer on ${this.#path} (${String(cause)})`;
       const remedy = "Check that it is the socket of a hustings member";
-      this.#refuse(new HustingsError("REFUSED", `${problem}. ${remedy}`, { cause }));
+      this.#outcome.reject(new HustingsError("REFUSED", `${problem}. ${remedy}`, { cause }));
       this.#end(problem);
     }
   }
@@ -180,7 +176,7 @@ export class Connection {
     const [job] = this.#undeclared;
     if (this.#showsOldMember(answer)) {
       this.isTooOld = true;
-      this.#refuse(new HustingsError("REFUSED", TOO_OLD));
+      this.#outcome.reject(new HustingsError("REFUSED", TOO_OLD));
       this.#end(TOO_OLD);
     } else if (state === "leading") {
       this.#extend(answer);
@@ -190,13 +186,13 @@ export class Connection {
       this.#sent.shift();
       this.#declareOrLead();
     } else if (!this.hasAskedToLead && answer.error === "invalid_job") {
-      this.#settle({ cause: protocol.text(answer, "message"), refusesJobs: true });
+      this.#outcome.resolve({ cause: protocol.text(answer, "message"), refusesJobs: true });
     } else if (!this.hasAskedToLead && answer.error === "invalid_request") {
-      this.#settle({ cause: TOO_OLD, refusesJobs: true });
+      this.#outcome.resolve({ cause: TOO_OLD, refusesJobs: true });
     } else if (state === "refused") {
       const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
       const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
-      if (!isTemporary) this.#refuse(new HustingsError("REFUSED", cause));
+      if (!isTemporary) this.#outcome.reject(new HustingsError("REFUSED", cause));
       this.#end(cause);
     } else {
       this.#end(`the member answered "${state}"`);
@@ -229,7 +225,7 @@ export class Connection {
     if (answer.stop === true) lease.takeStop();
     else if (hadEnded) lease.notify();
     lease.takeOrders(protocol.ordersOf(answer));
-    this.#settle(lease);
+    this.#outcome.resolve(lease);
   }
 
   #leaseOf(grant: protocol.Answer): Lease {
@@ -254,7 +250,7 @@ export class Connection {
 
   #end(cause: string): void {
     clearTimeout(this.#timer);
-    this.#settle({ cause });
+    this.#outcome.resolve({ cause });
     this.#lease?.lose(cause);
   }
 }

@@ -36,17 +36,16 @@ const RESTART_PAUSE_MS = 1000;
 
 /** Grants leadership at once or never, and orders the attempts of jobs on the real clock. */
 export class LocalLink implements Link {
-  readonly granted: Promise<Lease | Setback>;
+  readonly #outcome = Promise.withResolvers<Lease | Setback>();
+  readonly granted = this.#outcome.promise;
   readonly hasAskedToLead = true;
   readonly isTooOld = false;
-  #settle!: (outcome: Lease | Setback) => void;
   readonly #lease = new Lease(LOCAL_GRANT, undefined);
   readonly #scheduler = new FakeScheduler();
   #timer: NodeJS.Timeout;
 
   constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean, warn: Warn) {
     for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode, warn);
-    this.granted = new Promise((resolve) => (this.#settle = resolve));
 
     if (mode === "never") {
       // As a wait for a member does, this keeps the process alive until the call's signal aborts.
@@ -66,7 +65,7 @@ export class LocalLink implements Link {
 
   release(): void {
     clearTimeout(this.#timer);
-    this.#settle({ cause: "the call has ended" });
+    this.#outcome.resolve({ cause: "the call has ended" });
     this.#lease.lose("the work has returned");
   }
 
@@ -89,7 +88,7 @@ export class LocalLink implements Link {
     this.#scheduler.takeOver(Date.now());
     this.#timer = setInterval(this.#tick.bind(this), TICK_MS);
     this.#lease.validUntil = Infinity;
-    this.#settle(this.#lease);
+    this.#outcome.resolve(this.#lease);
   }
 
   #tick(): void {
