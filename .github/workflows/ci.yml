@@ -19,7 +19,7 @@ env:
   CARGO_INCREMENTAL: "0"
   CARGO_PROFILE_DEV_DEBUG: "0"
   # Pinned, because a new Clippy brings new warnings.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
 
 jobs:
   readme:
@@ -85,10 +85,13 @@ jobs:
       - run: >-
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
           --target x86_64-pc-windows-msvc,aarch64-apple-darwin
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - run: |
           sudo apt-get update
-          sudo apt-get install --yes pgbouncer postgresql python3-venv shellcheck
-      # It installs the oldest supported Rust.
-      - if: matrix.gate == 'package'
-        uses: mamba-org/setup-micromamba@v2
+          sudo apt-get install --yes pgbouncer postgresql shellcheck
       - run: .ci/${{ matrix.gate }}

@@ -26,6 +26,9 @@ jobs:
           working-directory: clients/python
           args: --release --out dist
           manylinux: "2_28"
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - name: Add the fence's SQL
         run: |
           python3 -m venv tools

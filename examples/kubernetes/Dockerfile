@@ -1,6 +1,6 @@
 # From the top of the repository:
 #   docker build -f examples/kubernetes/Dockerfile -t planner:1 .
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo install --locked --path crates/cli --root /out

@@ -494,7 +494,7 @@ impl ObserverBacklog {
     pub(crate) fn count_delivered(&self) {
         let before = self
             .waiting
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(1)));
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(1)));
         if before.is_ok_and(|before| before <= 1) {
             self.late.store(false, Ordering::Relaxed);
         }

@@ -167,21 +167,25 @@ macro_rules! number {
 number!(
     /// A Raft term (paper §5.1). It increases with each election, has at most one leader, and is
     /// that leader's fencing token.
-    Term, "T"
+    Term,
+    "T"
 );
 number!(
     /// The number of times that a node has started on its disk. Durable; the first start is 1.
-    Incarnation, "i"
+    Incarnation,
+    "i"
 );
 number!(
     /// A random id drawn at each process start. It distinguishes two processes that run on copies
     /// of one disk, and so have the same incarnation. In a journal, 0 means unknown.
-    StartId, ""
+    StartId,
+    ""
 );
 number!(
     /// A hash of the members and disks in a cluster's first record. It distinguishes two clusters
     /// with the same name. 0 before the first record.
-    ClusterHash, ""
+    ClusterHash,
+    ""
 );
 
 impl ClusterHash {

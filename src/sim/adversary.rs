@@ -146,7 +146,7 @@ impl Adversary {
             shortest: (promise_min + Duration::from_millis(1)).min(timing.promise),
             drift: i32::try_from(timing.drift_ppm).unwrap_or(0),
             trusts_refused: rng.chance(0.1),
-            timing_rng: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
+            timing_rng: (seed % 4 == 3).then(|| Rng::stream(seed, "retiming")),
             bootstrapped: false,
             wipes: 0,
             counter: ChainCounter::new(nodes, timing.promise),

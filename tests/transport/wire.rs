@@ -308,7 +308,7 @@ fn a_transport_that_uses_serde_loses_nothing() {
 
         let json = serde_json::to_string(&sent).unwrap();
         assert_eq!(serde_json::from_str::<(Request, Reply)>(&json).unwrap(), sent);
-        let positional = postcard::to_allocvec(&sent).unwrap();
+        let positional = postcard::to_vec(&sent).unwrap();
         assert_eq!(postcard::from_bytes::<(Request, Reply)>(&positional).unwrap(), sent);
     }
 }

@@ -141,7 +141,7 @@ fn read_facts(
 
 /// Returns the span's process and bootstrap hash; `None` unless it is a `raft.*` span.
 fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
-    let attributes = Some(&span.attributes).filter(|_| span.name.starts_with("raft."))?;
+    let attributes = span.name.starts_with("raft.").then_some(&span.attributes)?;
     let hex = |key| u128::from_str_radix(attributes.text(key)?, 16).ok();
     let id = |key| u64::try_from(hex(key)?).ok();
     let who = Who {
@@ -306,7 +306,7 @@ impl<'t> FactReader<'t> {
     /// only if the leader's no-op was committed.
     fn established(&mut self) -> Option<Fact> {
         let attributes =
-            Some(self.attributes).filter(|_| base_name(self.span.name) == "raft.election")?;
+            (base_name(self.span.name) == "raft.election").then_some(self.attributes)?;
         Some(Fact::Established {
             time_to_election: attributes.seconds("raft.time_to_election"),
             time_to_leadership: Some(attributes.seconds("raft.time_to_leadership")?),

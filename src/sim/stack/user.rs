@@ -350,8 +350,8 @@ impl Process {
             match self.pick(9) {
                 0 => drop(self.call("resign", bound, elector.resign()).await),
                 1 => {
-                    let to = Some(self.members[self.pick(self.members.len())].clone())
-                        .filter(|_| self.chance(0.5));
+                    let member = self.members[self.pick(self.members.len())].clone();
+                    let to = self.chance(0.5).then_some(member);
                     self.call("transfer_to", bound, elector.transfer_to(to)).await;
                 }
                 2 => drop(self.call("proclaim", bound, elector.proclaim(vec![7; 10])).await),

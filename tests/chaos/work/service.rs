@@ -77,6 +77,7 @@ pub(crate) async fn run(jobs: &str) -> Result<(), BoxError> {
 
 fn install_provider() -> Result<SdkTracerProvider, BoxError> {
     // With rustls compiled in, the client needs a provider even for plain HTTP.
+    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let exporter = JsonExporter {
         client: reqwest::Client::new(),

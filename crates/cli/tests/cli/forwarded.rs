@@ -50,9 +50,9 @@ async fn forward(to: &str, only: &'static [u8]) -> String {
 /// each. `n0` leads.
 pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     let (mut peers, mut ports, mut all) = (Vec::new(), Vec::new(), Vec::new());
-    for at in 0..3 {
-        peers.push((node(at).to_string(), forward(&site.addresses[at], PEER_PREFACE).await));
-        ports.push(forward(&site.addresses[at], b"").await);
+    for (at, address) in site.addresses.iter().enumerate() {
+        peers.push((node(at).to_string(), forward(address, PEER_PREFACE).await));
+        ports.push(forward(address, b"").await);
     }
     for at in 0..3 {
         let member =

@@ -178,7 +178,7 @@ fn act_of_kind(kind: Kind, span: &Span<'_>, fields: &Fields<'_>, names: &mut Nam
         task: name(text(&["agent.task.id"])),
         by: name(by),
         about: name(about),
-        detail: name(step.or(Some(span.name).filter(|_| kind == Kind::Model))),
+        detail: name(step.or((kind == Kind::Model).then_some(span.name))),
         trace: span.trace,
         id: span.id,
         parent: span.parent,

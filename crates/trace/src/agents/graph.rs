@@ -169,7 +169,8 @@ impl Graph {
         let names: Vec<String> = self.single_points().map(Name::to_string).collect();
         let all = self.requests;
         let (points, were) = if names.len() == 1 { ("point", "was") } else { ("points", "were") };
-        let single = Some(names.join(", ")).filter(|_| !names.is_empty()).map(|names| {
+        let single = (!names.is_empty()).then(|| {
+            let names = names.join(", ");
             format!("single {points} of failure: {names} {were} part of all {all} requests")
         });
         let bottleneck = self.bottleneck().map(|((from, to), share)| {

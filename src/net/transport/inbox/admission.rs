@@ -74,12 +74,12 @@ pub(super) struct QueuedCount(Arc<AtomicUsize>);
 impl QueuedCount {
     pub(super) fn try_acquire(&self, limit: usize) -> bool {
         let more = |queued| (queued < limit).then_some(queued + 1);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).is_ok()
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, more).is_ok()
     }
 
     pub(super) fn release(&self) {
         let less = |queued: usize| queued.checked_sub(1);
-        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
     }
 }
 

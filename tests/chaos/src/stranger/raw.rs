@@ -75,8 +75,12 @@ fn headers(stream: u32, is_get: bool, path: &str) -> Vec<u8> {
 pub fn tls(folder: &Path) -> Result<TlsConnector, BoxError> {
     let mut authorities = RootCertStore::empty();
     authorities.add(CertificateDer::from_pem_file(folder.join("ca.crt"))?)?;
-    let config = ClientConfig::builder().with_root_certificates(authorities);
-    let mut config = config.with_no_client_auth();
+
+    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
+    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let config =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let mut config = config.with_root_certificates(authorities).with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(TlsConnector::from(Arc::new(config)))
 }

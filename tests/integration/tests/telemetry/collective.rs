@@ -204,10 +204,10 @@ pub(crate) async fn agents_that_wait_for_each_other_are_found_in_the_trace() {
     let traced = TracedCluster::of(3).await;
     traced.leader().await;
 
-    for at in 0..3 {
+    for (at, elector) in traced.electors.iter().enumerate() {
         let (state, next) = (AgentState::new(Activity::Working).queue(1), member((at + 1) % 3));
         let state = state.goal("book trip-44").waiting_for(next.as_str());
-        traced.electors[at].set_status(state.to_string()).expect("it runs");
+        elector.set_status(state.to_string()).expect("it runs");
     }
 
     let members_with_status = || -> std::collections::BTreeSet<String> {

@@ -171,7 +171,7 @@ fn of_killing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
     let members = Vec::from_iter(failing.map(|status| status.node.as_str()));
 
     let is_shared = matches!(kind, ConditionKind::WorkFailing | ConditionKind::JobFailing);
-    let job = Some(&*suspects.first()?.name).filter(|_| suspects.len() == 1);
+    let job = (suspects.len() == 1).then_some(&*suspects.first()?.name);
     (is_shared && !members.is_empty()).then(|| {
         advice::find_killer(&listed(&members)) + advice::ROLL_BACK + advice::pause_killer(job)
     })
@@ -188,7 +188,7 @@ fn of_failing_jobs(group: &Group, kind: ConditionKind) -> Option<Advice> {
 
     let jobs = BTreeSet::from_iter(active.iter().map(|job| &*job.name));
     if jobs.is_empty() {
-        let job = Some(&*paused.first()?.name).filter(|_| paused.len() == 1);
+        let job = (paused.len() == 1).then_some(&*paused.first()?.name);
         return Some(advice::resume(job, true));
     }
 

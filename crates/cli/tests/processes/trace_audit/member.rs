@@ -47,6 +47,10 @@ pub(super) async fn run(provider: Provider) -> Result<(), BoxError> {
         Provider::Own => {
             let exporter = opentelemetry_otlp::SpanExporter::builder().with_http();
             // With rustls compiled in, the client needs a provider even for plain HTTP.
+            #[allow(
+                deprecated,
+                reason = "rustls deprecates ring, which the feature `tls` promises"
+            )]
             let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
             let exporter = exporter.with_http_client(reqwest::Client::new()).build()?;
             let provider = telemetry::tracer_provider(exporter, Sampler::AlwaysOff).build();

@@ -120,7 +120,7 @@ impl Health {
 
     /// Returns the remedy for these paused jobs, if there are any.
     pub(super) fn advice_on_pauses(&self, jobs: &[&Name]) -> Option<Advice> {
-        let job = Some(&***jobs.first()?).filter(|_| jobs.len() == 1);
+        let job = (jobs.len() == 1).then_some(&***jobs.first()?);
         Some(advice::resume(job, jobs.iter().any(|job| self.has_failed(job))))
     }
 

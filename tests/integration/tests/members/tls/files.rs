@@ -172,6 +172,7 @@ fn an_installed_provider_is_used_and_none_is_installed() {
     let Files { ca, certificate, key } = Authority::new().files(&["a"], |_| {});
     let load = || Tls::from_pem(&*ca, &*certificate, &*key);
     load().expect("with ring");
+    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
     let provider = CryptoProvider { key_provider: &NoKeys, ..ring::default_provider() };
     provider.install_default().expect("the first");
     assert!(load().is_err_and(|error| error.to_string().contains("unsupported type")));

@@ -52,6 +52,7 @@ impl Authority {
 
     /// Returns a server configuration that requires a client certificate from this CA.
     pub(crate) fn server(&self, protocol: &[u8]) -> Arc<ServerConfig> {
+        #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
         let provider = Arc::new(ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).expect("a certificate");

@@ -81,6 +81,7 @@ async fn the_applications_own_http_exporter_sends_protobuf() {
     }
 
     let receiver = Receiver::http(None);
+    #[allow(deprecated, reason = "rustls deprecates ring, which the feature `tls` promises")]
     ring::default_provider().install_default().expect("the first one");
     let exporter = SpanExporter::builder()
         .with_http()
