@@ -50,7 +50,7 @@ async fn forward(to: &str, only: &'static [u8]) -> String {
 /// each. `n0` leads.
 pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     let (mut peers, mut ports, mut all) = (Vec::new(), Vec::new(), Vec::new());
-    for (at, address) in site.addresses.iter().enumerate() {
+    for (at, address) in site.addresses[..3].iter().enumerate() {
         peers.push((node(at).to_string(), forward(address, PEER_PREFACE).await));
         ports.push(forward(address, b"").await);
     }
