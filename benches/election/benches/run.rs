@@ -246,10 +246,10 @@ fn not_started(command: &Command, error: &std::io::Error) -> Failure {
     format!("cannot start {program}: {error}. Put etcd and etcdctl on PATH, or pass no-etcd").into()
 }
 
-/// Finds the `hustings` binary: this benchmark is in `target/PROFILE/deps`, and it is one level up.
+/// Finds the `hustings` binary of this benchmark's profile, in `target/PROFILE`.
 fn program() -> Result<PathBuf, Failure> {
-    let benchmark = env::current_exe()?;
-    let beside = benchmark.ancestors().nth(2).unwrap_or(&benchmark).join("hustings");
+    let profile = if cfg!(debug_assertions) { "debug" } else { "release" };
+    let beside = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name(profile).join("hustings");
     let program = env::var_os("HUSTINGS_PROGRAM").map_or(beside, PathBuf::from);
     if program.is_file() {
         return Ok(program);
