@@ -80,11 +80,10 @@ async fn after_a_crash_the_election_ends_before_the_lease_and_names_the_crash() 
 
     let killed_at = Instant::now();
     assert!(time_to_elect(&service).await > 2 * SECOND);
-    let elected_at = Instant::now();
     service.next_job().await;
-    assert!(elected_at.elapsed() > ms(50), "only the lease delays the work");
     assert!(killed_at.elapsed() < timing().promise + ms(20));
 
+    let mut waits = Vec::new();
     for events in &mut subscriptions {
         let mut losses = Vec::new();
         for kind in received(events).await {
@@ -93,11 +92,13 @@ async fn after_a_crash_the_election_ends_before_the_lease_and_names_the_crash() 
                 EventKind::ElectionStarted { trigger, .. } => {
                     assert_eq!(trigger, Trigger::ConnectionLost);
                 }
+                EventKind::BecameExclusive { after, .. } => waits.push(after),
                 _ => {}
             }
         }
         assert_eq!(losses, [LossOfLeader::ConnectionLost]);
     }
+    assert!(matches!(waits[..], [wait] if wait > ms(50)), "only the lease delays work: {waits:?}");
 }
 
 #[test]
