@@ -40,9 +40,9 @@ async def prompt_replies():
         reply = loop.create_future()
         loop.call_soon(lambda it=reply: it.done() or it.set_result(None))
         try:
-            await asyncio.wait([reply])
+            await reply
         except asyncio.CancelledError:
-            if not reply.done():
+            if reply.cancelled():
                 raise
         time.sleep(0.003)  # noqa: ASYNC251
 

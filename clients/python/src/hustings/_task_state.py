@@ -95,9 +95,6 @@ def _awaited_by(future: asyncio.Future[Any]) -> Iterator[object]:
     yield from getattr(future, "_children", ())
 
     for frame in _frames(future):
-        module = frame.f_globals.get("__name__")
-        if module == "asyncio.tasks" and frame.f_code.co_name == "wait_for":
-            yield frame.f_locals.get("fut")
         for variable in frame.f_locals.values():
             # A group that another task has entered is not this task's to cancel.
             is_group = _is(variable, asyncio.TaskGroup)
