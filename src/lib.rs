@@ -151,6 +151,7 @@
 //! Ousterhout, extended version), and "the dissertation" is *Consensus: Bridging Theory and Practice*
 //! (Ongaro).
 
+#![allow(rustdoc::redundant_explicit_links, reason = "without its feature, a module has no name")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![warn(clippy::mod_module_files, clippy::too_many_lines)]
 
