@@ -3,12 +3,13 @@
 import argparse
 import dataclasses
 import itertools
+import multiprocessing
 import os
 import statistics
 import sys
 import time
 from collections import defaultdict
-from multiprocessing.pool import AsyncResult, Pool
+from multiprocessing.pool import AsyncResult
 from pathlib import Path
 from typing import NamedTuple
 
@@ -84,7 +85,7 @@ def run_side_by_side(
 ) -> None:
     """Prints a row for each cell. The systems take turns, so that they meet the same load."""
     # A network ends only with its process, so each trial gets a new one.
-    with Pool(options.parallel, maxtasksperchild=1) as pool:
+    with multiprocessing.get_context("fork").Pool(options.parallel, maxtasksperchild=1) as pool:
         runs: dict[tuple[str, str], list[AsyncResult[Outcome]]] = defaultdict(list)
         for cell, _, system in itertools.product(cells, range(options.trials), systems):
             if system in (ETCD, LOCK) and not CELLS[cell].has_etcd:

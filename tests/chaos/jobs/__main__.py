@@ -8,6 +8,7 @@ an attempt's start or outcome (nemesis.py).
 """
 
 import argparse
+import multiprocessing
 import os
 import random
 import shutil
@@ -73,7 +74,8 @@ def main() -> None:
     # More clusters at once would saturate the machine, and jobs that are due each second would skip.
     workers = min(len(plans), 5 * (os.cpu_count() or 1))
     delays = [index % workers for index in range(len(plans))]
-    with ProcessPoolExecutor(workers) as pool:
+    # Only a forked worker can find the functions of `__main__.py`.
+    with ProcessPoolExecutor(workers, multiprocessing.get_context("fork")) as pool:
         for each, count in zip(plans, pool.map(play, plans, delays), strict=True):
             counts[each.way] += count
 

@@ -5,6 +5,7 @@ passes only if the judge finds the damage.
 """
 
 import argparse
+import multiprocessing
 import shutil
 import subprocess
 import sys
@@ -76,7 +77,8 @@ def main() -> int:
         parser.error(f"no run is named {min(unknown)}: choose from {', '.join(RUNS)}")
 
     # A lab needs a process of its own.
-    with ProcessPoolExecutor(options.parallel) as pool:
+    # Only a forked worker can find the functions of `__main__.py`.
+    with ProcessPoolExecutor(options.parallel, multiprocessing.get_context("fork")) as pool:
         passed = list(pool.map(partial(check, options.node_modules), options.runs or RUNS))
     return 0 if all(passed) else 1
 

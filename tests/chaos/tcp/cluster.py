@@ -1,10 +1,10 @@
 """Three members of hustings or etcd on a `Network`, and the times at which each one worked."""
 
 import contextlib
+import math
 import os
 import random
 import re
-import select
 import shutil
 import signal
 import subprocess
@@ -206,6 +206,5 @@ def issue_certificates(folder: Path, members: int, key: Sequence[str]) -> None:
 
 
 def _end_with_process(term: Term, pid: int) -> None:
-    with contextlib.suppress(ProcessLookupError), open(os.pidfd_open(pid)) as process:
-        select.select([process], [], [])
+    poll(lambda: not Path(f"/proc/{pid}").exists(), "for the end of the work", math.inf)
     term.has_ended = True
