@@ -4,6 +4,7 @@ import asyncio
 import fcntl
 import os
 import struct
+import tempfile
 from typing import NamedTuple
 
 # Seconds between two steps. A shorter overlap of two holders can go unseen.
@@ -27,7 +28,8 @@ class Log:
     """The steps of three forked candidates. It is in memory, so it delays nobody's fsync."""
 
     def __init__(self) -> None:
-        self._file = os.memfd_create("steps")
+        self._file, path = tempfile.mkstemp(dir="/dev/shm")
+        os.unlink(path)
         fcntl.fcntl(self._file, fcntl.F_SETFL, os.O_APPEND)
 
     def append(self, step: Step) -> None:
