@@ -1,5 +1,6 @@
 /* A wall clock that is CHAOS_WALL_AHEAD_S seconds ahead. */
 #include <dlfcn.h>
+#include <semaphore.h>
 #include <sys/time.h>
 #include <time.h>
 
@@ -16,6 +17,12 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = real_clock_gettime ? real_clock_gettime(clock, now) : (int)syscall(SYS_clock_gettime, clock, now);
     if (!failed && clock == CLOCK_REALTIME) now->tv_sec += ahead;
     return failed;
+}
+
+/* Some builds of Python wait for a lock until a time on the wall clock. The kernel needs the true time. */
+int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
+    struct timespec truly = {deadline->tv_sec - ahead, deadline->tv_nsec};
+    return sem_clockwait(semaphore, CLOCK_REALTIME, &truly);
 }
 
 /* Bash and Node read the wall clock this way. */

@@ -3,6 +3,7 @@
 
 #include <dlfcn.h>
 #include <netinet/in.h>
+#include <semaphore.h>
 #include <stdint.h>
 #include <sys/mman.h>
 #include <time.h>
@@ -25,6 +26,12 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = real_clock_gettime(clock, now);
     if (!failed && clock == CLOCK_REALTIME) now->tv_sec += *ahead_s;
     return failed;
+}
+
+/* Some builds of Python wait for a lock until a time on the wall clock. The kernel needs the true time. */
+int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
+    struct timespec truly = {deadline->tv_sec - *ahead_s, deadline->tv_nsec};
+    return sem_clockwait(semaphore, CLOCK_REALTIME, &truly);
 }
 
 /* CHAOS_ROUTE_<port> is the port of a proxy. Members keep their real addresses, which the CLI uses. */
