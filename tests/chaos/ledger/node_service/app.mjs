@@ -8,7 +8,6 @@ import { Job, whileLeader } from "hustings";
 import { randomUUID } from "node:crypto";
 import { createServer } from "node:http";
 import process from "node:process";
-import { ask } from "./agent.mjs";
 
 const provider = new TracerProvider({
   resource: resourceFromAttributes({ "service.name": process.env.OTEL_SERVICE_NAME }),
@@ -16,6 +15,9 @@ const provider = new TracerProvider({
 });
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 trace.setGlobalTracerProvider(provider);
+
+// The AI SDK has its own copy of OpenTelemetry's API, whose tracers miss a later provider.
+const { ask } = await import("./agent.mjs");
 
 /** Names the caller for the model's ledger. */
 function prompt(term = null, job = null) {
