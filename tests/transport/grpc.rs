@@ -65,6 +65,10 @@ impl Cluster for Loopback {
     type Transport = GrpcTransport;
 
     async fn transport(&mut self, node: &NodeId) -> GrpcTransport {
+        // Wine can keep a port for a moment after its listener was closed.
+        #[cfg(windows)]
+        until("the port is free", || std::net::TcpListener::bind(self.0[node]).is_ok()).await;
+
         let peers =
             self.0.iter().map(|(node, address)| (node.clone(), address.to_string())).collect();
         GrpcTransport::new(GrpcConfig {
