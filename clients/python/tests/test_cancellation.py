@@ -102,6 +102,27 @@ def test_a_swallowed_cancellation_is_repeated_and_cleanup_finishes(form, nesting
     assert member.failures == []
 
 
+def test_one_repetition_ends_work_that_drops_the_cancellations_of_timers(monkeypatch):
+    monkeypatch.setattr(_execution, "REPEAT_INTERVAL", 3600)
+    steps = []
+
+    async def step():
+        steps.append("started")
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.sleep(3600)
+
+        try:
+            await prompt_replies()
+        finally:
+            steps.append("ended")
+
+    with FakeMember(timeout=5) as member, start_async(as_work(step)):
+        member.grant()
+        wait_for("the start", lambda: steps)
+        member.revoke()
+        assert steps == ["started", "ended"]
+
+
 def test_a_timeout_cancels_until_the_attempt_ends():
     job = Job("a", as_work(swallow_twice), "1m", timeout=5, attempts=1)
     with FakeMember() as member, start_async([job]):

@@ -76,8 +76,7 @@ def main() -> int:
     if unknown := set(options.runs) - set(RUNS):
         parser.error(f"no run is named {min(unknown)}: choose from {', '.join(RUNS)}")
 
-    # A lab needs a process of its own.
-    # Only a forked worker can find the functions of `__main__.py`.
+    # A lab needs a process of its own, and only a fork can find the functions of `__main__.py`.
     with ProcessPoolExecutor(options.parallel, multiprocessing.get_context("fork")) as pool:
         passed = list(pool.map(partial(check, options.node_modules), options.runs or RUNS))
     return 0 if all(passed) else 1
