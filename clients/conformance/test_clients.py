@@ -282,7 +282,7 @@ def test_one_worker_of_node_cluster_works_and_its_death_hands_over(lab):
 
 @pytest.mark.long
 def test_kill_holder_spares_work_that_ends_after_its_loss_and_kills_hung_work(lab, client):
-    member = lab.member(SHORT_LEASE, "--drain-limit=100ms", "--kill-holder")
+    member = lab.member(SHORT_LEASE, "--drain-limit=100ms", "--kill-holder", "--work-timeout=5s")
     holder, _ = lead(lab, client.command, member)
     member.admin("resign")
     wait_until(lambda: not holder.ask("confirm"), "the leadership is lost")

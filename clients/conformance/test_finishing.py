@@ -122,7 +122,7 @@ def test_the_error_of_its_own_abort_is_no_failure(lab):
 
 
 def test_work_that_hangs_after_its_own_abort_is_killed(lab):
-    member = lab.member(SHORT_LEASE, "--kill-holder", "--drain-limit=500ms")
+    member = lab.member(SHORT_LEASE, "--kill-holder", "--drain-limit=500ms", "--work-timeout=1s")
     wait_until(member.is_ready, "it is ready")
     command = ["env", f"HUSTINGS_SOCKET={member.socket}", *PROGRAMS["node"], "end", "hang"]
 

@@ -7,7 +7,17 @@ import sys
 
 import pytest
 
-from harness import SHORT_LEASE, SHORT_LEASE_SECONDS, TIMEOUT, Connection, Lab, now, wait_until
+from harness import (
+    PROGRAM,
+    SHORT_LEASE,
+    SHORT_LEASE_SECONDS,
+    TIMEOUT,
+    Connection,
+    Lab,
+    now,
+    wait_until,
+)
+from processes import descendants, is_running
 from test_member import IDLE
 
 DRAIN_LIMIT = 0.5
@@ -21,11 +31,11 @@ signal.pause()
 """
 
 
-def connect_from_process(lab, member):
+def connect_from_process(lab, member, *wrapper):
     """Returns a connection, and the process that the member sees behind it."""
     connection = Connection(lab.keep(socket.socket(socket.AF_UNIX)))
     descriptor = connection.socket.fileno()
-    command = [sys.executable, "-c", CONNECT, str(descriptor), member.socket]
+    command = [*wrapper, sys.executable, "-c", CONNECT, str(descriptor), member.socket]
     process = lab.keep(subprocess.Popen(command, pass_fds=[descriptor], stdout=subprocess.PIPE))
     lab.callback(process.kill)
     process.stdout.readline()
@@ -44,7 +54,7 @@ def start(lab, *arguments, drain_limit=DRAIN_LIMIT):
 
 @pytest.mark.parametrize("cause", ["stall", "shutdown", "closed connection"])
 def test_a_holder_that_does_not_release_is_killed(lab, cause):
-    timeout = "1s" if cause == "stall" else "1m"
+    timeout = "1m" if cause == "shutdown" else "1s"
     member, holder, process = start(lab, "--kill-holder", f"--work-timeout={timeout}")
 
     began = now()
@@ -56,6 +66,48 @@ def test_a_holder_that_does_not_release_is_killed(lab, cause):
     assert process.wait(TIMEOUT) == -signal.SIGKILL
     assert now() - began > DRAIN_LIMIT + CLEANUP
     wait_until(lambda: "killed the client's process" in lab.logs(), "the member logs it")
+
+
+@pytest.mark.parametrize("flags", [[], ["--work-timeout=1m"]])
+def test_a_holder_with_time_left_lives_until_its_member_stops(lab, flags):
+    member, holder, process = start(lab, "--kill-holder", *flags)
+    holder.ask("renew", stop=True)
+
+    def stuck():
+        conditions = member.get("/status")[1]["conditions"]
+        return next((it for it in conditions if it["kind"] == "work_stuck"), None)
+
+    ticket = wait_until(stuck, "the work is overdue")
+    assert ticket["severity"] == "ticket" and f"process {process.pid}" in ticket["message"]
+    successor, _ = connect_from_process(lab, member)
+    assert successor.ask("lead")["state"] == "leading" and successor.ask("release") == IDLE
+    assert process.poll() is None
+
+    member.signal(signal.SIGTERM)
+    assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+
+def test_a_kill_takes_the_descendants_and_no_other_process(lab):
+    member = lab.member(SHORT_LEASE, "--drain-limit=500ms", "--work-timeout=1s", "--kill-holder")
+    member.connect()
+    _, sibling = connect_from_process(lab, member)
+    # A child, and one in a session of its own that has a child.
+    script = 'sleep 600 & setsid sh -c "sleep 600 & wait" & exec "$@"'
+    holder, process = connect_from_process(lab, member, "sh", "-c", script, "sh")
+    wait_until(lambda: len(descendants(process.pid)) == 3, "the children run")
+    children = descendants(process.pid)
+
+    holder.ask("lead")
+    assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+    wait_until(lambda: not any(map(is_running, children)), "they have ended")
+    assert sibling.poll() is None
+
+    def why():
+        command = [PROGRAM, "why", lab.directory / "a"]
+        return subprocess.run(command, check=False, capture_output=True, text=True).stdout
+
+    wait_until(lambda: f"process {process.pid} on single, with 3 of" in why(), "`why` names it")
 
 
 @pytest.mark.parametrize("flags", [[], ["--kill-holder=false"]])

@@ -46,7 +46,7 @@ def test_the_answers_have_the_documented_fields(lab):
     assert grant.pop("lease_ms") > 60_000 and grant.pop("fence") > 0 and grant.pop("node")
     bootstrap = grant.pop("bootstrap")
     assert len(bootstrap) == 16 and int(bootstrap, 16) > 0
-    assert grant.pop("features") == ["blocker", "deferred_stop", "late", "sleep"]
+    assert grant.pop("features") == ["blocked", "blocker", "deferred_stop", "late", "sleep"]
     leading = {"v": 1, "state": "leading", "stop": False}
     names = {"cluster": "jobs", "group": "mail", "traceparent": None, "drain_limit_ms": 7000}
     assert grant == leading | names

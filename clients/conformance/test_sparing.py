@@ -178,10 +178,8 @@ def test_a_single_member_kills_each_replacement_but_spares_its_last_worker(lab):
     # This job hangs once it is no longer told to show progress.
     command = [*COMMANDS["python"], json.dumps([{"name": "hangs", "timeout": 2}])]
     replacement, attempt = hang(lab, member, command)
-    last = lab.spawn(
-        "last", with_jobs("python", {"name": "other"}), {"HUSTINGS_SOCKET": member.socket}
-    )
-    wait_until(lambda: attempt.ask("alive") or "two clients" in lab.logs(), "both ask to lead")
+    last = lab.driver(with_jobs("python", {"name": "other"}), member.socket).process
+    attempt.ask("alive")
     assert_killed(replacement)
 
     wait_until(lambda: SPARES in lab.logs(), "the last worker is spared")

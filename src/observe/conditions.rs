@@ -328,7 +328,9 @@ impl Condition {
             (ConditionKind::NoLeader, Severity::Ticket) => {
                 "the group has a leader, but the link between it and this node is broken"
             }
-            (ConditionKind::WorkStuck, Severity::Ticket) => "the tokio runtime is blocked",
+            (ConditionKind::WorkStuck, Severity::Ticket) => {
+                "work does not respond, but has time left"
+            }
             _ if self.is_of_second_process() => SECOND_PROCESS_WORDS,
             _ if self.is_of_follower_disks() => FOLLOWER_DISK_WORDS,
             _ => self.kind.words(),

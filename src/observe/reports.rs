@@ -287,6 +287,19 @@ reports! {
         ..exit: Failure;
     }
 
+    /// `hustings run` killed a client whose cancelled work had not ended after its own time; always
+    /// has an error status
+    HolderKilled = report("raft.holder.killed", "holder_killed", AT_TERM).error("holder_killed") => {
+        /// the id of the killed process
+        pid: i32 = "holder_killed" "raft.holder.pid" Plain;
+        term: u64 = "work_term" "raft.term.work" Plain;
+        /// the jobs whose attempts had not been seen to end, separated by spaces; absent for plain
+        /// work, and if no attempt was in progress
+        jobs: Vec<String> = "jobs" "raft.holder.jobs" Sparse;
+        /// the number of its descendants that were killed with it
+        descendants: u64 = "descendants" "raft.holder.descendants" Plain;
+    }
+
     /// the leader found a stored attempt of a task's step that has no outcome
     StepLost = report("raft.step.lost", "step_lost", AT_TERM) => {
         /// the name of the step

@@ -39,6 +39,8 @@ type Start = (&'static str, u64, Instant);
 struct Workload {
     starts: Arc<Mutex<Vec<Start>>>,
     finish: CancellationToken,
+    /// Each `valid_until` that a run has read, with its fencing token.
+    deadlines: Arc<Mutex<Vec<(u64, Instant)>>>,
 }
 
 impl Workload {
@@ -55,12 +57,16 @@ impl Workload {
     }
 
     fn job(&self, name: &'static str, schedule: &str, end: CancellationToken) -> Job {
-        let starts = self.starts.clone();
+        let (starts, deadlines) = (self.starts.clone(), self.deadlines.clone());
         let job = Job::scheduled(name, schedule, move |lead, _| {
             starts.lock().unwrap().push((name, lead.fence().get(), Instant::now()));
-            let end = end.clone();
+            let (end, deadlines) = (end.clone(), deadlines.clone());
             async move {
-                end.cancelled().await;
+                while end.run_until_cancelled(sleep(SECOND / 10)).await.is_some() {
+                    let deadline =
+                        Instant::now() + lead.valid_until().since(hustings::clock::now());
+                    deadlines.lock().unwrap().push((lead.fence().get(), deadline));
+                }
                 Ok(())
             }
         });
@@ -288,5 +294,9 @@ async fn a_run_that_hangs_on_a_dead_disk_moves_after_a_minute() {
     assert!(token > work.starts("long")[0].0);
     let waited = moved_at - stalled_at;
     assert!((59 * SECOND..70 * SECOND).contains(&waited), "{waited:?}");
+
+    let deadlines = work.deadlines.lock().unwrap().clone();
+    let former = deadlines.iter().filter(|(fence, _)| *fence < token).map(|(_, at)| *at);
+    assert!(former.max().expect("a deadline") <= moved_at);
     cluster.disks[cluster.leader].clear();
 }

@@ -114,6 +114,14 @@ def descendants(pid: int) -> list[int]:
     return [*children, *(below for child in children for below in descendants(child))]
 
 
+def is_running(pid: int) -> bool:
+    """Whether the process exists, and is no zombie."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except FileNotFoundError, ProcessLookupError:
+        return False
+
+
 def signal_all(pids: Iterable[int], number: int) -> None:
     """Signals the processes in order, and skips those that have ended."""
     for pid in pids:

@@ -92,8 +92,8 @@ def test_fenced_writes_do_not_hide_a_blocked_event_loop_for_ever(start_member):
         wait_for("a refusal", lambda: outcome_of(lambda: write(lead)) == "refused")
         return time.monotonic() - began
 
-    # A job's renewals count as progress. Its limit is the timeout plus `tolerate_pauses`.
-    assert run_once(work, as_job=True) > 3
+    # The limit is the timeout plus `tolerate_pauses`.
+    assert run_once(work, as_job=True) > 2.5
 
 
 def test_a_leader_writes_while_it_stops(member):

@@ -123,6 +123,7 @@ impl Checker {
         | Fact::StartFailed { .. }
         | Fact::CommandStarted
         | Fact::CommandExited { .. }
+        | Fact::HolderKilled { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. } = record.fact
         {

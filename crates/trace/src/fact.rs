@@ -505,6 +505,18 @@ pub enum Fact {
         /// Its exit status, signal or error.
         exit: Box<str>,
     },
+    /// `hustings run` killed a client whose cancelled work had not ended.
+    #[non_exhaustive]
+    HolderKilled {
+        /// The id of its process.
+        pid: i32,
+        /// The term of that work.
+        term: u64,
+        /// The jobs whose attempts had not been seen to end.
+        jobs: Box<[Name]>,
+        /// The number of its descendants that were killed with it.
+        descendants: u64,
+    },
     /// A leader found a stored attempt of a task's step that has no outcome.
     #[non_exhaustive]
     StepLost {

@@ -171,6 +171,10 @@ fn fact(report: Report, state: Option<&State>, names: &mut Names) -> Option<Fact
         },
         Report::CommandStarted(_) => Fact::CommandStarted,
         Report::CommandExited(exited) => Fact::CommandExited { exit: exited.exit.text.into() },
+        Report::HolderKilled(reports::HolderKilled { pid, term, jobs, descendants }) => {
+            let jobs = jobs.iter().map(|job| names.get(job)).collect();
+            Fact::HolderKilled { pid, term, jobs, descendants }
+        }
         Report::StepLost(reports::StepLost { step, task, attempt, gave_up }) => {
             Fact::StepLost { task: names.get(&task), step: names.get(&step), attempt, gave_up }
         }

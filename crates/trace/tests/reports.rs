@@ -189,6 +189,8 @@ fn work_samples() -> Vec<Report> {
         WorkStalled { term, silent_for: ran, progress }.into(),
         WorkResumed { term, silent_for: ran, progress }.into(),
         CommandStarted {}.into(),
+        HolderKilled { pid: 42, term, jobs: vec!["a".into(), "b".into()], descendants: 2 }.into(),
+        HolderKilled { pid: 42, term, jobs: Vec::new(), descendants: 0 }.into(),
         StepLost { task: "t".into(), step: "plan".into(), attempt: 2, gave_up: true }.into(),
     ];
 

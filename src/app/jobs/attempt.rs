@@ -15,12 +15,12 @@ use crate::member::driver::{LossCause, OnStall};
 use crate::member::elector::{Leadership, WorkFailure};
 use crate::member::work::lease_cell::OnHandover;
 use crate::member::work::news::WorkEnd;
+use crate::member::work::running::Overrun;
+use crate::member::work::session::attempts::AttemptLimits;
+use crate::member::work::session::own_time::{Limit, OWN_TIME_DEFAULT};
 use crate::member::work::session::{OwnedSession, Session};
 use crate::observe::job_table::{Outcome, Reason, WallTime};
 use crate::raft::types::{Time, TraceContext};
-
-/// How long a run without a timeout, which may hang too, delays the handover for a stuck attempt.
-pub(in crate::app) const HANDOVER_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
@@ -80,14 +80,6 @@ pub(super) struct Running {
     pub(super) stage: Stage,
 }
 
-#[derive(Debug, Clone, Copy)]
-enum Limit {
-    /// The longest time from the start to the end.
-    Duration(Duration),
-    /// The longest time without a report of progress.
-    Silence(Duration),
-}
-
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Stage {
     Running {
@@ -99,6 +91,8 @@ pub(super) enum Stage {
     /// It has not ended although it was cancelled. Its outcome is recorded.
     Stuck {
         since: Time,
+        /// It is only overdue if the scheduler could not wait for its own time.
+        overrun: Overrun,
     },
 }
 
@@ -113,6 +107,13 @@ impl Attempt {
     #[must_use]
     pub fn due_text(&self) -> Option<String> {
         self.due.map(|due| due.to_string())
+    }
+
+    /// When its timeout passes or has passed; `None` if it has none. An operator's `cancel` counts
+    /// as its timeout.
+    #[must_use]
+    pub fn times_out_at(&self) -> Option<Time> {
+        self.lead.session.times_out_at()
     }
 
     /// Records a client's descriptions of database sessions that may block the attempt, one on each
@@ -183,14 +184,13 @@ impl Running {
         };
         let job = &plan.jobs[start.job].name;
         let name = log::describe(job, start.due, start.attempt);
-        let owner = OwnedSession::of_attempt(
-            &lead.session,
-            job,
-            name,
-            on_handover,
-            watchdog_timeout,
-            silence_limit,
-        )?;
+        let limits = AttemptLimits {
+            own: limit,
+            watchdog: watchdog_timeout,
+            sleep: silence_limit,
+            finish: serving.map(|serving| serving.finish_limit),
+        };
+        let owner = OwnedSession::of_attempt(&lead.session, job, name, on_handover, &limits)?;
 
         let session = owner.session().clone();
         let attempt = Attempt {
@@ -222,9 +222,13 @@ impl Running {
 
     pub(super) fn stuck_since(&self) -> Option<Time> {
         match self.stage {
-            Stage::Stuck { since } => Some(since),
+            Stage::Stuck { since, .. } => Some(since),
             _ => None,
         }
+    }
+
+    pub(super) fn is_overdue(&self) -> bool {
+        matches!(self.stage, Stage::Stuck { overrun: Overrun::Overdue, .. })
     }
 
     /// Whether the handover for another attempt, which got stuck at `stuck_at`, waits for this one.
@@ -237,7 +241,7 @@ impl Running {
             return false;
         };
 
-        let is_recent = now.since(stuck_at) < HANDOVER_DELAY_MAX;
+        let is_recent = now.since(stuck_at) < OWN_TIME_DEFAULT;
         if since <= stuck_at {
             is_recent || self.limit.is_some()
         } else {
@@ -246,14 +250,22 @@ impl Running {
     }
 
     /// When the attempt moves on to the next stage, unless it ends or makes progress.
-    pub(super) fn deadline(&self) -> Time {
+    /// `is_stopping`: leadership is about to move, which waits for no cancelled work's own time.
+    pub(super) fn deadline(&self, is_stopping: bool) -> Time {
         match (self.stage, self.limit) {
             (Stage::Running { since }, Some(Limit::Duration(limit))) => since + limit,
             (Stage::Running { .. }, Some(Limit::Silence(limit))) => {
                 self.stop_by.min(self.session.alive_at() + limit)
             }
             (Stage::Running { .. }, None) => self.stop_by,
-            (Stage::Cancelled { at }, _) => at + self.session.cancel_limit(),
+            (Stage::Cancelled { at }, _) => {
+                // A process that another run blocks cannot even learn of the cancellation.
+                let cancelled_at = at.max(self.session.may_block_until());
+                match is_stopping {
+                    true => cancelled_at + self.session.cancel_limit(),
+                    false => self.session.stuck_at(cancelled_at),
+                }
+            }
             (Stage::Stuck { .. }, _) => Time::NEVER,
         }
     }
@@ -298,6 +310,10 @@ impl Running {
     }
 
     pub(super) fn cancel(&mut self, reason: Reason, now: Time) {
+        if matches!(reason, Reason::TimedOut | Reason::Cancelled) {
+            self.session.end_own_time(now);
+        }
+
         if self.cancellation.is_none() {
             self.silent_since = (reason == Reason::TimedOut).then(|| self.session.alive_at());
             self.session.cancel();
@@ -306,9 +322,13 @@ impl Running {
         }
     }
 
-    pub(super) fn mark_stuck(&mut self, now: Time) {
-        self.session.mark_stuck();
-        self.stage = Stage::Stuck { since: now };
+    /// Gives up on the attempt, which was cancelled at `cancelled_at`.
+    pub(super) fn mark_stuck(&mut self, cancelled_at: Time, now: Time) {
+        let has_time_left = now < self.session.stuck_at(cancelled_at);
+        let overrun = if has_time_left { Overrun::Overdue } else { Overrun::Stuck };
+
+        self.session.mark_overrun(overrun);
+        self.stage = Stage::Stuck { since: now, overrun };
     }
 
     /// Returns the outcome, and the failure if any. `is_planned` says that a planned stop began.

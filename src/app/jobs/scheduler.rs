@@ -340,13 +340,16 @@ impl<'a> Scheduler<'a> {
 
     /// Cancels the attempts that are past their limit, and gives up on those that do not end.
     fn time_out(&mut self, now: Now) {
+        let is_stopping = self.is_stopping();
+        let is_due = |it: &&mut Running| now.monotonic >= it.deadline(is_stopping);
+
         let mut stuck = Vec::new();
-        for running in self.running.values_mut().filter(|it| now.monotonic >= it.deadline()) {
-            if matches!(running.stage, Stage::Running { .. }) {
-                running.time_out(now.monotonic);
-            } else {
-                running.mark_stuck(now.monotonic);
+        for running in self.running.values_mut().filter(is_due) {
+            if let Stage::Cancelled { at } = running.stage {
+                running.mark_stuck(at, now.monotonic);
                 stuck.push(running.start.job);
+            } else {
+                running.time_out(now.monotonic);
             }
         }
 
@@ -373,7 +376,11 @@ impl<'a> Scheduler<'a> {
     /// Returns when the first attempt got stuck, and its failure. `None` also while a handover would
     /// cost the runs of other jobs an attempt.
     fn stuck_attempt(&self, now: Now) -> Option<(Time, WorkFailure)> {
-        let stuck = self.running.values().filter_map(|it| Some((it.stuck_since()?, it)));
+        // An attempt that has time left must not turn a handover that has begun into a failure.
+        let has_begun = self.lead.session.lease.stop_cause().is_some();
+        let suspects = self.running.values().filter(|it| !(has_begun && it.is_overdue()));
+
+        let stuck = suspects.filter_map(|it| Some((it.stuck_since()?, it)));
         let (stuck_at, stuck) = stuck.min_by_key(|(since, _)| *since)?;
 
         let must_wait = self.running.values().any(|it| it.delays_handover(stuck_at, now.monotonic));
@@ -404,7 +411,8 @@ impl<'a> Scheduler<'a> {
 
         let wait = self.machine.next_ready_in(now).map_or(interval, |wait| wait.min(interval));
         let stop_at = lease.defers_stop().then(|| self.continuous_stop_at());
-        let deadlines = self.running.values().map(Running::deadline).chain(stop_at);
+        let is_stopping = self.is_stopping();
+        let deadlines = self.running.values().map(|it| it.deadline(is_stopping)).chain(stop_at);
         let deadlines =
             deadlines.chain(Some(self.requests_stop_at()).filter(|at| *at > now.monotonic));
         deadlines.fold(now.monotonic + wait, Time::min)

@@ -15,10 +15,10 @@ use tracing::instrument::WithSubscriber;
 
 use super::monitor::{self, Monitored};
 use super::signals;
-use crate::app::jobs::attempt::HANDOVER_DELAY_MAX;
 use crate::host::logging;
 use crate::member::elector::Elector;
 use crate::member::work::news::RuntimeState;
+use crate::member::work::session::own_time::OWN_TIME_DEFAULT;
 use crate::raft::types::Time;
 use crate::telemetry::BLOCKED_RUNTIMES;
 
@@ -177,7 +177,7 @@ impl Blocked<'_> {
     /// A short job's timeout does not fail a long run that has time left, as with any stuck attempt.
     fn has_failed(&self) -> bool {
         let work = self.elector.running_work();
-        let is_recent = self.elector.now().since(self.silent_since) < HANDOVER_DELAY_MAX;
+        let is_recent = self.elector.now().since(self.silent_since) < OWN_TIME_DEFAULT;
         work.has_timed_out_since(self.ran_at) && !work.has_time_left(self.silent_since, is_recent)
     }
 }

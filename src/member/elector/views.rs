@@ -27,7 +27,9 @@ impl Elector {
         if let Some(gate) = self.shared.request_gate.get() {
             return gate.enter().map(|pass| pass.lead.clone());
         }
-        self.leadership()
+
+        // A blocked holder keeps leadership while its run has time left, but answers no request.
+        self.leadership().filter(|lead| !lead.session.is_unresponsive(self.shared.clock.now()))
     }
 
     /// Returns the known leader and its advertised value, for example to redirect clients.

@@ -103,6 +103,8 @@ pub(crate) struct LeaseCell {
     revoked_at: AtomicU64,
     /// The work's deadline after a revocation.
     drain_until: AtomicU64,
+    /// The deadline of a stall that asks for a handover. It is withdrawn if the stall passes.
+    stall_deadline: AtomicU64,
 }
 
 impl LeaseCell {
@@ -134,6 +136,7 @@ impl LeaseCell {
             tolerated_pause: timing.tolerated_pause(),
             revoked_at: AtomicU64::new(u64::MAX),
             drain_until: AtomicU64::new(u64::MAX),
+            stall_deadline: AtomicU64::new(u64::MAX),
         }
     }
 
@@ -325,6 +328,17 @@ impl LeaseCell {
             Time::NEVER => Time::NEVER,
             until => until + grace,
         }
+    }
+
+    pub(crate) fn set_stall_deadline(&self, deadline: Time) {
+        self.stall_deadline.store(deadline.0, Ordering::Release);
+    }
+
+    /// The deadline of the drain that is under way or expected, or else of one that begins `now`.
+    pub(super) fn earliest_cut_off(&self, now: Time) -> Time {
+        // The driver moves a stall's deadline to the drain before it withdraws it.
+        let stall_deadline = Time(self.stall_deadline.load(Ordering::Acquire));
+        stall_deadline.min(self.drained_at(Duration::ZERO)).min(now + self.drain_limit)
     }
 
     /// When the lease counts as lapsed, unless it is renewed. That leaves the work one margin to

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::guard::SessionId;
+use super::running::Overrun;
 use crate::observe::reports::Progress;
 use crate::observe::work_state::WorkFailure;
 use crate::raft::types::{Term, Time};
@@ -35,7 +36,16 @@ pub enum ApplicationEvent {
     /// The socket was removed and cannot be made again, so no client can reconnect.
     SocketLost,
     /// The member has killed a client whose work hung.
-    HolderKilled,
+    HolderKilled {
+        /// The term of that work.
+        term: u64,
+        /// The client's process.
+        pid: i32,
+        /// The jobs whose attempts had not been seen to end. Empty for plain work.
+        jobs: Vec<String>,
+        /// The number of its descendants that were killed with it.
+        descendants: u64,
+    },
     /// A killed client was one of several workers, and its replacement has yet to start.
     ReplacementAwaited,
     /// That replacement asks for leadership, or is no longer expected.
@@ -51,7 +61,7 @@ pub enum ApplicationEvent {
     /// The member belongs to a `Service`, and expects that to ask for leadership.
     ServiceStarted,
     /// The client with this name has not released long after its work was cancelled.
-    ClientStuck(String),
+    ClientOverran(String, Overrun),
     /// That client has released, or is gone.
     ClientUnstuck(String),
 }
@@ -87,6 +97,9 @@ pub enum WorkEvent {
     FellSilent,
     /// A holder that fell silent renews again.
     Resumed,
+    /// Until then, a run that has time left may be what keeps the holder from responding. So its
+    /// silence is no stall, and its other attempts are not stuck.
+    MayBlockUntil(Time),
     /// The holder leaves without being asked to.
     Released,
     /// The work was ended because the member did not extend its lease in time.

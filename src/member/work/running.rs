@@ -1,7 +1,8 @@
 //! The state of a group's work and jobs, which the work, the scheduler and the driver share.
 //!
 //! Work is *silent* if its regular reports have stopped. It is *stalled* if it has exceeded its
-//! timeout or let a socket's lease lapse, and *stuck* if it runs on although it was cancelled.
+//! timeout or let a socket's lease lapse. If it runs on although it was cancelled, it is *overdue*
+//! while it has own time left, and *stuck* after that.
 
 mod pace;
 mod progress_times;
@@ -32,7 +33,7 @@ pub(crate) struct RunningWork {
     /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
     stalled: AtomicUsize,
     /// The number of instances that run on although they were cancelled.
-    stuck: AtomicUsize,
+    overruns: AtomicUsize,
     /// A `Service` runs the work: each attempt gets a thread, and a stuck one fails `/live`.
     is_service: AtomicBool,
     /// The `Service` has begun to stop, so its tokio runtime may shut down at any time.
@@ -126,9 +127,20 @@ pub(crate) struct Liveness {
     lapsed: AtomicBool,
     purpose: Mutex<Purpose>,
     pub(crate) pace: Pace,
-    /// The name of the work, once it is stuck.
-    stuck: OnceLock<String>,
+    /// The name of the work, once it is overdue or stuck.
+    overrun: OnceLock<String>,
+    is_stuck: AtomicBool,
     pub(crate) reported: ProgressTimes,
+}
+
+/// The state of cancelled work that still runs. Public only for `hustings run`, and not part of the
+/// API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Overrun {
+    /// It has own time left, so it may be a healthy call that takes long.
+    Overdue,
+    /// Its own time has passed.
+    Stuck,
 }
 
 /// The facts that the user has declared about an instance of work.
@@ -174,7 +186,7 @@ impl RunningWork {
         let running = self.running.lock();
         running
             .iter()
-            .filter(|work| !work.is_stalled() && work.stuck.get().is_none())
+            .filter(|work| !work.is_stalled() && work.overrun.get().is_none())
             .filter_map(|work| {
                 let since = work.pace.stopped_at(now)?;
                 Some(SilentWork { job: work.purpose().job.clone(), since })
@@ -299,7 +311,7 @@ impl RunningWork {
     /// The number of continuous jobs that run, and are neither stalled nor stuck.
     pub(crate) fn continuous_count(&self) -> usize {
         let running = self.running.lock();
-        let live = running.iter().filter(|it| !it.is_stalled() && it.stuck.get().is_none());
+        let live = running.iter().filter(|it| !it.is_stalled() && it.overrun.get().is_none());
         live.map(|work| work.purpose()).filter(|it| it.job.is_some() && !it.is_run).count()
     }
 
@@ -375,7 +387,7 @@ impl RunningWork {
     #[cfg(feature = "service")]
     pub(crate) fn has_time_left(&self, since: Time, awaits_unlimited: bool) -> bool {
         let running = self.running.lock();
-        let mut live = running.iter().filter(|it| !it.is_stalled() && it.stuck.get().is_none());
+        let mut live = running.iter().filter(|it| !it.is_stalled() && it.overrun.get().is_none());
         live.any(|work| match *work.purpose() {
             Purpose { is_run: true, has_time_limit, .. } => {
                 work.began <= since && (has_time_limit || awaits_unlimited)
@@ -411,45 +423,50 @@ impl RunningWork {
             lapsed: AtomicBool::new(false),
             purpose: Mutex::default(),
             pace: Pace::default(),
-            stuck: OnceLock::new(),
+            overrun: OnceLock::new(),
+            is_stuck: AtomicBool::new(false),
             reported: ProgressTimes::new(),
         });
         self.running.lock().push(work.clone());
         work
     }
 
-    /// Removes the work, and returns whether it was stalled or stuck.
+    /// Removes the work, and returns whether it was stalled, overdue or stuck.
     pub(crate) fn end(&self, work: &Arc<Liveness>) -> bool {
         let was_stalled = self.set_stalled(work, false) || work.is_stalled();
 
         let mut running = self.running.lock();
         running.retain(|running| !Arc::ptr_eq(running, work));
         self.count_faults(&running);
-        was_stalled || work.stuck.get().is_some()
+        was_stalled || work.overrun.get().is_some()
     }
 
-    pub(crate) fn set_stuck(&self, work: &Liveness, name: String) {
+    /// Work that is stuck stays so.
+    pub(crate) fn set_overrun(&self, work: &Liveness, name: String, overrun: Overrun) {
         let running = self.running.lock();
-        work.stuck.get_or_init(|| name);
+        work.overrun.get_or_init(|| name);
+        work.is_stuck.fetch_or(overrun == Overrun::Stuck, Ordering::Relaxed);
         self.count_faults(&running);
     }
 
     fn count_faults(&self, running: &[Arc<Liveness>]) {
-        let stuck = running.iter().filter(|work| work.stuck.get().is_some()).count();
-        self.stuck.store(stuck, Ordering::Relaxed);
+        let overruns = running.iter().filter(|work| work.overrun.get().is_some()).count();
+        self.overruns.store(overruns, Ordering::Relaxed);
 
         let stalled = running.iter().filter(|work| work.is_stalled()).count();
         self.stalled.store(stalled, Ordering::Relaxed);
     }
 
-    /// Names the stuck instances, if there are any.
-    pub(crate) fn stuck(&self) -> Option<String> {
-        if self.stuck.load(Ordering::Relaxed) == 0 {
+    /// Names the instances in that state, if there are any.
+    pub(crate) fn names_of(&self, overrun: Overrun) -> Option<String> {
+        if self.overruns.load(Ordering::Relaxed) == 0 {
             return None;
         }
 
         let running = self.running.lock();
-        let names: Vec<_> = running.iter().filter_map(|work| work.stuck.get().cloned()).collect();
+        let is_stuck = overrun == Overrun::Stuck;
+        let chosen = running.iter().filter(|it| it.is_stuck.load(Ordering::Relaxed) == is_stuck);
+        let names: Vec<_> = chosen.filter_map(|work| work.overrun.get().cloned()).collect();
         (!names.is_empty()).then(|| truncated(&names.join(", "), STATUS_LEN_MAX).to_owned())
     }
 

@@ -13,12 +13,13 @@
 //! while the driver or the work is blocked. `Command::Recheck` makes the driver notice the result.
 
 #[cfg(feature = "jobs")]
-mod attempts;
+pub(crate) mod attempts;
 mod hang;
+pub(crate) mod own_time;
 mod progress;
 #[cfg(feature = "jobs")]
 pub(crate) mod requests;
-mod stuck;
+pub(crate) mod stuck;
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -28,6 +29,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use self::own_time::{Limit, OwnTime};
 use super::end_state::EndState;
 use super::guard::{Guard, SessionId};
 use super::lease_cell::{LeaseCell, OnHandover, Phase};
@@ -92,6 +94,9 @@ pub(crate) struct Session {
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     pub(crate) timeout: Option<(Duration, OnStall)>,
+    own_time: OwnTime,
+    /// How long the work may go on once it is asked to stop, if that can be less than the drain limit.
+    finish_limit: Option<Duration>,
     /// Set if a hang is only recorded, and `hustings run` decides on the handover.
     hangs: OnceLock<Mutex<hang::Hangs>>,
     /// A longer sleep is logged, because it would count as a stall.
@@ -164,11 +169,18 @@ impl Session {
         guard.lease.takeover.begin_work(guard.lease.now());
         let liveness = handle.running_work.begin(guard.lease.now());
         liveness.purpose().must_progress = timeout.is_some();
-        liveness.purpose().has_time_limit = matches!(timeout, Some((_, OnStall::HandOver)));
+
+        let limit = match timeout {
+            Some((limit, OnStall::HandOver)) => Some(Limit::Silence(limit)),
+            _ => None,
+        };
+        liveness.purpose().has_time_limit = limit.is_some();
 
         Session {
             liveness,
             timeout,
+            own_time: OwnTime::new(limit),
+            finish_limit: None,
             hangs: OnceLock::new(),
             who: guard.who.clone(),
             lease: guard.lease.clone(),
@@ -265,16 +277,28 @@ impl Session {
         self.loss()
     }
 
-    /// The end of the lease, unless it is renewed; [`Time::ZERO`] once it is over.
+    /// The end of the lease unless it is renewed, or the earliest cut-off if that comes sooner;
+    /// [`Time::ZERO`] once it is over.
     pub(crate) fn valid_until(&self) -> Time {
         // Read the end first, so that it cannot come from a renewal after the loss.
-        let end = self.lease.end();
-        match self.on_handover {
+        let (end, now) = (self.lease.end(), self.lease.now());
+        let lease_end = match self.on_handover {
             OnHandover::Stop if !self.ending.is_over() => self.lease.valid_until(),
             OnHandover::Stop => Time::ZERO,
-            _ if self.holds(self.lease.now()) => end,
+            _ if self.holds(now) => end,
             _ => Time::ZERO,
-        }
+        };
+        lease_end.min(self.earliest_cut_off(now))
+    }
+
+    /// When the work is cancelled, if a handover begins `now` or has begun. The leader then gives
+    /// up the rest of its lease, so a successor need not wait for that.
+    fn earliest_cut_off(&self, now: Time) -> Time {
+        let finished_at = self.finish_limit.map_or(Time::NEVER, |limit| now + limit);
+        // A timeout cancels an attempt, and its retry may follow at once. Plain work drains first.
+        let times_out_at = if self.parent.is_some() { self.times_out_at() } else { None };
+
+        self.lease.earliest_cut_off(now).min(finished_at).min(times_out_at.unwrap_or(Time::NEVER))
     }
 
     /// Why the work was asked to stop or the session ended, once either has happened.
@@ -320,6 +344,11 @@ impl Session {
 
     /// When the work counts as stalled, unless it reports progress before then.
     fn stalls_at(&self) -> Time {
+        self.silence_ends_at().max(self.may_block_until())
+    }
+
+    /// When the work's timeout without progress passes.
+    fn silence_ends_at(&self) -> Time {
         self.timeout.map_or(Time::NEVER, |(limit, _)| self.liveness.alive_at() + limit)
     }
 

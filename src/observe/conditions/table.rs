@@ -248,7 +248,7 @@ kinds! {
     ReplicationStalled "replication_stalled" Page Waits Peers
         "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
     /// Work runs on although it was cancelled, or the tokio runtime of a `Service` is blocked. So
-    /// its process cannot run the work again. A blocked runtime is a ticket until the work times out.
+    /// its process cannot run the work again. It is a ticket while the work has time left.
     WorkStuck "work_stuck" Page Waits Reporter
         "work is stuck and cannot be stopped: restart its process",
     /// Three or more attempts of a run have failed, and it has not given up yet.

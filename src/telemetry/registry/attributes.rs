@@ -281,6 +281,7 @@ const TABLE: &[Attribute] = &[
             "malformed_reply",
             "storage_error",
             "work_dropped",
+            "holder_killed",
             "work_failed",
         ],
         "why a call, a write or work failed; a refusal is not an error",

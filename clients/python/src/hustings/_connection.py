@@ -29,7 +29,8 @@ RETRY_MIN, RETRY_MAX = 0.05, 1.0
 GRACE = 0.5
 # The renewal that the member holds back, and the report that ends its wait.
 UNANSWERED_MAX = 2
-# Without a `work_timeout`, the member bears a blocked holder for this many seconds after its lease.
+# Without a `work_timeout`, a member that lacks the feature `blocked` bears a blocked holder for this
+# many seconds after its lease.
 BLOCKED_MAX = 30.0
 ANSWER_POLL_INTERVAL = 0.001
 REMEDY = (
@@ -140,6 +141,9 @@ class Endpoint:
             raise RefusedError(TOO_OLD)
 
         connection = self._newest = await _connect(self._path, timeout)
+        if self.is_background:
+            # Nobody would restart this process, and the one with the other jobs may yet end.
+            connection.on_other_jobs = self._log_refusal
         try:
             if not await self._declare(connection):
                 connection.close()
@@ -157,14 +161,17 @@ class Endpoint:
             if not self._were_jobs_accepted:
                 raise
             # A sidecar that was rolled back may be upgraded again.
-            if str(error) != self._logged_refusal:
-                log.error("%s. No job runs in this process meanwhile; it keeps trying", error)
-                self._logged_refusal = str(error)
+            self._log_refusal(str(error))
             return False
 
         self._were_jobs_accepted = True
         self._logged_refusal = None
         return True
+
+    def _log_refusal(self, text: str) -> None:
+        if text != self._logged_refusal:
+            log.error("%s. No job runs in this process meanwhile; it keeps trying", text)
+            self._logged_refusal = text
 
 
 def socket_path(socket: str | os.PathLike[str] | None) -> str:
@@ -218,6 +225,8 @@ class Connection:
         self.warnings: list[str] = []
         # The member has accepted any jobs, and has then shown that it lacks a part of the protocol.
         self.is_too_old = False
+        # If set, it gets the refusal `other_jobs`, which is then only a setback.
+        self.on_other_jobs: Callable[[str], None] | None = None
         self._loop = asyncio.get_running_loop()
         self._channel = Channel(opened, self._read)
         self._is_closed = False
@@ -344,6 +353,9 @@ class Connection:
             if answer["error"] == "too_many_clients" or self._lease is not None:
                 log.warning("%s", text)
                 self._settle(None)
+            elif answer["error"] == "other_jobs" and self.on_other_jobs is not None:
+                self.on_other_jobs(text)
+                self._settle(None)
             self._settle(RefusedError(text))
             self._lose()
         else:
@@ -412,9 +424,7 @@ class Connection:
         """Asks the member whether the lease holds, in any thread. The event loop may be blocked."""
         lease = self._lease
         assert lease is not None
-        # These renewals must not hide for ever from the member that the event loop is blocked.
-        timeout_ms = lease.work_timeout_ms
-        blocked_max = BLOCKED_MAX if timeout_ms is None else timeout_ms / 1000
+        request, blocked_max = _blocked_renewal(lease)
         deadline = now() + GRACE
 
         while not lease.is_lost and now() < lease.valid_until + blocked_max:
@@ -426,7 +436,7 @@ class Connection:
             if now() < valid_until:
                 return True
 
-            if not self._channel.has_ended and self._channel.send_unless_waiting(_protocol.RENEW):
+            if not self._channel.has_ended and self._channel.send_unless_waiting(request):
                 deadline = now() + GRACE
             elif is_last_read:
                 return False
@@ -467,6 +477,16 @@ class Connection:
                 lease.is_lost = lease.is_stopping = True
         self._is_connected = False
         self._channel.disown()
+
+
+def _blocked_renewal(lease: Lease) -> tuple[bytes, float]:
+    """Returns the renewal for a blocked event loop, and for how many seconds it may be sent."""
+    if "blocked" in lease.grant.get("features", ()):
+        return _protocol.RENEW_BLOCKED, math.inf
+
+    # Plain renewals must not hide for ever from the member that the event loop is blocked.
+    timeout_ms = lease.work_timeout_ms
+    return _protocol.RENEW, BLOCKED_MAX if timeout_ms is None else timeout_ms / 1000
 
 
 def _lease_end(answer: Mapping[str, Any], asked_at: float | None) -> float:

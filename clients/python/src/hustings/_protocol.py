@@ -17,6 +17,7 @@ FEATURES = frozenset(("blocker", "deferred_stop", "late", "sleep"))
 LEAD = b'{"v":1,"op":"lead"}\n'
 LEADER = b'{"v":1,"op":"leader"}\n'
 RENEW = b'{"v":1,"op":"renew"}\n'
+RENEW_BLOCKED = b'{"v":1,"op":"renew","blocked":true}\n'
 
 
 class Ending(NamedTuple):

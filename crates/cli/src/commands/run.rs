@@ -34,6 +34,8 @@ mod launcher;
 mod log;
 #[cfg(unix)]
 mod member;
+#[cfg(target_os = "linux")]
+mod process_tree;
 #[cfg(unix)]
 mod reaper;
 #[cfg(unix)]

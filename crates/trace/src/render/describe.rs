@@ -222,6 +222,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::StartFailed { error, .. } => format!("cannot start: {}", printable(error)),
         Fact::CommandStarted => "starts its command".to_owned(),
         Fact::CommandExited { exit } => format!("its command ended: {}", printable(exit)),
+        Fact::HolderKilled { pid, term, .. } => {
+            format!("kills process {pid}, whose work of T{term} did not end")
+        }
         Fact::WorkOutcome { term, failure: None, .. } => format!("work of T{term} finished"),
         Fact::WorkOutcome { term, failure: Some(failure), .. } => {
             format!("work of T{term} failed: {}", printable(failure))

@@ -295,6 +295,7 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::PeerLost { .. }
             | Fact::PeerRegained { .. }
             | Fact::WorkDropped { .. }
+            | Fact::HolderKilled { .. }
             | Fact::WorkOutcome { .. }
             | Fact::WorkStalled { .. }
             | Fact::JobOrdered { .. }

@@ -41,6 +41,9 @@ impl Group {
 
         if self.stalled_since != before {
             self.run_gate.lock().is_stalled = self.stalled_since.is_stalled();
+            if let Some(lease) = &self.lease {
+                lease.set_stall_deadline(self.stall_deadline());
+            }
             // The deadlines and the rest that short steps rely on have changed.
             self.steady = None;
         }

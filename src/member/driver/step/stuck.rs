@@ -8,6 +8,7 @@ use crate::member::driver::peers::{is_member, members};
 use crate::member::driver::policy::restart::{FailedRuntime, Own, RUNTIME_BLOCKED, Survey, Wait};
 use crate::member::work::lease_cell::CUT_OFF_LIMIT;
 use crate::member::work::news::RuntimeState;
+use crate::member::work::running::Overrun;
 use crate::net::transport::StuckProbes;
 use crate::observe::conditions::Severity;
 use crate::raft::message::{Ability, Reply, ReplyBody, Request, Standing, Willingness};
@@ -46,19 +47,24 @@ impl GroupMut<'_> {
     }
 
     pub(super) fn drive_stuck_work(&mut self, now: Time) {
+        let overdue = self.group.running_work.names_of(Overrun::Overdue);
         let stuck_names = match self.group.failed_runtime {
             Some(FailedRuntime { after, .. }) => Some(format!(
                 "{RUNTIME_BLOCKED}: it has run no task for {} s or more, and the work has timed out",
                 after.as_secs()
             )),
-            None => self.group.running_work.stuck(),
+            None => self.group.running_work.names_of(Overrun::Stuck),
         };
         let Some(mut detail) = self.group.lifecycle.judge_stuck(now, stuck_names) else {
             if self.group.survey.take().is_some() {
                 self.io.inbox.condition().set_stuck(self.group.index, None);
             }
-            let blocked = self.group.runtime_blocked_for.map(|after| self.describe_block(after));
-            return self.group.diagnosis.record_stuck(blocked.map(|it| (Severity::Ticket, it)));
+            if overdue.is_some() {
+                self.abandon_former_work(now);
+            }
+
+            let ticket = self.describe_suspicion(overdue.as_deref());
+            return self.group.diagnosis.record_stuck(ticket.map(|it| (Severity::Ticket, it)));
         };
 
         // Only `hustings run` can end the work of a socket's client.
@@ -78,11 +84,27 @@ impl GroupMut<'_> {
             }
         }
         self.group.diagnosis.record_stuck(Some((Severity::Page, detail)));
+        self.abandon_former_work(now);
+    }
 
-        // The work will not end, and a wait for the drain limit would only delay the restart.
+    /// The work has outlasted a drain limit already. Another would only delay a restart or a stop.
+    fn abandon_former_work(&mut self, now: Time) {
         if self.is_service() && self.former_work().is_some() {
             self.group.control(now, Control::AbandonWork);
         }
+    }
+
+    /// Describes what looks hung but has time left, if anything does.
+    fn describe_suspicion(&self, overdue: Option<&str>) -> Option<String> {
+        if let Some(after) = self.group.runtime_blocked_for {
+            return Some(self.describe_block(after));
+        }
+
+        let names = self.group.lifecycle.application.overdue_work(overdue)?;
+        Some(format!(
+            "{names} was cancelled, and still runs. It counts as stuck after its timeout, or \
+             five minutes"
+        ))
     }
 
     fn describe_block(&self, after: Duration) -> String {
@@ -92,7 +114,8 @@ impl GroupMut<'_> {
             "To have a deadlock restart this replica, set a timeout for each job, or work_timeout"
         };
         format!(
-            "it has run no task for {} s or more, as in a deadlock or a long computation. {next}",
+            "{RUNTIME_BLOCKED}: it has run no task for {} s or more, as in a deadlock or a long \
+             computation. {next}",
             after.as_secs()
         )
     }

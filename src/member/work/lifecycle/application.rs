@@ -14,10 +14,10 @@
 use std::time::Duration;
 
 use crate::member::work::news::ApplicationEvent;
-use crate::member::work::running::{ApplicationFault, CommandSummary, FailedRun};
+use crate::member::work::running::{ApplicationFault, CommandSummary, FailedRun, Overrun};
 use crate::net::transport::Unready;
 use crate::observe::conditions::ConditionKind;
-use crate::observe::reports::{CommandExited, CommandStarted, Report};
+use crate::observe::reports::{CommandExited, CommandStarted, HolderKilled, Report};
 use crate::observe::work_state::WorkFailure;
 use crate::raft::message::{Fault, FaultKind, STATUS_LEN_MAX};
 use crate::raft::types::{Term, Time, truncated, whole_millis};
@@ -42,7 +42,7 @@ pub(crate) struct Application {
     /// The work of the `Service` has given up. It is absent even while other calls wait or work.
     pub(crate) has_given_up: bool,
     /// The former holders whose work runs on.
-    stuck_clients: Vec<String>,
+    former_holders: Vec<(String, Overrun)>,
     /// The names of the holder's stuck attempts, and their expiry: `NEVER` while they are tracked.
     stuck_attempts: Option<(String, Time)>,
     is_socket_lost: bool,
@@ -153,14 +153,21 @@ impl Application {
                 self.is_socket_lost = false;
             }
             ApplicationEvent::SocketLost => self.is_socket_lost = true,
-            ApplicationEvent::HolderKilled => self.holder_killed_at = Some(now),
+            ApplicationEvent::HolderKilled { term, pid, jobs, descendants } => {
+                self.holder_killed_at = Some(now);
+                return Some(HolderKilled { term, pid, jobs, descendants }.into());
+            }
             ApplicationEvent::ReplacementAwaited => self.replacements_awaited += 1,
             ApplicationEvent::ReplacementSettled => {
                 self.replacements_awaited = self.replacements_awaited.saturating_sub(1);
             }
             ApplicationEvent::ClientCrashed(lasted) => self.record_client_crash(now, lasted),
-            ApplicationEvent::ClientStuck(name) => self.stuck_clients.push(name),
-            ApplicationEvent::ClientUnstuck(name) => self.stuck_clients.retain(|it| *it != name),
+            ApplicationEvent::ClientOverran(name, overrun) => {
+                self.former_holders.push((name, overrun));
+            }
+            ApplicationEvent::ClientUnstuck(name) => {
+                self.former_holders.retain(|(holder, _)| *holder != name);
+            }
             ApplicationEvent::CommandStarted => {
                 self.command.get_or_insert_default().is_running = true;
                 self.started_at = now;
@@ -192,9 +199,21 @@ impl Application {
         }
         self.stuck_attempts.take_if(|(_, until)| now >= *until);
 
-        let attempts = self.stuck_attempts.iter().map(|(names, _)| names);
-        let names: Vec<&str> = attempts.chain(&self.stuck_clients).map(String::as_str).collect();
+        let attempts = self.stuck_attempts.iter().map(|(names, _)| names.as_str());
+        let names: Vec<&str> = attempts.chain(self.former_holders(Overrun::Stuck)).collect();
         (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Names all overdue work, given the part of it that the member still tracks.
+    pub(crate) fn overdue_work(&self, tracked: Option<&str>) -> Option<String> {
+        let names: Vec<&str> =
+            tracked.into_iter().chain(self.former_holders(Overrun::Overdue)).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    fn former_holders(&self, overrun: Overrun) -> impl Iterator<Item = &str> {
+        let chosen = self.former_holders.iter().filter(move |(_, state)| *state == overrun);
+        chosen.map(|(name, _)| name.as_str())
     }
 
     /// Records the crash of a waiting client that had been connected for `lasted`. Ignores one that

@@ -18,20 +18,30 @@ use crate::member::driver::{Command, LossCause, OnStall};
 use crate::member::work::end_state::EndState;
 use crate::member::work::lease_cell::OnHandover;
 use crate::member::work::news::WorkEnd;
+use crate::member::work::session::own_time::{Limit, OwnTime};
 use crate::member::work::session::{OwnedSession, Session};
 use crate::raft::types::Time;
 
+/// The times that apply to one attempt.
+pub(crate) struct AttemptLimits {
+    /// The timeout at which the scheduler cancels it.
+    pub(crate) own: Option<Limit>,
+    /// The longest time without progress that the watchdog allows, and its action after that.
+    pub(crate) watchdog: Option<(Duration, OnStall)>,
+    /// A longer sleep is logged, because it would count as a stall.
+    pub(crate) sleep: Option<Duration>,
+    /// The time that open requests get, if it serves them.
+    pub(crate) finish: Option<Duration>,
+}
+
 impl OwnedSession {
-    /// Starts a session below `parent`. Returns `None` if that has ended. `timeout` is the longest
-    /// time without progress, and the action after it. A sleep longer than `sleep_limit` is logged,
-    /// because it would count as a stall.
+    /// Starts a session below `parent`. Returns `None` if that has ended.
     pub(crate) fn of_attempt(
         parent: &Arc<Session>,
         job: &str,
         name: String,
         on_handover: OnHandover,
-        timeout: Option<(Duration, OnStall)>,
-        sleep_limit: Option<Duration>,
+        limits: &AttemptLimits,
     ) -> Option<OwnedSession> {
         let guard = parent.guard.lock().clone()?;
         // The parent's stop token fires when a handover begins, and its loss token only when the
@@ -46,14 +56,16 @@ impl OwnedSession {
             job: Some(job.to_owned()),
             attempt_name: Some(name),
             on_handover,
-            sleep_limit,
+            sleep_limit: limits.sleep,
+            own_time: OwnTime::new(limits.own),
+            finish_limit: limits.finish,
             ending: EndState::below(lost, lost),
-            ..Session::new(&parent.handle, guard, timeout, None)
+            ..Session::new(&parent.handle, guard, limits.watchdog, None)
         });
 
         let mut purpose = session.liveness.purpose();
         purpose.job = Some(job.to_owned());
-        purpose.must_progress = sleep_limit.is_some();
+        purpose.must_progress = limits.sleep.is_some();
         purpose.is_run = on_handover == OnHandover::Finish;
         drop(purpose);
 

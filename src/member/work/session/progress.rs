@@ -97,6 +97,7 @@ impl Session {
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }
+            WorkEvent::MayBlockUntil(until) => self.allow_block_until(until),
             WorkEvent::HangsDeferred => self.defer_hangs(),
             WorkEvent::HangConfirmed => self.hand_over_if_hung(),
             WorkEvent::DrainStalled => {
@@ -128,7 +129,7 @@ impl Session {
     }
 
     /// Returns the session that progress is reported for: an attempt's parent, or else `self`.
-    fn root(&self) -> &Session {
+    pub(super) fn root(&self) -> &Session {
         self.parent.as_deref().unwrap_or(self)
     }
 }

@@ -75,6 +75,7 @@ const PLAYS: &[fn()] = &[
     evidence::a_lost_peer_is_recorded_with_the_transport_s_own_error,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
+    rollout::why_names_each_kill,
     rollout::why_names_the_exit_that_left_no_worker,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
     outcomes::the_survivors_know_why_their_leader_handed_over,

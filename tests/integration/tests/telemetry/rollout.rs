@@ -127,7 +127,7 @@ async fn kills_of_hung_holders_are_no_crash_loop() {
         assert!(!probes(member, 20 * SECOND).await.contains(&false));
         assert_eq!(conditions(member), []);
 
-        member.report_application(HolderKilled);
+        member.report_application(HolderKilled { term: 1, pid: 7, jobs: vec![], descendants: 0 });
         member.report_application(CommandExited(WorkFailure::Signal(9)));
     }
 }
@@ -236,5 +236,40 @@ pub(crate) async fn why_names_the_exit_that_left_no_worker() {
             let brief = review(&history, Wanted::Newest).expect("a review").brief();
             assert!(brief.contains("NO WORKER") && brief.contains(expected), "{brief}");
         }
+    }
+}
+
+#[tokio::test]
+pub(crate) async fn why_names_each_kill() {
+    let exported = Exported::default();
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("journal");
+    let build = |_, builder: ElectorBuilder| {
+        let spans = virtual_spans(exported.provider());
+        builder.timing(virtual_time::timing()).journal(&file).telemetry(spans)
+    };
+    let member = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
+    client(&member);
+
+    for (pid, jobs) in [(41, "backup"), (42, "backup"), (43, "relay tick")] {
+        sleep(5 * SECOND).await;
+        let jobs = jobs.split(' ').map(str::to_owned).collect();
+        member.report_application(HolderKilled { term: 1, pid, jobs, descendants: 2 });
+    }
+    sleep(5 * SECOND).await;
+    member.shutdown().await;
+
+    for history in histories(&file, &exported) {
+        let review = review(&history, Wanted::Newest).expect("a review");
+        let brief = review.brief();
+        for part in [
+            "process 42 on n0, with 2 of its descendants, because job backup did not end",
+            "Likewise: process 41 on n0",
+            "because one of the jobs relay and tick",
+        ] {
+            assert!(brief.contains(part), "{brief}");
+        }
+        assert!(!brief.contains("No incident"), "{brief}");
+        assert_eq!(review.to_json()["facts"]["kills"][2]["pid"], 43);
     }
 }

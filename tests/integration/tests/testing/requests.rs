@@ -1,6 +1,7 @@
 //! A service whose leader answers requests beside its jobs. This file has the fixture: each member's
 //! database, the jobs, and a client that asks all members every 10 ms.
 
+mod deadlines;
 mod handovers;
 mod health;
 mod seeded;
@@ -49,6 +50,8 @@ struct State {
     failures: u32,
     /// When the latest step or nightly run ends.
     busy_until: Option<Instant>,
+    /// The leadership of the nightly run's latest attempt.
+    nightly: Option<Leadership>,
 }
 
 struct Site {
@@ -87,8 +90,9 @@ impl World {
 
     fn nightly(&self) -> Job {
         let world = self.clone();
-        let run = move |lead, _| {
+        let run = move |lead: Leadership, _| {
             let world = world.clone();
+            world.state().nightly = Some(lead.clone());
             async move {
                 let failures = world.state().failures;
                 if failures > 0 {

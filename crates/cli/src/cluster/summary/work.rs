@@ -40,10 +40,10 @@ pub(crate) fn started(status: &Status) -> &'static str {
         return requests::summary(refusal);
     }
 
-    // It may be the work's own computation that blocks the runtime.
+    // The code may be healthy, such as a long computation that blocks the runtime.
     let mut stuck = status.conditions.iter().filter(|it| it.kind == "work_stuck");
     if stuck.any(|it| it.severity.as_deref() == Some("ticket")) {
-        return "work is running, but its tokio runtime is blocked";
+        return "work is running, but some code does not respond";
     }
 
     let standstill = STANDSTILLS.iter().find(|(kind, _)| has_condition(status, kind));

@@ -107,41 +107,11 @@ impl Reaper {
     }
 }
 
-/// The children of this process. `/proc` may be that of an outer PID namespace, with other numbers.
 #[cfg(target_os = "linux")]
 fn children() -> Vec<Pid> {
-    let own_pids = pids_by_namespace(&std::fs::read("/proc/self/status").unwrap_or_default());
-    let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
-    entries.flatten().filter_map(|entry| child_pid(&entry, &own_pids)).collect()
-}
+    use super::process_tree::{ProcId, children_of};
 
-/// If an entry of `/proc` is a child of this process, returns its ID in this process's namespace.
-#[cfg(target_os = "linux")]
-fn child_pid(entry: &std::fs::DirEntry, own_pids: &[i32]) -> Option<Pid> {
-    // Only entries with a numeric name are processes.
-    entry.file_name().to_str()?.parse::<u32>().ok()?;
-    let status = std::fs::read(entry.path().join("status")).ok()?;
-    if status_numbers(&status, "PPid:").first()? != own_pids.first()? {
-        return None;
-    }
-
-    let own_namespace = own_pids.len() - 1;
-    Pid::from_raw(*pids_by_namespace(&status).get(own_namespace)?)
-}
-
-/// The IDs of one process, from the namespace of `/proc` to its innermost one.
-#[cfg(target_os = "linux")]
-fn pids_by_namespace(status: &[u8]) -> Vec<i32> {
-    let pids = status_numbers(status, "NSpid:");
-    if pids.is_empty() { status_numbers(status, "Pid:") } else { pids }
-}
-
-/// The numbers in the line of `/proc/PID/status` that starts with `key`.
-#[cfg(target_os = "linux")]
-fn status_numbers(status: &[u8], key: &str) -> Vec<i32> {
-    let status = String::from_utf8_lossy(status);
-    let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-    line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
+    children_of(ProcId::own().as_slice()).iter().map(|child| child.pid).collect()
 }
 
 /// Orphans are not inherited here, so the group is all that can be found.

@@ -13,16 +13,17 @@ mod jobs;
 mod lease_record;
 mod process;
 mod protocol;
+mod queue;
+mod release_watch;
 mod sparing;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{DRAIN_LIMIT, Elector};
-use hustings::internal::Plan;
 use hustings::internal::{ApplicationEvent, ElectorInternals};
 use hustings::settings::TOLERATE_PAUSES;
 use rustix::process::geteuid;
@@ -38,6 +39,7 @@ use self::connection::Connection;
 use self::endpoint::Endpoint;
 use self::lease_record::LeaseRecord;
 use self::protocol::Response;
+use self::queue::Queue;
 pub(super) use self::sparing::Victims;
 use super::deadline::TICK;
 
@@ -45,10 +47,9 @@ const LOG_TARGET: &str = "hustings::run::socket";
 
 /// The environment variable with the socket's path, for the command and for a sidecar.
 pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
-/// Without a `work_timeout`, a holder is replaced once it has not renewed for this long.
+/// Without a `work_timeout`, a holder is replaced once it has not renewed for this long, unless a
+/// run has time left.
 pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-/// Work that hangs or has lost its lease gets this long to end, if the drain limit is longer.
-const HANG_LIMIT: Duration = Duration::from_secs(10);
 /// The permissions of the socket by default, and of the files that record its leases.
 const PRIVATE_MODE: u32 = 0o600;
 const CLIENTS_MAX: usize = 128;
@@ -100,8 +101,7 @@ struct Policy {
     completion: Completion,
     /// Has a receiver for each holder that is killed unless it releases.
     pending_kills: watch::Sender<()>,
-    /// The names of the jobs of each client that waits or leads.
-    declared: std::sync::Mutex<Vec<Weak<BTreeSet<String>>>>,
+    queue: Queue,
     /// The warnings about jobs that have been logged.
     warnings: std::sync::Mutex<BTreeSet<String>>,
     leases: std::sync::Mutex<LeaseRecord>,
@@ -176,7 +176,7 @@ impl Listener {
             victims,
             completion: Completion::default(),
             pending_kills: watch::Sender::new(()),
-            declared: std::sync::Mutex::default(),
+            queue: Queue::default(),
             warnings: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
         });
@@ -298,12 +298,6 @@ impl Policy {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The number of clients that wait or lead.
-    fn count_clients(&self) -> usize {
-        let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
-        declared.iter().filter(|names| names.strong_count() > 0).count()
-    }
-
     /// Logs the warnings that are new. Each worker of a server declares the same jobs.
     fn warn_once(&self, warnings: &[String]) {
         let mut logged = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
@@ -312,26 +306,6 @@ impl Policy {
                 warn!(target: LOG_TARGET, "{warning}");
             }
         }
-    }
-
-    /// Warns if another client has declared other jobs than `plan`. Later clients are compared with
-    /// `plan` until the result is dropped.
-    fn compare_jobs(&self, plan: &Plan) -> Arc<BTreeSet<String>> {
-        let own = Arc::new(plan.names().map(str::to_owned).collect::<BTreeSet<_>>());
-        let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
-        declared.retain(|names| names.strong_count() > 0);
-
-        if let Some(other) = declared.iter().filter_map(Weak::upgrade).find(|other| *other != own) {
-            warn!(
-                target: LOG_TARGET,
-                "two clients differ in the jobs {:?}, and only one client leads at a time. Declare all jobs in one \
-                 list, in every process",
-                own.symmetric_difference(&other).collect::<Vec<_>>()
-            );
-        }
-
-        declared.push(Arc::downgrade(&own));
-        own
     }
 }
 

@@ -125,6 +125,7 @@ fn is_incident(fact: &Fact) -> bool {
         | Fact::WorkDropped { .. }
         | Fact::WorkStalled { .. }
         | Fact::CommandExited { .. }
+        | Fact::HolderKilled { .. }
         | Fact::JobLost { .. } => true,
         _ => false,
     }

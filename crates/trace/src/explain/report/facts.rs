@@ -1,8 +1,9 @@
-//! The four tables of `hustings why`: voters, broken links, jobs and changes. They hold only what
+//! The tables of `hustings why`: voters, broken links, jobs, changes and kills. They hold only what
 //! the members recorded, and depend on no diagnosis.
 
 mod changes;
 mod jobs;
+mod kills;
 mod links;
 mod voters;
 
@@ -21,6 +22,7 @@ pub(super) struct Facts {
     pub(super) links: Table,
     pub(super) jobs: Table,
     pub(super) changes: Table,
+    pub(super) kills: Table,
     /// The short form of the lost runs, which the full table of jobs has below each job.
     pub(super) lost: Option<Line>,
     /// The continuous jobs that have no row, because no record names them.
@@ -63,6 +65,7 @@ impl Facts {
             voters: voters::table(history, state, &breaks, from),
             links: links::table(history, &breaks, from, until),
             changes: changes.table(history, from, focus),
+            kills: kills::table(history, from, until),
             jobs,
             lost,
             unnamed_jobs,
@@ -84,8 +87,14 @@ impl Facts {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let Facts { voters, links, jobs, changes, .. } = self;
-        let tables = [("voters", voters), ("links", links), ("jobs", jobs), ("changes", changes)];
+        let Facts { voters, links, jobs, changes, kills, .. } = self;
+        let tables = [
+            ("voters", voters),
+            ("links", links),
+            ("jobs", jobs),
+            ("changes", changes),
+            ("kills", kills),
+        ];
         let rows = |table: &Table| Value::from_iter(table.rows.iter().map(|row| row.json.clone()));
         let known = tables.into_iter().filter(|(_, table)| !table.title.is_empty());
         let unnamed = (!jobs.title.is_empty()).then(|| ("unnamed_jobs", self.unnamed_jobs.into()));

@@ -68,6 +68,7 @@ impl Review {
         let (in_full, links) = (form == Form::Full, &self.facts.links);
         let mut facts = if links.is_present { Vec::new() } else { links.lines(form) };
         facts.extend(self.facts.changes.lines(form));
+        facts.extend(self.facts.kills.lines(form));
 
         let Some(it) = &self.explanation else {
             facts.push(Line::new("\nNo election or member fault begins in the evidence."));
@@ -223,6 +224,7 @@ impl Review {
     fn title(&self, cause: Cause) -> &'static str {
         let is_quiet = !self.period.has_others()
             && self.state.reported.is_empty()
+            && self.facts.kills.remedy.is_none()
             && self.state.jobs.lost.iter().all(LostRuns::is_intended)
             && self.state.down.nodes().is_empty()
             && (self.state.missing.is_empty() || self.state.status == Status::Stopped);

@@ -13,15 +13,15 @@ use hustings::internal::{ElectorInternals, LeadershipInternals, Plan};
 use hustings::message::Willingness;
 use hustings::types::NodeId;
 use tokio::net::UnixStream;
-use tokio::sync::{Mutex, MutexGuard, watch};
-use tokio::task::AbortHandle;
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
+use super::Policy;
 use super::connection::Connection;
 use super::process::Process;
 use super::protocol::{self, Declaration, Request, Response};
-use super::{HANG_LIMIT, Policy, sparing};
+use super::release_watch::ReleaseWatch;
 use crate::commands::run::deadline::Timestamp;
 
 const LOG_TARGET: &str = "hustings::run::socket::client";
@@ -35,11 +35,7 @@ pub(super) struct Client {
     process: Arc<Process>,
     /// The jobs that the client has declared.
     plan: Plan,
-    /// The task that kills or reports the process unless it releases. The kill outlives the
-    /// connection, since closing that does not end the work.
-    release_watch: Option<AbortHandle>,
-    /// Closes when the client has disconnected.
-    connected: watch::Sender<()>,
+    release_watch: ReleaseWatch,
 }
 
 /// Locked by the one client for which the member campaigns or leads.
@@ -53,7 +49,7 @@ pub(super) struct LeaderSlot {
 
 /// The outcome of a `lead` request.
 enum LeadOutcome {
-    /// The request was refused, or the client has led and leads no more.
+    /// The client has led and leads no more, or the request was refused.
     Answered,
     /// The client sent this line while it waited.
     Interrupted(Result<Request, protocol::Refusal>),
@@ -73,8 +69,7 @@ impl Client {
             connection: Connection::new(stream),
             process,
             plan,
-            release_watch: None,
-            connected: watch::Sender::new(()),
+            release_watch: ReleaseWatch::default(),
         }
     }
 
@@ -95,17 +90,13 @@ impl Client {
                 }
                 Ok(Request::Lead {}) => {
                     // A client that asks again has ended its former work.
-                    cancel_watch(&mut self.release_watch);
+                    self.release_watch.cancel();
                     if policy.is_kill_stated
                         && let Err(cause) = self.process.kill_handle()
                     {
                         warn!(target: LOG_TARGET, "kill_holder cannot kill this client if it hangs: {cause}");
                     }
 
-                    // Warns if another client has declared different jobs. Later clients are
-                    // compared with this one while `declared` lives.
-                    let declared = policy.compare_jobs(&self.plan);
-                    elector.declare_jobs(&declared);
                     match self.lead(&elector, &policy, &slot).await {
                         LeadOutcome::Answered => {}
                         LeadOutcome::Interrupted(request) => {
@@ -123,7 +114,7 @@ impl Client {
                 Ok(Request::Leader {}) => self.connection.send(&known_leader(&elector, &policy)),
                 Ok(Request::Renew(_)) => self.connection.send(&Response::Idle),
                 Ok(Request::Release { .. }) => {
-                    cancel_watch(&mut self.release_watch);
+                    self.release_watch.cancel();
                     self.connection.send(&Response::Idle);
                 }
                 Err(refusal) => self.connection.send(&Response::Refused(refusal)),
@@ -167,6 +158,8 @@ impl Client {
         slot: &Mutex<LeaderSlot>,
     ) -> LeadOutcome {
         let requested_at = Timestamp::now();
+        let place = policy.queue.join(self.plan.names().map(str::to_owned).collect());
+        elector.declare_jobs(&place.jobs);
 
         let elected = tokio::select! {
             biased;
@@ -176,6 +169,11 @@ impl Client {
             // A child may have inherited the connection.
             () = self.process.ended() => return LeadOutcome::Disconnected,
             elected = campaign(elector, policy, slot) => elected,
+            refusal = place.refusal(elector) => {
+                warn!(target: LOG_TARGET, "refused a client: {refusal}");
+                self.connection.send(&Response::refused("other_jobs", refusal));
+                return LeadOutcome::Answered;
+            }
         };
         let Some((mut slot, lead)) = elected else {
             self.connection
@@ -184,7 +182,7 @@ impl Client {
         };
 
         slot.fence = Some(lead.fence().get());
-        self.watch_for_release(elector, lead.fence().get(), policy);
+        self.release_watch.start(elector, policy, &self.process, lead.fence().get());
         let end = self.hold(elector, &lead, policy, requested_at).await;
 
         // If no other member wants the released leadership, the next client campaigns at once.
@@ -231,50 +229,6 @@ impl Client {
         info!(target: LOG_TARGET, fence, "the client leads no more");
         end
     }
-
-    /// Starts the task that acts if the client's work outlasts the leadership and the drain limit:
-    /// it kills the process with `kill_holder`, and otherwise reports it as stuck.
-    fn watch_for_release(&mut self, elector: &Elector, fence: u64, policy: &Arc<Policy>) {
-        // Unlike a clone, this handle does not keep the leadership alive.
-        let lead = elector.leadership();
-        let elector = elector.clone();
-        let process = self.process.clone();
-        let policy = policy.clone();
-        // Shutdown waits until this is dropped, so that the member cannot exit before the kill.
-        let pending_kill = policy.kills_holder.then(|| policy.pending_kills.subscribe());
-        let mut connected = self.connected.subscribe();
-
-        let task = tokio::spawn(async move {
-            // Count the workers at the end of the leadership, while the holder is still among them.
-            let mut workers = 0;
-            let drain = async {
-                if let Some(lead) = &lead {
-                    lead.lost().await;
-                }
-                workers = policy.count_clients();
-                drain_ended(lead, policy.drain_limit).await;
-            };
-
-            if !process.outlasts(drain).await {
-                return;
-            }
-            let is_killed = policy.kills_holder && process.kill(&elector, fence);
-            drop(pending_kill);
-
-            if !is_killed {
-                // A client that has disconnected cannot say when its work ends.
-                tokio::select! {
-                    biased;
-                    _ = connected.changed() => {}
-                    () = process.report_stuck(&elector, fence) => {}
-                }
-            } else if workers > 1 {
-                // In its own task, because a release that was under way would abort this one.
-                tokio::spawn(sparing::await_replacement(elector, policy, process, workers));
-            }
-        });
-        self.release_watch = Some(task.abort_handle());
-    }
 }
 
 /// Waits for a client's turn, and then for a new leadership. `None` if the member shuts down.
@@ -304,27 +258,6 @@ async fn campaign<'a>(
         }
         lead.report_work(WorkEvent::Released);
         lead.end(WorkEnd::Stopped);
-    }
-}
-
-/// Completes when work that was just asked to stop should have ended: after `drain_limit`, or as soon
-/// as the member declares the drain over, which it does earlier for a hang. Work that has lost its
-/// lease in another way does not drain, and gets at most [`HANG_LIMIT`] from then on.
-async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
-    let ended_early = async {
-        if let Some(lead) = lead
-            && lead.lease_lost().await == LossCause::DrainLimit
-        {
-            return;
-        }
-        sleep(HANG_LIMIT).await;
-    };
-    let _ = timeout(drain_limit, ended_early).await;
-}
-
-fn cancel_watch(release_watch: &mut Option<AbortHandle>) {
-    if let Some(task) = release_watch.take() {
-        task.abort();
     }
 }
 

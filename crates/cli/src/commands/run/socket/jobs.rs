@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use std::future::pending;
 
 use hustings::elector::{LossCause, WorkFailure};
-use hustings::internal::{Attempt, Ending, Plan};
+use hustings::internal::{Attempt, Ending, OWN_TIME_DEFAULT, Plan};
 use hustings::internal::{LeadershipInternals, WorkEvent};
 use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 
 use super::protocol::{Blocker, EndedAttempt, JobOrders, StartOrder, millis};
+use super::release_watch::Unfinished;
 
 /// The most start orders in one response. Two unread responses then fit into the send buffer.
 const STARTS_MAX: usize = 24;
@@ -30,6 +31,8 @@ pub(super) struct RemoteJobs<'a> {
     /// Each task ends when an attempt is asked to stop, so that its order waits for no tick.
     stops: JoinSet<LossCause>,
     last_id: u64,
+    /// The highest id among the attempts that the client may have begun.
+    begun_id: u64,
     scheduler: SchedulerState,
 }
 
@@ -52,9 +55,15 @@ enum SchedulerState {
 
 impl<'a> RemoteJobs<'a> {
     pub(super) fn new(plan: &'a Plan, incoming: UnboundedReceiver<Attempt>) -> RemoteJobs<'a> {
-        let scheduler = SchedulerState::Running;
-        let stops = JoinSet::new();
-        RemoteJobs { plan, incoming, attempts: BTreeMap::new(), stops, last_id: 0, scheduler }
+        RemoteJobs {
+            plan,
+            incoming,
+            attempts: BTreeMap::new(),
+            stops: JoinSet::new(),
+            last_id: 0,
+            begun_id: 0,
+            scheduler: SchedulerState::Running,
+        }
     }
 
     /// Waits for new attempts, for a request to stop one, or for the scheduler's end. Cancel safe.
@@ -92,6 +101,60 @@ impl<'a> RemoteJobs<'a> {
         self.attempts.values().any(|(attempt, _)| attempt.due_ms().is_some())
     }
 
+    /// Records a renewal by the client's event loop. A client renews before it begins an attempt, so
+    /// one that falls silent has begun none that were ordered after this.
+    pub(super) fn record_renewal(&mut self) {
+        self.begun_id = self.sent().map(|(id, _)| id).fold(self.begun_id, u64::max);
+    }
+
+    /// Until when a run that has time left may be what blocks a client, which was last heard at
+    /// `heard_at`. The member cannot tell which code blocks it, so each run gets its own time.
+    pub(super) fn runs_time_out_at(&self, heard_at: Time) -> Time {
+        let runs = self.begun().filter(|it| it.due_ms().is_some() && it.lead.holds_lease());
+        let ends = runs.map(|run| run.times_out_at().unwrap_or(heard_at + OWN_TIME_DEFAULT));
+        ends.max().unwrap_or(Time::ZERO)
+    }
+
+    /// Returns the attempts whose code may still run. `blocked_since`: when a blocked client was last
+    /// heard.
+    pub(super) fn unfinished(&self, blocked_since: Option<Time>) -> Unfinished {
+        let attempts: Vec<&Attempt> = match blocked_since {
+            Some(_) => self.begun().collect(),
+            None => self.sent().map(|(_, attempt)| attempt).collect(),
+        };
+
+        let untimed_end = blocked_since.map_or(Time::NEVER, |since| since + OWN_TIME_DEFAULT);
+        let ends = attempts.iter().map(|attempt| attempt.times_out_at().unwrap_or(untimed_end));
+        Unfinished {
+            times_out_at: ends.max().unwrap_or(Time::ZERO),
+            jobs: attempts.iter().map(|attempt| self.name_of(attempt)).collect(),
+        }
+    }
+
+    fn sent(&self) -> impl Iterator<Item = (u64, &Attempt)> {
+        let sent = self.attempts.iter().filter(|(_, (_, sent))| *sent != Sent::Nothing);
+        sent.map(|(id, (attempt, _))| (*id, attempt))
+    }
+
+    fn begun(&self) -> impl Iterator<Item = &Attempt> {
+        self.attempts.range(..=self.begun_id).map(|(_, (attempt, _))| attempt)
+    }
+
+    fn name_of(&self, attempt: &Attempt) -> String {
+        self.plan.names().nth(attempt.job).unwrap_or_default().to_owned()
+    }
+
+    /// Ends the attempts that were stopped before the client fetched them, as when it is blocked for
+    /// their whole timeout. They would otherwise count as stuck.
+    pub(super) fn withdraw_unsent(&mut self) {
+        let is_void = |_: &u64, (attempt, sent): &mut (Attempt, Sent)| {
+            *sent == Sent::Nothing && !attempt.lead.is_valid()
+        };
+        for (_, (attempt, _)) in self.attempts.extract_if(.., is_void) {
+            attempt.end(Ending::NotStarted);
+        }
+    }
+
     /// Whether [`RemoteJobs::take_orders`] has anything to do.
     pub(super) fn has_orders(&self) -> bool {
         let is_due = |(attempt, sent): &(Attempt, Sent)| match sent {
@@ -110,15 +173,10 @@ impl<'a> RemoteJobs<'a> {
             self.scheduler = SchedulerState::FinishReported;
         }
 
+        self.withdraw_unsent();
         for (id, (attempt, mut sent)) in std::mem::take(&mut self.attempts) {
             let is_valid = attempt.lead.is_valid();
             match sent {
-                // Stopped before the client fetched it, as when the client is blocked for the
-                // attempt's whole timeout.
-                Sent::Nothing if !is_valid => {
-                    attempt.end(Ending::NotStarted);
-                    continue;
-                }
                 Sent::Nothing if orders.start.len() < STARTS_MAX => {
                     orders.start.push(self.start_order(id, &attempt));
                     sent = Sent::Start;
@@ -141,7 +199,7 @@ impl<'a> RemoteJobs<'a> {
     fn start_order(&self, id: u64, attempt: &Attempt) -> StartOrder {
         StartOrder {
             id,
-            job: self.plan.names().nth(attempt.job).unwrap_or_default().to_owned(),
+            job: self.name_of(attempt),
             due_ms: attempt.due_ms(),
             attempt: attempt.number,
             traceparent: attempt.context.to_traceparent(),

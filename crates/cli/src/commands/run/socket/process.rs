@@ -1,6 +1,7 @@
 //! The process of a socket's client: detects its exit, and kills it for the setting `kill_holder`.
 //!
 //! With that setting, a holder that fails to release leadership is killed: its work may still run.
+//! So may the programs that the work has started, which are killed with it.
 
 use std::future::pending;
 use std::io;
@@ -8,7 +9,7 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use hustings::elector::Elector;
-use hustings::internal::{ApplicationEvent, ElectorInternals};
+use hustings::internal::{ApplicationEvent, ElectorInternals, Overrun};
 use rustix::process::{Pid, test_kill_process};
 use tokio::io::unix::AsyncFd;
 use tokio::net::UnixStream;
@@ -86,28 +87,32 @@ impl Process {
     }
 
     /// Raises the condition `work_stuck` until the process ends, or this future is dropped.
-    pub(super) async fn report_stuck(&self, elector: &Elector, fence: u64) {
+    pub(super) async fn report_overrun(&self, elector: &Elector, fence: u64, overrun: Overrun) {
         let name = match self.pid.map(Pid::as_raw_pid) {
             Some(pid) => format!("the work of term {fence} in process {pid}"),
             None => format!("the client's work of term {fence}"),
         };
 
-        elector.report_application(ApplicationEvent::ClientStuck(name.clone()));
+        elector.report_application(ApplicationEvent::ClientOverran(name.clone(), overrun));
         let _report = StuckReport { elector, name };
         self.ended().await;
     }
 
-    /// Returns whether the process was killed. `fence`, its fencing token, is only logged.
-    pub(super) fn kill(&self, elector: &Elector, fence: u64) -> bool {
-        let pid = self.pid.map(Pid::as_raw_pid);
+    /// Returns whether the process was killed. Its fencing token and its unfinished `jobs` are only
+    /// recorded.
+    pub(super) fn kill(&self, elector: &Elector, fence: u64, jobs: Vec<String>) -> bool {
+        let pid = self.pid.map_or(0, Pid::as_raw_pid);
         match self.kill_handle().map_err(io::Error::other).and_then(kill) {
-            Ok(()) => {
-                elector.report_application(ApplicationEvent::HolderKilled);
+            Ok(descendants) => {
                 warn!(
                     target: LOG_TARGET,
                     fence,
-                    pid, "killed the client's process: its work was cancelled, and did not end"
+                    pid,
+                    descendants,
+                    "killed the client's process: its work was cancelled, and did not end"
                 );
+                let event = ApplicationEvent::HolderKilled { term: fence, pid, jobs, descendants };
+                elector.report_application(event);
                 true
             }
             Err(cause) => {
@@ -134,9 +139,33 @@ fn pidfd(stream: &UnixStream, pid: Option<Pid>) -> Option<OwnedFd> {
     getsockopt(stream, PeerPidfd).ok().or_else(|| pidfd_open(pid?, PidfdFlags::empty()).ok())
 }
 
+/// Kills the process and its descendants, and returns the number of those.
 #[cfg(target_os = "linux")]
-fn kill(pidfd: &OwnedFd) -> io::Result<()> {
-    Ok(rustix::process::pidfd_send_signal(pidfd, rustix::process::Signal::KILL)?)
+fn kill(pidfd: &OwnedFd) -> io::Result<u64> {
+    use rustix::process::{Signal, getpid, kill_process, pidfd_send_signal};
+
+    use crate::commands::run::process_tree::{ProcId, children_of};
+
+    // Each process is stopped before its children are listed. It then neither starts another, nor
+    // reaps one whose ID could pass to an unrelated process.
+    pidfd_send_signal(pidfd, Signal::STOP)?;
+    let mut descendants = Vec::new();
+    let mut parents = Vec::from_iter(ProcId::of(pidfd));
+    while !parents.is_empty() {
+        let mut children = children_of(&parents);
+        // An application may have started its own member.
+        children.retain(|it| it.pid != getpid() && kill_process(it.pid, Signal::STOP).is_ok());
+
+        parents = children.iter().map(|child| child.id).collect();
+        descendants.extend(children);
+    }
+
+    // The holder goes last, since its end lets the server start a replacement.
+    for descendant in descendants.iter().rev() {
+        let _ = kill_process(descendant.pid, Signal::KILL);
+    }
+    pidfd_send_signal(pidfd, Signal::KILL)?;
+    Ok(descendants.len() as u64)
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -145,6 +174,6 @@ fn pidfd(_: &UnixStream, _: Option<Pid>) -> Option<OwnedFd> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn kill(_: &OwnedFd) -> io::Result<()> {
+fn kill(_: &OwnedFd) -> io::Result<u64> {
     Err(io::ErrorKind::Unsupported.into())
 }

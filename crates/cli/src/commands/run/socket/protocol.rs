@@ -13,8 +13,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 const VERSION: u64 = 1;
 /// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
-/// The optional parts of the protocol. Packages of 0.1.8 use one only if the grant names it.
-pub(super) const FEATURES: &[&str] = &["blocker", "deferred_stop", "late", "sleep"];
+/// The optional parts of the protocol. A client uses one only if the grant names it.
+pub(super) const FEATURES: &[&str] = &["blocked", "blocker", "deferred_stop", "late", "sleep"];
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -55,6 +55,8 @@ pub(super) struct Renewal {
     pub(super) alive: Vec<u64>,
     /// The client wants to leave once its work has ended.
     pub(super) stop: bool,
+    /// The work asks for its lease by itself, because the client's event loop is blocked.
+    pub(super) blocked: bool,
     pub(super) sleep: Option<Sleep>,
     pub(super) blocker: Option<Blocker>,
 }

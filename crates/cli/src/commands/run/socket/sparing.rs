@@ -24,6 +24,7 @@ use tracing::warn;
 
 use super::Policy;
 use super::process::Process;
+use super::queue::REPLACEMENT_LIMIT;
 use crate::commands::run::deadline::TICK;
 
 const LOG_TARGET: &str = "hustings::run::socket::sparing";
@@ -33,8 +34,6 @@ const LOG_TARGET: &str = "hustings::run::socket::sparing";
 const SPARE_LIMIT: Duration = Duration::from_secs(300);
 /// An application in a crash loop counts as up once it has waited for leadership this long.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
-/// A server that has outlived a killed worker for this long is up, even without a replacement.
-const REPLACEMENT_LIMIT: Duration = Duration::from_secs(60);
 
 /// The members whose holders have lost leadership for a hang. As an observer, it learns of the
 /// other members from the reasons of their handovers.
@@ -67,7 +66,8 @@ enum Application {
 
 /// Marks this member's application as down, until it has as many `workers` as before a kill.
 ///
-/// The surviving workers prove nothing: uvicorn and gunicorn end them if the replacement fails.
+/// The surviving workers prove nothing: uvicorn and gunicorn end them if the replacement fails. A
+/// server that has outlived the kill for [`REPLACEMENT_LIMIT`] is up, even without a replacement.
 pub(super) async fn await_replacement(
     elector: Elector,
     policy: Arc<Policy>,
@@ -76,7 +76,7 @@ pub(super) async fn await_replacement(
 ) {
     let replaced = async {
         // The victim may count as a client until its task has ended, which drops the other handle.
-        while Arc::strong_count(&victim) > 1 || policy.count_clients() < workers {
+        while Arc::strong_count(&victim) > 1 || policy.queue.len() < workers {
             sleep(TICK).await;
         }
     };
@@ -159,7 +159,7 @@ impl<'a> Sparing<'a> {
     /// Returns a member whose victim is down, given that none of the `others` is up.
     fn missing_victim(&self, others: &[(NodeId, Application)]) -> Option<NodeId> {
         // A victim on this member was one of several workers. It is down if the holder is alone.
-        let own = (self.policy.count_clients() == 1).then(|| self.lead.node());
+        let own = (self.policy.queue.len() == 1).then(|| self.lead.node());
 
         let victims = self.policy.victims.lock();
         others.iter().map(|(node, _)| node).chain(own).find(|node| victims.contains(*node)).cloned()
@@ -169,7 +169,7 @@ impl<'a> Sparing<'a> {
         self.lead.report_work(WorkEvent::HangConfirmed);
 
         // If the holder was the only client, any later holder here proves that it was replaced.
-        let has_other_clients = self.policy.count_clients() > 1;
+        let has_other_clients = self.policy.queue.len() > 1;
         let mut victims = self.policy.victims.lock();
         if has_other_clients {
             victims.insert(self.lead.node().clone());

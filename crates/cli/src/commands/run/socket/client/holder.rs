@@ -8,6 +8,8 @@
 //! the member assumes that the work may run until the later `kill`. So only a release or the end of
 //! the client's process ends the work sooner; a closed connection does not.
 
+mod silence;
+
 use std::future::pending;
 use std::time::Duration;
 
@@ -16,21 +18,22 @@ use hustings::internal::{LeadershipInternals, WorkEnd, WorkEvent};
 use hustings::internal::{defers_stop, record_orphaned_attempts, schedule};
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tracing::warn;
 
-use super::{Client, cancel_watch};
+use self::silence::Renewals;
+use super::Client;
 use crate::commands::run::deadline::{Deadline, TICK, Timestamp};
 use crate::commands::run::signals::SIGNAL_SKEW;
+use crate::commands::run::socket::Policy;
 use crate::commands::run::socket::connection::Connection;
 use crate::commands::run::socket::jobs::RemoteJobs;
 use crate::commands::run::socket::process::Process;
 use crate::commands::run::socket::protocol::{
     FEATURES, Grant, Renewal, Request, Response, Sleep, millis,
 };
+use crate::commands::run::socket::release_watch::ReleaseWatch;
 use crate::commands::run::socket::sparing::Sparing;
-use crate::commands::run::socket::{HANG_LIMIT, Policy, RENEWAL_TIMEOUT_DEFAULT};
 
 const LOG_TARGET: &str = "hustings::run::socket::holder";
 
@@ -42,16 +45,6 @@ const GROWTH_STEP_MAX: Duration = Duration::from_millis(200);
 /// A client counts its lease from before its request, so it sees the end before the member does.
 /// A lease counts as running out in its last sixteenth, and for at most this long.
 const EXPIRY_MARGIN_MAX: Duration = Duration::from_millis(250);
-
-/// The state of the client's renewals.
-#[derive(Clone, Copy, PartialEq)]
-enum Renewals {
-    Timely,
-    /// The member's last response may have come after the client had given up its lease.
-    AnsweredLate,
-    /// The client has let its lease run out, and that is recorded.
-    Missed,
-}
 
 /// The member's request that the client stop its work.
 #[derive(Clone, Copy)]
@@ -75,8 +68,7 @@ struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
     connection: &'a mut Connection,
-    /// See [`Client::release_watch`].
-    release_watch: &'a mut Option<AbortHandle>,
+    release_watch: &'a mut ReleaseWatch,
     /// Sent in the first response only.
     grant: Option<Grant>,
     /// The arrival time of the request that awaits a response.
@@ -89,6 +81,13 @@ struct Holder<'a> {
     answered_at: Time,
     /// When the work counts as stalled. The elector acts on that only until a handover begins.
     stalls_at: Time,
+    /// Until when a run puts that off, because it may be what blocks the client.
+    may_block_until: Time,
+    /// When the client's event loop last renewed.
+    heard_at: Time,
+    /// The last renewal said that the event loop is blocked.
+    says_blocked: bool,
+    has_logged_block: bool,
     has_renewed: bool,
     renewals: Renewals,
     /// Set once the leadership is lost or being handed over.
@@ -131,6 +130,10 @@ pub(super) async fn hold(
         expiry_margin: Duration::ZERO,
         answered_at: hustings::clock::now(),
         stalls_at: hustings::clock::now() + policy.stall_limit,
+        may_block_until: Time::ZERO,
+        heard_at: hustings::clock::now(),
+        says_blocked: false,
+        has_logged_block: false,
         has_renewed: false,
         renewals: Renewals::Timely,
         stop: None,
@@ -170,19 +173,14 @@ impl Holder<'_> {
             self.connection.send(&Response::Idle);
         }
 
-        if end == WorkEnd::Stopped && self.has_stalled() && self.is_silent() {
-            let limit = self.policy.work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT);
-            warn!(
-                target: LOG_TARGET,
-                "the client has stopped renewing its lease: it is frozen, or its event loop is \
-                 blocked. That is tolerated for at most {limit:?}, whatever a job's timeout. Move \
-                 blocking calls to a thread, or raise --work-timeout"
-            );
+        if end == WorkEnd::Stopped {
+            self.log_replacement();
         }
 
         // A client that never got its grant has nothing to release.
-        if self.granted.is_none() {
-            cancel_watch(self.release_watch);
+        match self.granted {
+            Some(_) => self.release_watch.record(self.unfinished()),
+            None => self.release_watch.cancel(),
         }
         end
     }
@@ -190,7 +188,12 @@ impl Holder<'_> {
     /// Answers renewals until the client releases, its process ends, or its last lease expires.
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
+            self.check_block();
             self.check_hang().await;
+            if self.stop.is_some() {
+                self.release_watch.record(self.unfinished());
+            }
+
             if let Err(error) = self.respond(Respond::OnChange) {
                 return self
                     .fail_after_lease(format!("cannot write the socket's lock file: {error}"))
@@ -321,48 +324,6 @@ impl Holder<'_> {
         }
     }
 
-    /// Records, once, that a frozen or blocked client has let its lease run out.
-    fn check_silence(&mut self) {
-        if self.is_silent() && self.renewals == Renewals::Timely && self.may_work() {
-            self.renewals = Renewals::Missed;
-            self.lead.report_work(WorkEvent::FellSilent);
-        }
-    }
-
-    fn is_silent(&self) -> bool {
-        let owes_renewal = self.requested_at.is_none() && self.connection.is_open();
-        owes_renewal && self.granted.is_some_and(|granted| granted.kill.has_passed())
-    }
-
-    /// With `kill_holder`, hands over if the work hangs, unless the client is spared. Ends the
-    /// drain of work that hung before it, since a long drain limit is meant for healthy work.
-    async fn check_hang(&mut self) {
-        let Some(sparing) = &mut self.sparing else { return };
-
-        if let Some(stop) = self.stop
-            && hustings::clock::now() >= stop.since.max(self.stalls_at) + HANG_LIMIT
-            && self.lead.holds_lease()
-        {
-            warn!(target: LOG_TARGET, "the client's work shows no progress, so it does not get the whole drain_limit");
-            self.lead.report_work(WorkEvent::DrainStalled);
-        }
-
-        let has_lease = self.granted.is_some_and(|granted| !granted.kill.has_passed());
-        let is_renewing = self.connection.is_open() && (has_lease || self.requested_at.is_some());
-        sparing.check(is_renewing).await;
-    }
-
-    /// Whether the member holds its lease, and has not given up on the work.
-    fn may_work(&self) -> bool {
-        self.lead.holds_lease() && !self.has_stalled()
-    }
-
-    fn has_stalled(&self) -> bool {
-        self.stop.is_some_and(|stop| {
-            stop.cause == LossCause::WorkStalled || hustings::clock::now() >= self.stalls_at
-        })
-    }
-
     /// Responds to the pending request now, since each request gets one response, in order.
     fn respond_to_previous(&mut self) {
         if self.respond(Respond::Now).is_err() {
@@ -373,22 +334,18 @@ impl Holder<'_> {
 
     fn renew(&mut self, renewal: Renewal) {
         self.respond_to_previous();
-        self.requested_at = Some(Timestamp::now());
-        self.has_renewed = true;
 
-        // A renewal alone resets the elector's work timeout if the user has set none, or if there
-        // are jobs, whose attempts are timed separately.
-        let resets_timeout = self.policy.work_timeout.is_none() || self.jobs.is_some();
-        if self.jobs.is_some() {
-            self.lead.report_work(WorkEvent::Excused);
-        } else if resets_timeout {
-            self.lead.report_work(WorkEvent::Untimed);
+        // Such renewals must not keep a blocked client's leadership for ever.
+        if renewal.blocked && self.has_stalled() {
+            self.connection.send(&Response::Idle);
+            return;
         }
 
-        // A long final save shows no progress, so a drain that began healthy needs only renewals.
-        let is_healthy_drain = self.stop.is_some() && !self.has_stalled();
-        if resets_timeout || renewal.progress || is_healthy_drain {
-            self.stalls_at = hustings::clock::now() + self.policy.stall_limit;
+        self.requested_at = Some(Timestamp::now());
+        self.has_renewed = true;
+        self.says_blocked = renewal.blocked;
+        if !renewal.blocked {
+            self.end_silence(renewal.progress);
         }
         self.record(renewal);
 
@@ -430,7 +387,7 @@ impl Holder<'_> {
 
     /// Handles the client's report that its work has ended: failed, `finished`, or else given up.
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
-        cancel_watch(self.release_watch);
+        self.release_watch.cancel();
         self.check_lapse();
 
         // One response for a pending renewal, and one for the release.

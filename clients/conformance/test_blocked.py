@@ -1,0 +1,79 @@
+"""A holder that stops responding keeps leadership only for a run that has time left."""
+
+import pytest
+
+from harness import SHORT_LEASE, TIMEOUT, now, wait_until
+from test_kill_holder import connect_from_process
+from test_member import IDLE
+
+SILENCE_LIMIT = 31
+pytestmark = pytest.mark.long
+
+
+def start(lab, *jobs):
+    """Returns a member, a holder of these jobs, and its process."""
+    member = lab.member(SHORT_LEASE, "--kill-holder")
+    member.connect()
+    holder, process = connect_from_process(lab, member)
+    for job in jobs:
+        assert holder.ask("job", **job) == IDLE
+    holder.ask("lead")
+    return member, holder, process
+
+
+def await_order(holder):
+    return wait_until(lambda: holder.ask("renew").get("start"), "an attempt is ordered")[0]
+
+
+def seconds_until_replaced(member, *jobs):
+    began = now()
+    successor, _ = connect_from_process(member.lab, member)
+    for job in jobs:
+        successor.ask("job", **job)
+    successor.request("lead")
+    assert successor.receive(SILENCE_LIMIT + TIMEOUT)["state"] == "leading"
+    return now() - began
+
+
+def test_a_run_that_the_holder_never_began_gains_it_no_time(lab):
+    tick = {"name": "tick", "schedule": "1s"}
+    member, holder, process = start(lab, tick)
+
+    # The order is its last answer, and a client renews before it begins an attempt.
+    await_order(holder)
+
+    assert abs(seconds_until_replaced(member, tick) - SILENCE_LIMIT) < 2
+    assert process.wait(TIMEOUT) < 0
+
+
+def test_a_run_that_is_due_during_a_block_does_not_shorten_it(lab):
+    report = {"name": "report", "schedule": "@yearly", "timeout_ms": 500}
+    member, holder, _ = start(lab, report)
+    holder.ask("renew")
+    member.order("run", "report")
+
+    assert SILENCE_LIMIT - 5 < seconds_until_replaced(member, report) < SILENCE_LIMIT + 2
+
+
+def test_a_continuous_job_delays_only_the_kill(lab):
+    relay = {"name": "relay", "timeout_ms": 50_000}
+    member, holder, process = start(lab, relay)
+    await_order(holder)
+    holder.ask("renew")
+    began = now()
+
+    assert abs(seconds_until_replaced(member, relay) - SILENCE_LIMIT) < 2
+    assert process.wait(40 + TIMEOUT) < 0
+    assert 60 < now() - began < 66
+
+
+@pytest.mark.parametrize(("job", "limit"), [({}, SILENCE_LIMIT), ({"schedule": "1s"}, 40)])
+def test_the_renewals_of_a_blocked_event_loop_last_only_as_long(lab, job, limit):
+    _, holder, _ = start(lab, {"name": "writes", "timeout_ms": 40_000, **job})
+    await_order(holder)
+    holder.ask("renew")
+    began = now()
+
+    wait_until(lambda: holder.ask("renew", blocked=True) == IDLE, "the end", limit + TIMEOUT)
+
+    assert abs(now() - began - limit) < 2

@@ -1,0 +1,76 @@
+//! No successor begins before any `valid_until` that the former leader has handed out.
+
+use hustings::clock::now;
+use hustings::types::Time;
+
+use super::*;
+
+const LEASE: Duration = Duration::from_millis(2600);
+
+type NewRequests = fn(&World, &NodeId, &hustings::Elector) -> Requests;
+const DEFAULT: NewRequests = |_, _, elector| Requests::new(elector);
+const QUICK: NewRequests = |_, _, elector| Requests::new(elector).finish_within(SECOND / 2);
+
+/// Returns by how much the successor's first request precedes the latest deadline of the leader's
+/// requests and of its run, if that has one. The newest request stays open.
+async fn overlap(site: &Site, disturb: impl Future<Output = ()>) -> Duration {
+    let fence = site.guard().await.fence().get();
+    let run = site.world.state().nightly.clone();
+
+    let watch = async {
+        let (mut deadline, mut _open) = (Time::ZERO, None);
+        loop {
+            deadline = deadline.max(run.as_ref().map_or(Time::ZERO, Leadership::valid_until));
+            match site.ask() {
+                Some(guard) if guard.fence().get() > fence => return deadline.since(now()),
+                Some(guard) => (deadline, _open) = (deadline.max(guard.valid_until()), Some(guard)),
+                None => {}
+            }
+            sleep(SECOND / 100).await;
+        }
+    };
+    site.cluster.within(10 * MINUTE, async { tokio::join!(biased; watch, disturb).0 }).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_successor_begins_before_a_deadline() {
+    for (drain_limit, requests, has_run) in
+        [(10, DEFAULT, true), (1, DEFAULT, true), (1, DEFAULT, false), (10, QUICK, false)]
+    {
+        for fault in ["transfer", "stop", "partition"] {
+            let builder = builder(drain_limit * SECOND);
+            let site = Site::start_with(builder, |world| vec![world.nightly()], requests).await;
+            if has_run {
+                site.order(JobOrder::run("nightly")).await;
+                sleep(SECOND).await;
+            }
+
+            let leader = site.server().await;
+            let disturb = async {
+                match fault {
+                    "transfer" => drop(site.cluster.elector(&leader).transfer_to(None).await),
+                    "stop" => site.cluster.stop(&leader).await.unwrap(),
+                    _ => site.cluster.partition([&leader]),
+                }
+            };
+            let early = overlap(&site, disturb).await;
+            assert_eq!(early, Duration::ZERO, "{fault}, drain limit {drain_limit}, run {has_run}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deadline_is_about_one_lease_ahead_until_the_run_is_about_to_time_out() {
+    let jobs = |world: &World| vec![world.nightly().timeout(10 * SECOND)];
+    let site = Site::start_with(builder(10 * SECOND), jobs, DEFAULT).await;
+    site.order(JobOrder::run("nightly")).await;
+    sleep(SECOND).await;
+    let run = site.world.state().nightly.clone().expect("the run has begun");
+
+    for deadline in [run.valid_until(), site.guard().await.valid_until()] {
+        assert!((LEASE - SECOND / 2..=LEASE).contains(&deadline.since(now())));
+    }
+
+    sleep(8 * SECOND).await;
+    assert!((SECOND / 2..=SECOND + SECOND / 10).contains(&run.valid_until().since(now())));
+}
