@@ -1,12 +1,15 @@
 //! A member with embedded work, for the incidents of `tests/chaos/work`. Its settings come from the
 //! environment. The work follows the same files and writes the same log as `worker.py` there.
 //! With the variable `JOBS`, it runs the jobs of `tests/chaos/jobs` instead, and with
-//! `SERVICE_JOBS` the reference workload of the random incidents.
+//! `SERVICE_JOBS` the reference workload of the random incidents. With `PLAN`, it runs the jobs of
+//! `tests/chaos/stopping`.
 
 #[path = "../../chaos/jobs/worker.rs"]
 mod jobs;
 #[path = "../../chaos/work/service.rs"]
 mod service;
+#[path = "../../chaos/stopping/worker.rs"]
+mod stopping;
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -22,6 +25,9 @@ const TICK: Duration = Duration::from_millis(100);
 async fn main() -> Result<(), BoxError> {
     if let Ok(jobs) = std::env::var("SERVICE_JOBS") {
         return service::run(&jobs).await;
+    }
+    if let Ok(plan) = std::env::var("PLAN") {
+        return stopping::run(&plan).await;
     }
 
     let _exporter = hustings::telemetry::init("embedded")?;
