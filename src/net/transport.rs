@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::observe::status::Order;
+use crate::observe::status::{NotDone, Order};
 use crate::raft::message::{CallError, Reply, Request};
 use crate::raft::types::{NodeId, TraceContext};
 
@@ -190,14 +190,14 @@ pub(crate) trait AdminService: Send + Sync + 'static {
     fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
         None
     }
-    /// Runs an admin command, and returns its success or error message. `certified` is the
+    /// Runs an admin command, and returns its success message. `certified` is the
     /// operator's name, if a certificate proves it.
     fn run_command(
         &self,
         group: Option<String>,
         order: Order,
         certified: Option<String>,
-    ) -> Boxed<'_, Option<Result<String, String>>>;
+    ) -> Boxed<'_, Option<Result<String, NotDone>>>;
 }
 
 /// Why a request got no reply from this node.

@@ -32,7 +32,7 @@ pub use jobs::{
     JobLossStatus, JobOrderStatus, JobPauseStatus, JobStatus, JobSuccessStatus, OrderedRunStatus,
     OwnJobStatus,
 };
-pub(crate) use order::Order;
+pub(crate) use order::{NotDone, Order};
 pub use requests::RequestsStatus;
 
 use crate::raft::types::{ClusterId, GroupId, NodeId};

@@ -303,7 +303,7 @@ async fn status_names_the_leader_and_admin_commands_change_it() {
         .node
         .clone();
 
-    let to_next = Order::Transfer { to: Some(next.clone()) };
+    let to_next = Order::Transfer { to: Some(next.clone()), waits: true };
     let refused = order(&address(&next), to_next.clone()).await.expect_err("it does not lead");
     assert_eq!(refused, format!("this node does not lead: the leader is {leader}"));
     assert_eq!(order(&address(&leader), to_next).await, Ok(format!("{next} leads")));

@@ -27,6 +27,7 @@ mod cli {
     mod losses;
     mod manual;
     mod members;
+    mod moves;
     mod output;
     mod panicked_group;
     mod passwords;

@@ -144,6 +144,8 @@ pub(crate) enum Command {
     SetCheckFailure(Option<String>),
     /// Store whether this member is drained, and then apply that to all of its groups.
     SetDrained(DrainChange),
+    /// A drain waits for the runs of other groups. Act as drained in this one, while that is repeated.
+    DrainProvisionally,
     SetStatus {
         status: Option<Arc<str>>,
         of_work: Option<SessionId>,
@@ -163,6 +165,8 @@ pub(crate) struct Transfer {
     /// The successor. `None` selects the best one.
     pub(crate) to: Option<NodeId>,
     pub(crate) reason: HandoverReason,
+    /// Refuse with `RunInProgress` instead of cutting a run off, and hold new long runs back.
+    pub(crate) spares_runs: bool,
     pub(crate) context: TraceContext,
     pub(crate) caller: Caller<Result<TransferDone, TransferError>>,
 }

@@ -417,6 +417,10 @@ pub enum TransferError {
         "the successor is drained, a witness, idle or unfit, or its work has failed recently: choose another member, or see the leader's log for the cause and its remedy"
     )]
     RunsNoWork,
+    /// Only for an admin command that waits for the runs. Nothing was changed.
+    #[doc(hidden)]
+    #[error("a run is in progress")]
+    RunInProgress,
 }
 
 codes! {
@@ -431,6 +435,7 @@ codes! {
         Failed => "failed",
         Stopped => "stopped",
         AfterThisWork => "after_this_work",
+        RunInProgress => "run_in_progress",
     }
 }
 

@@ -307,6 +307,7 @@ impl Group {
             .min(self.diagnosis.next_at(&self.node, &self.peers))
             .min(self.admission_wait_until.unwrap_or(Time::NEVER))
             .min(self.willingness.due())
+            .min(self.maintenance.drained_until.unwrap_or(Time::NEVER))
             .min(self.survey.as_deref().map_or(Time::NEVER, Survey::ask_at))
             .min(self.diagnosis.reports.alive_at())
             .min(self.work_due(now))
@@ -479,6 +480,12 @@ impl Group {
     /// Sets whether an operator has barred this member from work. A witness runs none either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;
+        self.set_drained_until(None);
+    }
+
+    /// Sets the end of a provisional drain, which is not stored.
+    pub(super) fn set_drained_until(&mut self, until: Option<Time>) {
+        self.maintenance.drained_until = until;
         self.willingness.set_standby(self.maintenance.standby());
     }
 

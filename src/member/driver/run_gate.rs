@@ -1,28 +1,38 @@
-//! Delays an optional handover (failback, balancing, a trial) until no scheduled run is active.
+//! Delays a *move* until no scheduled run is active. A move is a handover without a deadline: an
+//! operator's transfer or drain, failback, balancing, or a trial.
 //!
-//! The code that wants the handover polls `may_move`. The scheduler sets `is_busy` before it
-//! decides to start a run, so that none starts between a `true` answer and the handover.
+//! The code that wants the move asks the gate again and again. The scheduler sets `is_busy` before
+//! it decides to start a run, so that none starts between a positive answer and the handover.
 //!
 //! A handover for a stall ignores `is_busy`, since the commit of a run's start may be what stalls.
 
 use std::time::Duration;
 
+use tokio::sync::Notify;
+
 use crate::host::sync::{Mutex, MutexGuard};
 use crate::raft::types::Time;
 
-/// A refused handover counts as still wanted for this long after the last `may_move`.
-const REQUEST_LIFETIME: Duration = Duration::from_secs(5);
+/// A refused move counts as still wanted for this long after it last asked.
+pub(crate) const REQUEST_LIFETIME: Duration = Duration::from_secs(5);
 /// No run starts for this long after a handover was allowed. By then it has begun or failed.
 const CLOSED_FOR: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(crate) struct RunGate(Mutex<RunGateState>);
+pub(crate) struct RunGate {
+    state: Mutex<RunGateState>,
+    became_idle: Notify,
+}
+
+/// Keeps new runs from starting until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Closure<'a>(&'a RunGate);
 
 #[derive(Debug, Default)]
 pub(crate) struct RunGateState {
-    /// A scheduled run is in progress, or its start is being committed.
-    pub(crate) is_busy: bool,
-    /// No handover is allowed before then, because `hustings trial` watches the work here.
+    /// A scheduled run is in progress or its start is being committed, and no handover has begun.
+    is_busy: bool,
+    /// Failback and balancing wait until then, because `hustings trial` watches the work here.
     pub(crate) pinned_until: Time,
     /// When the last scheduled run ended. `NEVER` while one is in progress.
     pub(crate) runs_end: Time,
@@ -32,13 +42,15 @@ pub(crate) struct RunGateState {
     pub(crate) is_stalled: bool,
     requested_until: Time,
     closed_until: Time,
+    /// The number of `Closure`s.
+    closures: usize,
 }
 
 /// The reason for which a move may hold new runs back.
 #[cfg(feature = "jobs")]
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Hold {
-    /// An ordered move (failback, balancing, a trial) waits for the runs in progress.
+    /// An ordered move (an operator's, failback, balancing) waits for the runs in progress.
     Requested,
     /// An ordered move has been allowed, and is about to begin.
     Allowed,
@@ -49,20 +61,48 @@ pub(crate) enum Hold {
 }
 
 impl RunGate {
-    /// Returns whether a handover may begin now. If so, blocks new runs for `CLOSED_FOR`.
+    /// Returns whether an automatic move may begin now. If so, blocks new runs for `CLOSED_FOR`.
     pub(crate) fn may_move(&self, now: Time) -> bool {
-        let mut state = self.lock();
-        if now < state.pinned_until {
-            return false;
-        }
+        let is_pinned = now < self.lock().pinned_until;
+        !is_pinned && self.may_move_on_order(now)
+    }
 
-        if state.is_busy {
-            state.requested_until = now + REQUEST_LIFETIME;
-        } else {
-            state.requested_until = Time::ZERO;
+    /// Like `may_move`, for an operator's move, which overrides a trial.
+    pub(crate) fn may_move_on_order(&self, now: Time) -> bool {
+        let mut state = self.lock();
+        let is_idle = state.request_move(now);
+        if is_idle {
             state.closed_until = now + CLOSED_FOR;
         }
-        !state.is_busy
+        is_idle
+    }
+
+    /// Like `may_move_on_order`, for a move that may begin much later, as after a write to disk.
+    pub(crate) fn close(&self, now: Time) -> Option<Closure<'_>> {
+        let mut state = self.lock();
+        if !state.request_move(now) {
+            return None;
+        }
+        state.closures += 1;
+        Some(Closure(self))
+    }
+
+    /// Whether a move would have to wait, or has just waited.
+    pub(crate) fn delays_moves(&self, now: Time) -> bool {
+        let state = self.lock();
+        state.is_busy || now < state.requested_until
+    }
+
+    /// Waits until no run delays a move. It holds no run back.
+    pub(crate) async fn idle(&self) {
+        loop {
+            // This receives every notification from here on, even before its first poll.
+            let became_idle = self.became_idle.notified();
+            if !self.lock().is_busy {
+                return;
+            }
+            became_idle.await;
+        }
     }
 
     /// Keeps moves out while the scheduler chooses the runs to start. Returns those that wait.
@@ -73,21 +113,47 @@ impl RunGate {
 
         let holds = [
             (now < state.requested_until).then_some(Hold::Requested),
-            (now < state.closed_until).then_some(Hold::Allowed),
+            (now < state.closed_until || state.closures > 0).then_some(Hold::Allowed),
             state.is_stalled.then_some(Hold::Stall),
         ];
         holds.into_iter().flatten().collect()
     }
 
-    /// Records that the scheduler has ended.
+    /// Lets moves in again after `begin_admission`, unless they have to wait for runs.
+    #[cfg(feature = "jobs")]
+    pub(crate) fn end_admission(&self, is_busy: bool) {
+        self.lock().is_busy = is_busy;
+        if !is_busy {
+            self.became_idle.notify_waiters();
+        }
+    }
+
+    /// Records that the scheduler has ended. The move that it allowed holds no later one back.
     #[cfg(feature = "jobs")]
     pub(crate) fn release(&self) {
         let mut state = self.lock();
-        state.is_busy = false;
         state.runs_end = Time::ZERO;
+        state.closed_until = Time::ZERO;
+        drop(state);
+
+        self.end_admission(false);
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, RunGateState> {
-        self.0.lock()
+        self.state.lock()
+    }
+}
+
+impl RunGateState {
+    /// Returns whether no run is in progress. Otherwise records that a move waits.
+    fn request_move(&mut self, now: Time) -> bool {
+        self.requested_until = if self.is_busy { now + REQUEST_LIFETIME } else { Time::ZERO };
+        !self.is_busy
+    }
+}
+
+impl Drop for Closure<'_> {
+    fn drop(&mut self) {
+        self.0.lock().closures -= 1;
     }
 }

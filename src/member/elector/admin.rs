@@ -13,7 +13,7 @@ use super::panicked::Panicked;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::net::transport::{AdminService, Boxed};
 use crate::observe::journal;
-use crate::observe::status::Order;
+use crate::observe::status::{NotDone, Order};
 use crate::raft::types::{GroupId, NodeId, Term, Time, millis};
 #[cfg(feature = "service")]
 use crate::telemetry::MetricsPage;
@@ -187,7 +187,7 @@ impl AdminService for AdminHandler {
         group: Option<String>,
         order: Order,
         certified: Option<String>,
-    ) -> Boxed<'_, Option<Result<String, String>>> {
+    ) -> Boxed<'_, Option<Result<String, NotDone>>> {
         Box::pin(async move {
             let elector = self.find_group(group.as_deref())?.elector()?;
             let all = self.running();

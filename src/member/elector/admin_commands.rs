@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
+use super::{DrainDone, DrainError, Elector, MembershipError, TransferDone, TransferError};
 use crate::member::driver::{Obstacle, Standby, target};
 use crate::observe::observer::HandoverReason;
-use crate::observe::status::Order;
+use crate::observe::status::{NotDone, Order};
 use crate::observe::work_state::WorkState;
 use crate::raft::event::Role;
 use crate::raft::node::MembershipRefused;
@@ -17,13 +17,40 @@ const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long `Order::Trial` keeps the work here. Its sender repeats it for as long as it needs that.
 const TRIAL_PIN: Duration = Duration::from_secs(10);
-/// How long `Order::Trial` waits for a run to end before a handover.
-const TRIAL_WAIT: Duration = Duration::from_secs(2);
+/// How long one order waits for the runs to end. Its sender repeats it, so that a sender which has
+/// vanished leaves nothing behind.
+const RUN_WAIT: Duration = Duration::from_secs(2);
 
 /// Executes `order` in the group of `elector`. `is_named` is whether the operator named that group,
 /// and `all` holds every group that this member runs. `certified` is the operator's proven name.
-#[cfg_attr(not(feature = "jobs"), allow(unused_variables, reason = "only job orders record it"))]
 pub(super) async fn execute(
+    elector: &Elector,
+    is_named: bool,
+    all: &[Elector],
+    order: Order,
+    certified: Option<String>,
+) -> Result<String, NotDone> {
+    let me = &elector.shared.handle.node;
+    match &order {
+        Order::Drain { member: Some(member), .. } | Order::Undrain { member: Some(member) }
+            if member != me =>
+        {
+            Err(NotDone::Refused(format!(
+                "this is {me}, not {member}. Nothing was changed: use the address of {member}"
+            )))
+        }
+        Order::Transfer { to, waits: true } => transfer_after_runs(elector, to.as_ref()).await,
+        Order::Drain { force: false, waits: true, .. } => {
+            let done = elector.drain_after_runs(elector.shared.clock.now() + RUN_WAIT).await;
+            let done = done.transpose().ok_or(NotDone::RunInProgress)?;
+            describe_drain(elector, all, done).await.map_err(NotDone::Refused)
+        }
+        _ => execute_now(elector, is_named, all, order, certified).await.map_err(NotDone::Refused),
+    }
+}
+
+#[cfg_attr(not(feature = "jobs"), allow(unused_variables, reason = "only job orders record it"))]
+async fn execute_now(
     elector: &Elector,
     is_named: bool,
     all: &[Elector],
@@ -32,7 +59,7 @@ pub(super) async fn execute(
 ) -> Result<String, String> {
     let me = &elector.shared.handle.node;
     match &order {
-        Order::Transfer { to } => transfer(elector, to.as_ref(), HandoverReason::Request).await,
+        Order::Transfer { to, .. } => transfer(elector, to.as_ref(), HandoverReason::Request).await,
         Order::HandOverForRemoval => transfer(elector, None, HandoverReason::Removal).await,
         Order::Trial { member } => Ok(trial(elector, member).await),
         Order::Resign => {
@@ -58,14 +85,9 @@ pub(super) async fn execute(
         Order::RemoveMember { node } => {
             change_members(elector, is_named, all, Change::Remove { node }).await
         }
-        Order::Drain { member: Some(member), .. } | Order::Undrain { member: Some(member) }
-            if member != me =>
-        {
-            Err(format!(
-                "this is {me}, not {member}. Nothing was changed: use the address of {member}"
-            ))
+        Order::Drain { force, .. } => {
+            describe_drain(elector, all, elector.drain_with(*force).await).await
         }
-        Order::Drain { force, .. } => drain(elector, all, *force).await,
         Order::Undrain { .. } => {
             elector.undrain().await.map_err(|error| error.to_string())?;
             if elector.is_witness() {
@@ -94,13 +116,33 @@ pub(super) async fn execute(
     }
 }
 
-/// Hands leadership over. A refusal names the obstacle of each possible successor.
 async fn transfer(
     elector: &Elector,
     to: Option<&NodeId>,
     reason: HandoverReason,
 ) -> Result<String, String> {
-    let error = match elector.transfer_for(to.cloned(), reason).await {
+    describe_transfer(elector, to, elector.transfer_for(to.cloned(), reason).await).await
+}
+
+async fn transfer_after_runs(elector: &Elector, to: Option<&NodeId>) -> Result<String, NotDone> {
+    use TransferError::{InProgress, NotLeader, RunInProgress, Stopped};
+
+    match elector.transfer_after_runs(to, elector.shared.clock.now() + RUN_WAIT).await {
+        Err(RunInProgress) => Err(NotDone::RunInProgress),
+        Err(error @ (NotLeader { .. } | InProgress | Stopped)) => {
+            Err(NotDone::Overtaken(error.to_string()))
+        }
+        done => describe_transfer(elector, to, done).await.map_err(NotDone::Refused),
+    }
+}
+
+/// Words the result of a transfer. A refusal names the obstacle of each possible successor.
+async fn describe_transfer(
+    elector: &Elector,
+    to: Option<&NodeId>,
+    done: Result<TransferDone, TransferError>,
+) -> Result<String, String> {
+    let error = match done {
         Ok(done) => return Ok(format!("{} leads", done.to)),
         Err(error) => error,
     };
@@ -128,33 +170,32 @@ async fn transfer(
 /// a run. An obstacle is returned as a message, not an error, because the sender repeats the order.
 async fn trial(elector: &Elector, member: &NodeId) -> String {
     let me = &elector.shared.handle.node;
-    let clock = &elector.shared.clock;
     let gate = &elector.shared.handle.run_gate;
-    let began = clock.now();
+    let began = elector.shared.clock.now();
     if member == me {
         gate.lock().pinned_until = began + TRIAL_PIN;
         elector.shared.handle.send(crate::member::driver::Command::Trial);
         return format!("{me} keeps its work");
     }
 
-    // `may_move` delays new runs, so call it only for a handover that can succeed.
     if let Some(obstacle) = describe_obstacles(elector, Some(member)).await {
         return obstacle;
     }
 
     gate.lock().pinned_until = began;
-    while !gate.may_move(clock.now()) {
-        if clock.now() >= began + TRIAL_WAIT {
-            return format!("{me} has a run in progress");
-        }
-        clock.sleep(POLL_INTERVAL).await;
+    match elector.transfer_after_runs(Some(member), began + RUN_WAIT).await {
+        Err(TransferError::RunInProgress) => format!("{me} has a run in progress"),
+        done => describe_transfer(elector, Some(member), done).await.unwrap_or_else(|cause| cause),
     }
-    transfer(elector, Some(member), HandoverReason::Request).await.unwrap_or_else(|cause| cause)
 }
 
-/// Drains the member. A refusal names the obstacle of each possible successor.
-async fn drain(elector: &Elector, all: &[Elector], force: bool) -> Result<String, String> {
-    let error = match elector.drain_with(force).await {
+/// Words the result of a drain. A refusal names the obstacle of each possible successor.
+async fn describe_drain(
+    elector: &Elector,
+    all: &[Elector],
+    done: Result<DrainDone, DrainError>,
+) -> Result<String, String> {
+    let error = match done {
         Ok(done) => return Ok(drain_message(&elector.shared.handle.node, &done)),
         Err(error) => error,
     };
@@ -354,6 +395,10 @@ fn group_names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
     names.join(", ")
 }
 
+#[cfg(all(feature = "testing", feature = "jobs"))]
+#[cfg(test)]
+mod wait_tests;
+
 #[cfg(feature = "testing")]
 #[cfg(test)]
 mod tests {
@@ -362,7 +407,7 @@ mod tests {
     use crate::member::elector::Leadership;
 
     /// Hands over and removes the former leader, while the third member's replies take `delay`.
-    async fn remove_leader(delay: Duration) -> Result<String, String> {
+    async fn remove_leader(delay: Duration) -> Result<String, NotDone> {
         let work = |lead: Leadership| async move {
             lead.lost().await;
             Ok(())
@@ -376,7 +421,7 @@ mod tests {
         let others: Vec<_> = cluster.members().into_iter().filter(|node| *node != old).collect();
         cluster.network().shape(&others[1], &others[0], |link| link.delay = delay..2 * delay);
 
-        let handover = Order::Transfer { to: Some(others[0].clone()) };
+        let handover = Order::Transfer { to: Some(others[0].clone()), waits: false };
         execute(&cluster.elector(&old), true, &[], handover, None).await.expect("it hands over");
 
         let successor = cluster.elector(&others[0]);
@@ -389,6 +434,6 @@ mod tests {
         let slow = remove_leader(Duration::from_millis(200)).await;
         assert!(slow.as_ref().is_ok_and(|done| done.ends_with("no longer a member")), "{slow:?}");
         let silent = remove_leader(Duration::from_secs(60)).await;
-        assert_eq!(silent, Err(MembershipRefused::WouldLoseQuorum.to_string()));
+        assert_eq!(silent, Err(NotDone::Refused(MembershipRefused::WouldLoseQuorum.to_string())));
     }
 }

@@ -1,7 +1,9 @@
 //! Drains a member, as for maintenance: checks that another can run the work, and waits for the
 //! handover.
 
+use std::future::poll_fn;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
 use super::{CollectiveState, Elector, MemberState, Willingness};
@@ -13,6 +15,9 @@ use crate::raft::types::{GroupId, NodeId, Time};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The shortest timeout for each wait of a drain. Twice the lease grant applies if that is longer.
 const WAIT_MIN: Duration = Duration::from_secs(2);
+/// A drain that waits for runs relies on reports from this many heartbeat intervals before, so that
+/// the successor can start as soon as the runs have ended.
+const LOOKBACK: u32 = 3;
 
 /// The result of a successful [`Elector::drain`]: no work runs on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +77,8 @@ codes! {
 impl Elector {
     /// Stops this member from running work in any of its groups, until [`Elector::undrain`]. The
     /// member still votes and stays ready. In each group that it leads, it asks the work to end and
-    /// hands leadership over before this returns.
+    /// hands leadership over before this returns. Unlike `hustings drain`, this gives the runs in
+    /// progress only the `drain_limit`.
     ///
     /// With a data directory the drain survives restarts. A repeated drain changes nothing.
     ///
@@ -114,7 +120,7 @@ impl Elector {
 
         // The leader learns of the change from this member's reply to its next heartbeat.
         let leader_knows = |state: &_, since| is_leader(state) || is_following(state, since);
-        self.wait_in_each_group(leader_knows, Duration::ZERO).await;
+        self.wait_in_each_group(self.all_groups(), leader_knows, Duration::ZERO).await;
         Ok(())
     }
 
@@ -133,11 +139,53 @@ impl Elector {
 
     pub(super) async fn drain_with(&self, force: bool) -> Result<DrainDone, DrainError> {
         let may_refuse = !force && !self.is_drained() && !self.is_witness();
-        let without_work = self.groups_without_successor(may_refuse).await;
-        if may_refuse && let Some(group) = without_work.first() {
-            return Err(DrainError::LastMember { group: group.clone() });
+        let without_work = self.check_successors(self.all_groups(), may_refuse, 0).await?;
+        self.drain_unchecked(without_work).await
+    }
+
+    /// Drains this member at the first moment without scheduled runs, or returns `None` if none
+    /// comes before `until`. Meanwhile, it is drained provisionally in each group that has no run.
+    /// That, and the hold on new long runs, last for a few seconds, for a repetition.
+    pub(super) async fn drain_after_runs(
+        &self,
+        until: Time,
+    ) -> Result<Option<DrainDone>, DrainError> {
+        let clock = &self.shared.clock;
+        if self.is_drained() || self.is_witness() {
+            return self.drain_with(false).await.map(Some);
         }
 
+        let mut busy = self.all_groups();
+        let mut closures = Vec::new();
+        loop {
+            let is_delayed = busy.iter().any(|group| group.run_gate.delays_moves(clock.now()));
+            let lookback = if is_delayed { LOOKBACK } else { 0 };
+            self.check_successors(busy.clone(), true, lookback).await?;
+
+            let mut idle = Vec::new();
+            for group in std::mem::take(&mut busy) {
+                match group.run_gate.close(clock.now()) {
+                    Some(closure) => {
+                        closures.push(closure);
+                        idle.push(group);
+                    }
+                    None => busy.push(group),
+                }
+            }
+            if busy.is_empty() {
+                return self.drain_unchecked(Vec::new()).await.map(Some);
+            }
+
+            for group in idle {
+                group.send(Command::DrainProvisionally);
+            }
+            if clock.timeout(until.since(clock.now()), first_idle(&busy)).await.is_none() {
+                return Ok(None);
+            }
+        }
+    }
+
+    async fn drain_unchecked(&self, without_work: Vec<GroupId>) -> Result<DrainDone, DrainError> {
         let is_durable = self.set_drained(true).await?;
         if self.shared.all_groups.iter().any(|handle| current::of(handle).is_some()) {
             return Err(DrainError::AfterThisWork);
@@ -149,20 +197,32 @@ impl Elector {
         Ok(DrainDone { leaders, without_work, is_durable })
     }
 
-    /// Returns the groups in which no other member is found to lead, or to be able to take over.
-    async fn groups_without_successor(&self, may_refuse: bool) -> Vec<GroupId> {
-        let work_continues = |state: &_, since| {
+    /// Returns those of `groups` in which no other member is found to lead, or to be able to take
+    /// over. With `may_refuse`, that is an error. Reports may be `lookback` heartbeat intervals old.
+    async fn check_successors(
+        &self,
+        groups: Vec<&Handle>,
+        may_refuse: bool,
+        lookback: u32,
+    ) -> Result<Vec<GroupId>, DrainError> {
+        let work_continues = |state: &CollectiveState, began: Time| {
+            let since = began.before(state.heartbeat * lookback);
             is_following(state, since) || has_successor(state, since, may_refuse)
         };
-        let timed_out = self.wait_in_each_group(work_continues, Duration::ZERO).await;
-        timed_out.iter().map(group).collect()
+        let timed_out = self.wait_in_each_group(groups, work_continues, Duration::ZERO).await;
+
+        match timed_out.first() {
+            Some(state) if may_refuse => Err(DrainError::LastMember { group: group(state) }),
+            _ => Ok(timed_out.iter().map(group).collect()),
+        }
     }
 
     /// Waits until this member's work has ended, and then until other members lead. It may stay the
     /// leader of the groups `without_work`, which have no successor.
     async fn await_handovers(&self, without_work: &[GroupId]) -> Result<(), DrainError> {
+        let drain_limit = self.shared.options.drain_limit;
         let working = self
-            .wait_in_each_group(|state, _| !runs_work(state), self.shared.options.drain_limit)
+            .wait_in_each_group(self.all_groups(), |state, _| !runs_work(state), drain_limit)
             .await;
         if let Some(state) = working.first() {
             return Err(DrainError::Unfinished { group: group(state) });
@@ -172,7 +232,8 @@ impl Elector {
             let may_stay = is_leader(state) && without_work.contains(&state.who.group);
             may_stay || is_following(state, since)
         };
-        let unsettled = self.wait_in_each_group(is_settled, Duration::ZERO).await;
+        let unsettled =
+            self.wait_in_each_group(self.all_groups(), is_settled, Duration::ZERO).await;
 
         // A group without a known leader does not fail the drain: this member has given it up.
         match unsettled.iter().find(|state| is_leader(state)) {
@@ -188,10 +249,15 @@ impl Elector {
         saved.map_err(DrainError::Storage)
     }
 
+    fn all_groups(&self) -> Vec<&Handle> {
+        self.shared.all_groups.iter().collect()
+    }
+
     /// Polls each group until `condition` holds, and returns the states of the groups that timed
     /// out. `condition` also receives the start time of this call.
     async fn wait_in_each_group(
         &self,
+        groups: Vec<&Handle>,
         condition: impl Fn(&CollectiveState, Time) -> bool,
         extra_wait: Duration,
     ) -> Vec<CollectiveState> {
@@ -199,7 +265,7 @@ impl Elector {
         let began = clock.now();
 
         let mut timed_out = Vec::new();
-        for handle in self.shared.all_groups.iter() {
+        for handle in groups {
             while let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await {
                 if condition(&state, began) {
                     break;
@@ -215,6 +281,16 @@ impl Elector {
         }
         timed_out
     }
+}
+
+/// Waits until one of `groups` has no run in progress.
+async fn first_idle(groups: &[&Handle]) {
+    let mut waits = Vec::from_iter(groups.iter().map(|group| Box::pin(group.run_gate.idle())));
+    poll_fn(|context| {
+        let is_any_idle = waits.iter_mut().any(|wait| wait.as_mut().poll(context).is_ready());
+        if is_any_idle { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
 }
 
 fn group(state: &CollectiveState) -> GroupId {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::{Elector, ResignError, TransferDone, TransferError, caller_context};
+use super::{Elector, ResignError, Shared, TransferDone, TransferError, caller_context};
 use crate::member::driver::{Caller, Command, Transfer};
 use crate::member::work::{current, watchdog};
 use crate::observe::observer::HandoverReason;
 use crate::raft::event::Role;
-use crate::raft::types::{NodeId, Term};
+use crate::raft::types::{NodeId, Term, Time};
 
 /// The longest time that [`Elector::while_leader`] and [`Elector::resign`] wait, once leadership
 /// has ended, for the other members to be notified.
@@ -50,6 +50,8 @@ impl Elector {
     /// this node's work to stop, waits until it has, and returns when the successor leads. The span
     /// `raft.transfer` links to the caller's current span.
     ///
+    /// Unlike `hustings transfer`, this gives the runs in progress only the `drain_limit`.
+    ///
     /// # Errors
     /// [`TransferError::NotLeader`] at once if this node does not lead;
     /// [`TransferError::RunsNoWork`] or [`TransferError::NoSuccessor`] if the successor
@@ -68,8 +70,38 @@ impl Elector {
         to: Option<NodeId>,
         reason: HandoverReason,
     ) -> Result<TransferDone, TransferError> {
+        self.request_transfer(to, reason, false).await
+    }
+
+    /// Transfers at the first moment without scheduled runs. If none comes before `until`, fails
+    /// with `RunInProgress`. New long runs are then held back for a few seconds, for a repetition.
+    pub(super) async fn transfer_after_runs(
+        &self,
+        to: Option<&NodeId>,
+        until: Time,
+    ) -> Result<TransferDone, TransferError> {
+        let Shared { handle, clock, .. } = &*self.shared;
+        loop {
+            let done = self.request_transfer(to.cloned(), HandoverReason::Request, true).await;
+            if done != Err(TransferError::RunInProgress) {
+                return done;
+            }
+
+            if clock.timeout(until.since(clock.now()), handle.run_gate.idle()).await.is_none() {
+                return done;
+            }
+        }
+    }
+
+    async fn request_transfer(
+        &self,
+        to: Option<NodeId>,
+        reason: HandoverReason,
+        spares_runs: bool,
+    ) -> Result<TransferDone, TransferError> {
         let (caller, outcome) = Caller::new();
-        let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
+        let context = caller_context();
+        let transfer = Transfer { term: None, to, reason, spares_runs, context, caller };
         self.shared.handle.send(Command::Transfer(transfer));
         current::await_transfer(current::of(&self.shared.handle), outcome).await
     }

@@ -446,7 +446,8 @@ impl Leadership {
         let context = super::caller_context();
         let reason = HandoverReason::Request;
         self.session.lease.begin_command();
-        self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
+        let transfer = Transfer { term, to, reason, spares_runs: false, context, caller };
+        self.session.send(Command::Transfer(transfer));
 
         let session = self.session.clone();
         async move {

@@ -42,6 +42,7 @@ mod local_user;
 mod loopback;
 mod metered;
 pub(crate) mod net;
+mod order_log;
 mod peer;
 mod peers;
 mod race;

@@ -17,6 +17,11 @@ pub enum Order {
     Transfer {
         /// The successor; `None` picks the best one.
         to: Option<NodeId>,
+        /// Cut off no run. The member waits up to two seconds for the runs in progress, and then
+        /// answers that one still is. It holds new long runs back while the sender repeats the
+        /// order. Releases before 0.3.0 ignore this.
+        #[serde(default)]
+        waits: bool,
     },
     /// Give leadership up: [`Elector::resign`](crate::Elector::resign).
     Resign,
@@ -42,6 +47,9 @@ pub enum Order {
         /// Drain it even if no other member can run work.
         #[serde(default)]
         force: bool,
+        /// As for `Transfer`, unless `force` is set. Groups without a run are handed over meanwhile.
+        #[serde(default)]
+        waits: bool,
     },
     /// Let the receiving member run work again: [`Elector::undrain`](crate::Elector::undrain).
     Undrain {
@@ -62,6 +70,18 @@ pub enum Order {
         /// The member that is to run the work.
         member: NodeId,
     },
+}
+
+/// Why a member has not executed an [`Order`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only the gRPC port reads it"))]
+pub(crate) enum NotDone {
+    /// The message for the operator.
+    Refused(String),
+    /// The order `waits`, and should be repeated.
+    RunInProgress,
+    /// A transfer that `waits` has found this leadership over, or ending for another reason.
+    Overtaken(String),
 }
 
 impl Order {

@@ -130,11 +130,13 @@ class Cluster:
         command = [PROGRAM, *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
 
-    def hand_over(self, node: str) -> None:
+    def hand_over(self, node: str, waits: bool = False) -> None:
+        """Unless it `waits` for the runs in progress, they get only the drain limit."""
         # A restarted member may vote before its application has loaded.
         until(lambda: self.can_work(node), f"the application on {node}")
 
-        done = self.cli("transfer", self.address(node), "--to-member", node)
+        flags = [] if waits else ["--now"]
+        done = self.cli("transfer", self.address(node), "--to-member", node, *flags)
         if done.returncode:
             raise RuntimeError(f"the transfer to {node} failed: {done.stderr}")
 

@@ -105,12 +105,9 @@ class Nemesis:
             self.restart(node)
 
     def transfer(self, job: Job) -> None:
-        # A member whose work has failed refuses a transfer until it restarts.
-        if self.cluster.status(self.followers[0])["work"].get("last_failure"):
-            self.restart(self.followers[0])
-
+        self.forget_failure(self.followers[0])
         self.next_line(job, self.random.choice(["start", "end"]))
-        self.cluster.hand_over(self.followers[0])
+        self.cluster.hand_over(self.followers[0], waits=self.random.random() < 0.5)
 
     # Faults of a job.
 
@@ -286,6 +283,11 @@ class Nemesis:
         self.cluster.stop(node)
         self.cluster.start(node, without, ahead)
         self.cluster.wait_until_ready()
+
+    def forget_failure(self, node: str) -> None:
+        """A member whose work has failed refuses a transfer until it restarts."""
+        if self.cluster.status(node)["work"].get("last_failure"):
+            self.restart(node)
 
     def give_up(self, job: Job, mode: str) -> None:
         """Breaks the job for all attempts of one run."""

@@ -23,7 +23,7 @@ CONSUMER = Job("consumer", 0, 0, 0)
 JOBS = [NIGHTLY, FREQUENT, MONTHLY, CONSUMER]
 
 # These may cost no run that the operator has not given up.
-CLEAN = ["planned_stops", "cancel_and_retry", "orders", "orders_in_deploy"]
+CLEAN = ["planned_stops", "waiting_move", "cancel_and_retry", "orders", "orders_in_deploy"]
 OUTAGES = ["database_outage", "broken_host", "orders_in_outage"]
 CRASHES = ["orders_in_crash", "pause_across_crash"]
 KINDS = [*CLEAN, *OUTAGES, *CRASHES]
@@ -92,6 +92,25 @@ class Reference(Nemesis):
         else:
             os.kill(line.pid, SIGTERM)
             until(lambda: not os.path.exists(f"/proc/{line.pid}"), "the application to exit")
+
+    def waiting_move(self) -> None:
+        """A transfer or a drain without --now cuts off no run, however long it takes."""
+        successor = self.random.choice(NODES.replace(self.cluster.leader(), ""))
+        self.forget_failure(successor)
+        until(lambda: self.cluster.can_work(successor), f"the application on {successor}")
+
+        line = self.next_line(self.nightly, "start")
+        address = self.cluster.address(line.node)
+        if self.random.random() < 0.5:
+            self.cluster.hand_over(successor, waits=True)
+        else:
+            self.cluster.cli("drain", address).check_returncode()
+            self.cluster.cli("undrain", address).check_returncode()
+
+        lines = [it for it in self.cluster.lines() if it.node == line.node and it.time >= line.time]
+        begun = {(it.job, it.due) for it in lines if it.due and it.event == "start"}
+        if cut_off := begun - {(it.job, it.due) for it in lines if it.event == "end"}:
+            raise RuntimeError(f"a move that waits has cut off {cut_off}")
 
     def database_outage(self) -> None:
         """The outage takes the default attempts of a run, so that only `retry_for` can save it."""

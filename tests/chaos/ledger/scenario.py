@@ -30,7 +30,7 @@ def hand_over(site: Deployment, job: str | None) -> Call:
     with site.model.hold(job) as call:
         node = site.caller(call)
         site.send_request(node)
-        transfer = site.members[node].admin("transfer")
+        transfer = site.members[node].admin("transfer", "--now")
 
     assert transfer.wait(TIMEOUT) == 0, f"{node} did not hand over"
     wait_for_successor(site, call)

@@ -16,7 +16,7 @@ JOBS = ("embedded", "python")
 LOOPS = ("embedded_loop", "python_loop", "command")  # the consumer alone, as plain work
 ALL = (*JOBS, *JOBS, *LOOPS)
 # What an operator may try in vain before the repair. An empty string is no attempt.
-MEDDLING = ("", "", "restart F", "restart G", "restart W", "operate transfer --to-member F")
+MEDDLING = ("", "", "restart F", "restart G", "restart W", "operate transfer --now --to-member F")
 ANY_ROLLOUT = "deploy F G L | deploy L F G | deploy F L G"
 
 
@@ -71,8 +71,8 @@ KINDS = {
     "release_fails": Kind("lasting", "work_failed", "fault frequent fails F G; deploy F G; shut L; fault frequent fails L; boot L; wait 12", "mend"),
     "release_crashes": Kind("spare", "no_worker crash restart_loop", "shut F; fault boot dies F; boot F; wait 14", "mend; restart F", culprits="F"),
     "release_hangs": Kind("spare", "no_worker", "shut F; fault boot hangs F; boot F; wait 36", culprits="F"),
-    "release_lacks_job": Kind("lasting", "job_undeclared", "drop_job F; restart F; operate transfer --to-member F; wait 36", "mend; restart F"),
-    "timeout_too_short": Kind("lasting", "work_stalled work_failed", "shorten_timeout F; restart F; operate transfer --to-member F; wait 14", "mend; restart F"),
+    "release_lacks_job": Kind("lasting", "job_undeclared", "drop_job F; restart F; operate transfer --now --to-member F; wait 36", "mend; restart F"),
+    "timeout_too_short": Kind("lasting", "work_stalled work_failed", "shorten_timeout F; restart F; operate transfer --now --to-member F; wait 14", "mend; restart F"),
     "invalid_setting": Kind("spare", "start_failed misconfigured", "configure F DRAIN_LIMIT 30 | configure F EXPECT_MEMBERS 5 | configure F TLS missing; shut F; boot F; wait 12", "mend", culprits="F", seen_by_peers="planned"),
     "wrong_name": Kind("spare", "start_failed misconfigured", "configure F CLUSTER staging; shut F; boot F; wait 12", "mend", culprits="F", seen_by_peers="planned"),
     "port_in_use": Kind("spare", "start_failed", "shut F; occupy_port F; boot F; wait 12", "mend", culprits="F", seen_by_peers="planned"),

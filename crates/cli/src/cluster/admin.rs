@@ -3,10 +3,11 @@
 //! Each becomes an `Order`, which a member executes in `member/elector/admin_commands.rs`. Any member's
 //! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
 //! `--all-groups`, `admin/removal.rs` the removal of a leader, `admin/handover.rs` the wait for
-//! the leader's work, and `admin/refusal.rs` a refusal that names several reasons.
+//! the leader's runs and work, `admin/progress.rs` the lines that show it, and `admin/refusal.rs` a refusal that names several reasons.
 
 mod groups;
 pub(crate) mod handover;
+mod progress;
 pub(crate) mod refusal;
 mod removal;
 pub(crate) mod runs;
@@ -57,6 +58,7 @@ pub(crate) async fn carry_out(
     let Target { address, group, alone, reach } = target;
     let security = reach.security().map_err(io::Error::other)?;
     let client = AdminClient::new(&address, &security, reach.timeout());
+    let client = AdminClient { is_alone: alone, ..client };
     let done = match all_groups {
         true => groups::change_all(&client, order, out).await?,
         false if alone => client
@@ -90,6 +92,8 @@ pub(crate) struct AdminClient<'a> {
     pub(crate) timeout: Duration,
     /// Whether to print the progress of a handover to standard error.
     pub(crate) shows_progress: bool,
+    /// Whether a transfer must contact no other member, even if leadership moves while it waits.
+    pub(crate) is_alone: bool,
 }
 
 /// An admin command failed, or its outcome is unknown.
@@ -112,7 +116,7 @@ pub(crate) fn was_not_sent(error: &CallError) -> bool {
 
 impl<'a> AdminClient<'a> {
     pub(crate) fn new(address: &'a str, security: &'a Security, timeout: Duration) -> Self {
-        AdminClient { address, security, timeout, shows_progress: true }
+        AdminClient { address, security, timeout, shows_progress: true, is_alone: false }
     }
 
     /// Sends `order` to this member, or to its leader if needed. Returns the reply's text.

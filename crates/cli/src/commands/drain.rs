@@ -19,9 +19,12 @@ use crate::verdict::Verdict;
 pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
-    /// Drain even if no other member can run the work; the work then stops.
+    /// Drain even if no other member can run the work; the work then stops. Implies --now.
     #[arg(long)]
     force: bool,
+    /// Give the runs in progress only the member's drain limit, and then cut them off.
+    #[arg(long)]
+    now: bool,
 }
 
 #[derive(Debug, Args)]
@@ -35,8 +38,9 @@ pub(super) struct Target {
 }
 
 pub(super) async fn run(arguments: Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Arguments { target, force } = arguments;
-    carry_out(&Order::Drain { member: target.member.clone(), force }, &target, out).await
+    let Arguments { target, force, now } = arguments;
+    let order = Order::Drain { member: target.member.clone(), force, waits: !(force || now) };
+    carry_out(&order, &target, out).await
 }
 
 /// Sends `order` to the member that it concerns, and prints the reply.

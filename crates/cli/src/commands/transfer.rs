@@ -16,9 +16,12 @@ pub(crate) struct Arguments {
     /// The new leader [default: the current leader chooses].
     #[arg(long, value_name = "MEMBER")]
     to_member: Option<NodeId>,
+    /// Give the runs in progress only the leader's drain limit, and then cut them off.
+    #[arg(long)]
+    now: bool,
 }
 
 pub(super) async fn run(arguments: Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    let order = Order::Transfer { to: arguments.to_member };
+    let order = Order::Transfer { to: arguments.to_member, waits: !arguments.now };
     admin::carry_out(&order, arguments.to, false, out).await
 }

@@ -252,7 +252,8 @@ impl Trial<'_> {
             return Err("no other member can run the work".to_owned());
         }
 
-        let order = Order::Drain { member: self.node.clone(), force: false };
+        // The member is at fault, so its runs get only the drain limit.
+        let order = Order::Drain { member: self.node.clone(), force: false, waits: false };
         let done = crate::cluster::admin::handover::send(&self.client, &order, None).await;
         done.map_err(|error| error.to_string())
     }

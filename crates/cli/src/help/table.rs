@@ -124,15 +124,21 @@ const ADMIN: &[Entry] = &[
         name: "transfer",
         summary: "Hand leadership over to another member",
         notes: "\
-Waits for the runs in progress, at most for the leader's drain limit, which cuts them off. It names
-them on standard error. Ctrl-C ends only the wait; `hustings job cancel` ends a run.",
-        examples: &[("transfer planner-0:7300 --to-member planner-2", "")],
+Waits until no run is in progress, however long that takes, and names the runs on standard error.
+New long runs are held back meanwhile. Ctrl-C during this wait changes nothing, and
+`hustings job cancel` ends a run.",
+        examples: &[
+            ("transfer planner-0:7300 --to-member planner-2", ""),
+            ("transfer planner-0:7300 --now", "cut off the runs that outlast the drain limit"),
+        ],
         exits: &[(0, "leadership was handed over"), NOT_DONE, INVALID_OR_TLS],
     },
     Entry {
         name: "resign",
         summary: "Make the leader step down",
-        notes: "The member can be elected again. To keep work off it, use `hustings drain`.",
+        notes: "\
+The runs in progress get only the drain limit. The member can be elected again. To keep work off
+it, use `hustings drain`.",
         examples: &[("resign planner-0:7300", "")],
         exits: &[(0, "the leader stepped down"), NOT_DONE, INVALID_OR_TLS],
     },
@@ -175,7 +181,7 @@ Start the new member with --join (the setting `join`), before or after this comm
         name: "drain",
         summary: "Keep work off a member, for example during maintenance",
         notes: "\
-If the member leads, it hands leadership over, and waits as `hustings transfer` does. It still
+If the member leads, it waits for the runs as `hustings transfer` does, and hands over. It still
 votes, and stays drained across restarts until `hustings undrain`. It is safe to repeat this.",
         examples: &[
             ("drain planner-1:7300", ""),

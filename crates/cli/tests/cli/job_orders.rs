@@ -92,13 +92,13 @@ impl JobCluster {
 }
 
 /// A command that is still running.
-struct Background {
+pub(super) struct Background {
     child: Child,
     stderr: BufReader<ChildStderr>,
 }
 
 impl Background {
-    fn start(arguments: &[&str]) -> Background {
+    pub(super) fn start(arguments: &[&str]) -> Background {
         let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
         command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -106,20 +106,48 @@ impl Background {
     }
 
     #[track_caller]
-    fn await_progress(&mut self, text: &str) {
+    pub(super) fn await_progress(&mut self, text: &str) {
         let mut seen = String::new();
         while !seen.contains(text) {
             assert!(self.stderr.read_line(&mut seen).unwrap() > 0, "no `{text}` in: {seen}");
         }
     }
 
+    pub(super) fn kill(mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
     #[track_caller]
-    fn succeed(self) -> String {
+    pub(super) fn succeed(self) -> String {
         let err = std::io::read_to_string(self.stderr).unwrap();
         let output = self.child.wait_with_output().unwrap();
         assert!(output.status.success(), "{err}");
         String::from_utf8(output.stdout).unwrap()
     }
+}
+
+/// Starts a proxy that ends every connection after `limit`. Returns its address, and how many it has
+/// ended.
+pub(super) async fn cutting_proxy(target: &str, limit: Duration) -> (String, watch::Receiver<u32>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let target = target.to_owned();
+    let (count, cuts) = watch::channel(0);
+
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut member = TcpStream::connect(&target).await.unwrap();
+            let count = count.clone();
+            tokio::spawn(async move {
+                let copy = tokio::io::copy_bidirectional(&mut client, &mut member);
+                if tokio::time::timeout(limit, copy).await.is_err() {
+                    count.send_modify(|count| *count += 1);
+                }
+            });
+        }
+    });
+    (address, cuts)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,14 +208,14 @@ async fn a_wait_outlives_its_member_and_handovers_name_the_run_that_they_cut_off
     let mut wait = Background::start(&["job", "run", cluster.address(0), "report", "--wait"]);
     cluster.await_attempt(1).await;
 
-    let (exit, out, err) = run(&["transfer", cluster.address(2), "--to-member", "n1"]);
+    let (exit, out, err) = run(&["transfer", cluster.address(2), "--to-member", "n1", "--now"]);
     assert_eq!((exit, out.as_str()), (0, "n1 leads\n"), "{err}");
     assert!(err.contains("job report (due ") && err.contains("attempt 1) was cut off"), "{err}");
 
     wait.await_progress("waiting for its end");
     stop([&cluster.members[0]]).await;
     cluster.await_attempt(2).await;
-    let (exit, out, err) = run(&["drain", cluster.address(1)]);
+    let (exit, out, err) = run(&["drain", cluster.address(1), "--now"]);
     assert_eq!((exit, out.as_str()), (0, "n1 is drained; n2 leads\n"), "{err}");
     assert!(err.contains("attempt 2) was cut off"), "{err}");
 
@@ -198,34 +226,21 @@ async fn a_wait_outlives_its_member_and_handovers_name_the_run_that_they_cut_off
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_outlasts_its_connection_and_a_cancel_ends_its_wait() {
-    let cluster = JobCluster::start(LONG, None).await;
-    cluster.job("run report", 0);
-    cluster.await_attempt(1).await;
+    for flags in [&["--now"][..], &[]] {
+        let cluster = JobCluster::start(LONG, None).await;
+        cluster.job("run report", 0);
+        cluster.await_attempt(1).await;
 
-    // A proxy that ends every connection after three seconds.
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxy = listener.local_addr().unwrap().to_string();
-    let leader = cluster.address(0).to_owned();
-    let (cut, was_cut) = watch::channel(false);
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let mut member = TcpStream::connect(&leader).await.unwrap();
-            let cut = cut.clone();
-            tokio::spawn(async move {
-                let copy = tokio::io::copy_bidirectional(&mut client, &mut member);
-                if tokio::time::timeout(SHORT * 3, copy).await.is_err() {
-                    cut.send_replace(true);
-                }
-            });
-        }
-    });
+        // A request that waits for the runs lasts 2 s.
+        let (proxy, cuts) = cutting_proxy(cluster.address(0), SHORT * 3 / 2).await;
+        let mut transfer =
+            Background::start(&[&["transfer", &proxy, "--to-member", "n1"], flags].concat());
+        until("the command's connection is cut", || *cuts.borrow() > 0).await;
+        cluster.job("cancel report --wait", 0);
 
-    let mut transfer = Background::start(&["transfer", &proxy, "--to-member", "n1"]);
-    until("the command's connection is cut", || *was_cut.borrow()).await;
-    cluster.job("cancel report --wait", 0);
-
-    transfer.await_progress("was cancelled");
-    assert_eq!(transfer.succeed(), "n1 leads\n");
+        transfer.await_progress("was cancelled");
+        assert_eq!(transfer.succeed(), "n1 leads\n");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -261,10 +276,10 @@ mod long {
         cluster.job("run report", 0);
         cluster.await_attempt(1).await;
         let mut transfer =
-            Background::start(&["transfer", cluster.address(2), "--to-member", "n1"]);
+            Background::start(&["transfer", cluster.address(2), "--to-member", "n1", "--now"]);
         transfer.await_progress("n0 waits for job report (due ");
 
-        let drain = Order::Drain { member: Some(node(0)), force: false };
+        let drain = Order::Drain { member: Some(node(0)), force: false, waits: false };
         let drain = status::order(cluster.address(0), None, &Security::Insecure, &drain, LONG);
         let (drained, ()) = tokio::join!(drain, async {
             tokio::time::sleep(Duration::from_secs(61)).await;
@@ -275,5 +290,22 @@ mod long {
         transfer.await_progress("of at most 5m");
         transfer.await_progress("has succeeded");
         assert_eq!(transfer.succeed(), "n1 leads\n");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "slow: .ci/faults runs it"]
+    async fn the_wait_for_a_run_outlasts_every_timeout_of_the_command() {
+        let cluster = JobCluster::start(SHORT, None).await;
+        cluster.job("run report", 0);
+        cluster.await_attempt(1).await;
+
+        let mut drain = Background::start(&["drain", cluster.address(0)]);
+        for _ in 0..9 {
+            drain.await_progress("attempt 1): ");
+        }
+        cluster.report.send_replace(Report::Succeeds);
+
+        drain.await_progress("attempt 1) has succeeded");
+        assert!(drain.succeed().starts_with("n0 is drained; "));
     }
 }

@@ -170,10 +170,11 @@ fn failing(it: &Situation<'_>) -> Advice {
     let order = |verb| Command::on_group(verb).operand(only(&jobs), "NAME");
     match (it.case, it.leader) {
         (Case::FailsOnlyOnLeader, Some(leader)) => {
-            Advice::new(format!("it has failed only on {leader}, so try another member: "))
-                + Command::on_group("transfer")
-                + ", which restarts continuous jobs. If it fails there too, repair what the error \
-                   names, or roll back a deploy."
+            Advice::new(format!(
+                "repair what the error names, or roll back a deploy. If the cause is only on \
+                 {leader}, try another member: "
+            )) + Command::on_group("transfer")
+                + ", which waits for the runs in progress, and restarts continuous jobs."
         }
         _ if it.kind == ConditionKind::JobRetrying => {
             Advice::new("repair what the error names, before the run gives up. ")

@@ -1,12 +1,13 @@
 //! Decides which jobs keep running or start while leadership is about to pass to another member.
 //!
-//! A *handover* has begun, and ends at the drain limit at the latest. A *move* (failback, balancing,
-//! a try of a failing run elsewhere, or a stall) can wait, and begins when no run is in progress.
+//! A *handover* has begun, and ends at the drain limit at the latest. A *move* (an operator's,
+//! failback, balancing, a try of a failing run elsewhere, or a stall) can wait, and begins when no
+//! run is in progress.
 
 use std::time::Duration;
 
 use super::{Scheduler, read_clocks};
-use crate::app::jobs::attempt::Running;
+use crate::app::jobs::attempt::{Running, Stage};
 use crate::app::jobs::machine::{Admission, Move, Now, Start};
 use crate::member::driver::{Command, Hold, LossCause, Obstacle, target};
 use crate::member::elector::Leadership;
@@ -15,9 +16,8 @@ use crate::raft::types::Time;
 
 /// The time that continuous jobs get to stop, unless the drain limit is very short or long.
 const STOP_TIME: Duration = Duration::from_secs(10);
-/// An *ordered* move (failback, balancing, a trial) holds new runs back after waiting this long.
-const HOLD_AFTER: Duration = Duration::from_secs(30);
-/// The held runs start after all when the move has waited this long, since a run may hang for ever.
+/// An *ordered* move (an operator's, failback, balancing) holds new runs back. They start after all
+/// when it has waited this long, since a run may hang for ever.
 const HOLD_MAX: Duration = Duration::from_secs(3600);
 
 /// Whether the continuous jobs go on although `lead` was asked to stop.
@@ -74,7 +74,9 @@ impl Scheduler<'_> {
         self.admitted = (admission, is_ordered || self.lead.session.lease.is_stop_planned());
 
         let starts = self.machine.propose(now, admission);
-        gate.lock().is_busy = self.machine.has_runs();
+
+        // A handover that has begun has its own deadline, so no move waits for its runs.
+        gate.end_admission(self.machine.has_runs() && self.lead.is_valid());
         starts
     }
 
@@ -91,13 +93,15 @@ impl Scheduler<'_> {
 
     /// The attempts that may start while moves wait.
     fn admission_under(&mut self, holds: &[Hold], now: Now) -> Admission {
-        let is_overdue = self.must_hold(holds.contains(&Hold::Requested), now.monotonic);
+        let must_hold = self.must_hold(holds.contains(&Hold::Requested), now.monotonic);
 
         let mut admission = Admission::All;
         for hold in holds {
             match hold {
                 Hold::Allowed => return Admission::Continuous,
-                Hold::Requested if !is_overdue => {}
+                Hold::Requested if !must_hold => {}
+                // Frequent jobs keep their schedule while the move has to wait anyway.
+                Hold::Requested if self.has_run_from_before_move() => admission = Admission::Short,
                 _ if !self.machine.has_long_run(now) => return Admission::Continuous,
                 // A stall has a deadline, which would cut a new long run off.
                 Hold::Requested | Hold::Stall => admission = Admission::Short,
@@ -108,10 +112,22 @@ impl Scheduler<'_> {
         admission
     }
 
-    /// Whether an ordered move has waited so long that new runs are held for it.
+    /// Whether new runs are held for an ordered move. One proposal in each `HOLD_MAX` is exempt.
     fn must_hold(&mut self, is_move_wanted: bool, now: Time) -> bool {
-        self.move_wanted_since.take_if(|since| !is_move_wanted || now.since(*since) >= HOLD_MAX);
-        is_move_wanted && now.since(*self.move_wanted_since.get_or_insert(now)) >= HOLD_AFTER
+        let since = *self.move_wanted_since.get_or_insert(now);
+        let must_hold = is_move_wanted && now.since(since) < HOLD_MAX;
+        if !must_hold {
+            self.move_wanted_since = None;
+        }
+        must_hold
+    }
+
+    /// Whether a run is in progress that began before the ordered move. Later runs do not count, or
+    /// overlapping ones would keep the move waiting for ever.
+    fn has_run_from_before_move(&self) -> bool {
+        self.running.values().filter(|running| running.is_live_run()).any(|running| {
+            matches!(running.stage, Stage::Running { since } if Some(since) < self.move_wanted_since)
+        })
     }
 
     /// The attempts that the state of the leadership allows.

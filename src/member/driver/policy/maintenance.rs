@@ -47,6 +47,8 @@ pub(crate) struct Maintenance {
     options: Arc<Options>,
     pub(crate) requested: Option<Box<RequestedTransfer>>,
     pub(crate) is_drained: bool,
+    /// The end of a *provisional drain*: of this group alone, while a drain waits for others' runs.
+    pub(crate) drained_until: Option<Time>,
     /// The term and the time at which this leader, on standby, last began a transfer.
     pub(crate) handed_over: Option<(Term, Time)>,
     /// When a leader on standby last passed leadership to another such member, and after how long.
@@ -69,7 +71,7 @@ impl Maintenance {
     pub(crate) fn standby(&self) -> Option<Standby> {
         if self.options.is_witness {
             Some(Standby::Witness)
-        } else if self.is_drained {
+        } else if self.is_drained || self.drained_until.is_some() {
             Some(Standby::Drained)
         } else {
             None

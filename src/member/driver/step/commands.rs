@@ -75,6 +75,7 @@ impl GroupMut<'_> {
                 self.io.writer.write_drained(change);
                 Ok(())
             }
+            Command::DrainProvisionally => self.drain_provisionally(),
             // Every step revokes a lapsed lease and evaluates the conditions, so a tick suffices.
             Command::Recheck => self.receive(Input::Tick),
             Command::SetStatus { status, of_work } => {

@@ -51,6 +51,7 @@ impl GroupMut<'_> {
 
         // Forget old failures of the work before `drive_maintenance` decides on a handover.
         self.group.lifecycle.expire(now);
+        self.expire_provisional_drain()?;
         self.drive_maintenance()?;
         self.drive_willingness()?;
         self.drive_work()?;

@@ -9,6 +9,7 @@ use crate::member::driver::error::LossCause;
 use crate::member::driver::group::Group;
 use crate::member::driver::policy::standby::Standby;
 use crate::member::driver::policy::succession::{self, all_are_reachable, voters_in_rotation};
+use crate::member::driver::run_gate::REQUEST_LIFETIME;
 use crate::observe::observer::HandoverReason;
 use crate::raft::event::Revocation;
 use crate::raft::node::{Control, Input};
@@ -25,6 +26,28 @@ impl GroupMut<'_> {
         drained: bool,
     ) -> Result<(), HasLeft> {
         self.group.set_drained(drained);
+        self.apply_standby()
+    }
+
+    /// Begins or prolongs a provisional drain. The other members see it as a drain, so neither their
+    /// balancing nor their failback brings this group back.
+    pub(super) fn drain_provisionally(&mut self) -> Result<(), HasLeft> {
+        let until = self.io.clock.now() + REQUEST_LIFETIME;
+        let is_new = self.group.maintenance.drained_until.is_none();
+        self.group.set_drained_until(Some(until));
+        if is_new { self.apply_standby() } else { Ok(()) }
+    }
+
+    /// Ends a provisional drain that is no longer repeated.
+    pub(super) fn expire_provisional_drain(&mut self) -> Result<(), HasLeft> {
+        if self.group.maintenance.drained_until.is_none_or(|until| self.io.clock.now() < until) {
+            return Ok(());
+        }
+        self.group.set_drained_until(None);
+        self.apply_standby()
+    }
+
+    fn apply_standby(&mut self) -> Result<(), HasLeft> {
         self.group.maintenance.handed_over = None;
         self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
         self.drive_willingness()?;

@@ -97,12 +97,18 @@ impl GroupMut<'_> {
         let successor = self
             .best_target(&state, &transfer, asked_after)
             .or_else(|| self.starting_target(&state, transfer.to.as_ref()));
-        let Transfer { to, reason, context, mut caller, .. } = transfer;
+        let Transfer { to, reason, spares_runs, context, mut caller, .. } = transfer;
         let Some(successor) = successor else {
             self.log_refusal(&state, to.as_ref());
             caller.answer(Err(refusal(&state, to.as_ref())));
             return Ok(());
         };
+
+        // This comes after the refusals, since a transfer that cannot happen must hold no run back.
+        if spares_runs && !self.group.run_gate.may_move_on_order(self.io.clock.now()) {
+            caller.answer(Err(TransferError::RunInProgress));
+            return Ok(());
+        }
 
         self.group.maintenance.record_handover(reason);
         // Tell the observers of the user's command. The balancer's moves are not such commands.

@@ -302,6 +302,7 @@ impl Balancer {
                 term: None,
                 to: Some(to),
                 reason: HandoverReason::Balance,
+                spares_runs: false,
                 context: TraceContext::NONE,
                 caller,
             }));

@@ -17,13 +17,14 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
 use super::local_user::{self, Ends};
+use super::order_log::{OrderLog, Received};
 use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
 use super::security::{LOOPBACK_OPERATOR, Rights};
 use super::service::SERVICE_NAME;
-use super::status::{self, GROUP, ORDER, STATUS};
+use super::status::{self, GROUP, ORDER, OVERTAKEN, RUN_IN_PROGRESS, STATUS};
 use super::{Security, health};
 use crate::net::transport::{Inbox, Unready};
-use crate::observe::status::Order;
+use crate::observe::status::{NotDone, Order};
 
 const LEADER: &str = "/leader";
 const READY: &str = "/ready";
@@ -102,10 +103,11 @@ pub(super) async fn answer(
     inbox: &Inbox,
     rights: &Rights,
     downloads: &Arc<Downloads>,
+    order_log: &OrderLog,
     request: Request<Incoming>,
 ) -> Response<Body> {
     let method = request.method().clone();
-    let mut response = route(inbox, rights, downloads, request).await;
+    let mut response = route(inbox, rights, downloads, order_log, request).await;
 
     if method == Method::HEAD {
         // hyper would send the body over HTTP/2.
@@ -120,6 +122,7 @@ async fn route(
     inbox: &Inbox,
     rights: &Rights,
     downloads: &Arc<Downloads>,
+    order_log: &OrderLog,
     request: Request<Incoming>,
 ) -> Response<Body> {
     if request.headers().contains_key(header::ORIGIN) {
@@ -137,7 +140,7 @@ async fn route(
         ORDER if request.version() != Version::HTTP_2 => {
             text_response(StatusCode::FORBIDDEN, NO_HTTP1)
         }
-        ORDER => run_admin_command(inbox, rights, group, request.into_body()).await,
+        ORDER => run_admin_command(inbox, rights, order_log, group, request.into_body()).await,
         LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | METRICS if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
@@ -192,6 +195,7 @@ async fn metrics(inbox: &Inbox, rights: &Rights, group: Option<&str>) -> Respons
 async fn run_admin_command(
     inbox: &Inbox,
     rights: &Rights,
+    order_log: &OrderLog,
     group: Option<String>,
     body: Incoming,
 ) -> Response<Body> {
@@ -214,7 +218,14 @@ async fn run_admin_command(
         }
     };
 
-    log_order(inbox, operator, group.as_deref(), &order);
+    let first_group = inbox.admission().default_identity().map(|it| it.group.to_string());
+    let received = Received {
+        operator: operator.to_owned(),
+        group: group.clone().or(first_group),
+        order: order.clone(),
+    };
+    order_log.record(&received);
+
     let certified = (operator != LOOPBACK_OPERATOR).then(|| operator.to_owned());
     let done = match inbox.admin_service() {
         Some(admin_service) => admin_service.run_command(group, order, certified).await,
@@ -222,19 +233,17 @@ async fn run_admin_command(
     };
     match done {
         Some(Ok(done)) => text_response(StatusCode::OK, done),
-        Some(Err(reason)) => text_response(StatusCode::CONFLICT, reason),
+        Some(Err(NotDone::Refused(reason))) => text_response(StatusCode::CONFLICT, reason),
+        Some(Err(NotDone::Overtaken(reason))) => text_response(OVERTAKEN, reason),
+        Some(Err(NotDone::RunInProgress)) => {
+            order_log.expect_repetition(received);
+            text_response(
+                RUN_IN_PROGRESS,
+                "a run is in progress: repeat the command to wait for it",
+            )
+        }
         None => no_group(),
     }
-}
-
-fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
-    let first = inbox.admission().default_identity();
-    let group = group.or(first.as_ref().map(|identity| identity.group.as_str())).map(str::to_owned);
-    let operator = operator.to_owned();
-    let order = order.clone();
-    crate::host::logging::defer(move || {
-        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
-    });
 }
 
 fn no_group() -> Response<Body> {

@@ -298,7 +298,8 @@ impl Router {
         let answer = if !is_grpc {
             let security = self.client.server().peers().security();
             let rights = routes::rights(self.rights, security, self.session.ends, &request).await;
-            routes::answer(&self.inbox, &rights, &self.downloads, request).await
+            let order_log = &self.client.server().order_log;
+            routes::answer(&self.inbox, &rights, &self.downloads, order_log, request).await
         } else if health::is_health_request(&request) {
             health::answer(self.inbox, request).await
         } else {

@@ -29,6 +29,9 @@ use crate::raft::types::GroupId;
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";
 pub(super) const GROUP: &str = "group=";
+/// The answers to an order that `waits`, for the variants of [`OrderError`] with these names.
+pub(super) const RUN_IN_PROGRESS: StatusCode = StatusCode::LOCKED;
+pub(super) const OVERTAKEN: StatusCode = StatusCode::GONE;
 /// The maximum response length, in bytes: enough for a hundred members and a hundred elections.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
@@ -88,9 +91,12 @@ pub async fn order(
     let path = path_for_group(ORDER, group);
     let (code, answer) = round_trip(address, security, Method::POST, &path, body, limit).await?;
 
+    let text = String::from_utf8_lossy(&answer).into_owned();
     match code {
-        StatusCode::OK => Ok(String::from_utf8_lossy(&answer).into_owned()),
-        _ => Err(OrderError::Refused(String::from_utf8_lossy(&answer).into_owned())),
+        StatusCode::OK => Ok(text),
+        RUN_IN_PROGRESS => Err(OrderError::RunInProgress),
+        OVERTAKEN => Err(OrderError::Overtaken(text)),
+        _ => Err(OrderError::Refused(text)),
     }
 }
 
@@ -105,6 +111,13 @@ pub enum OrderError {
     /// The member refused the command. Holds its error message.
     #[error("{0}")]
     Refused(String),
+    /// The command waits for the runs, and one is still in progress. Repeat it to go on waiting.
+    #[error("a run is in progress")]
+    RunInProgress,
+    /// A transfer that waits for the runs has found the leadership over, or ending for another
+    /// reason. Holds the member's error message.
+    #[error("{0}")]
+    Overtaken(String),
 }
 
 fn path_for_group(path: &str, group: Option<&GroupId>) -> String {

@@ -75,7 +75,7 @@ impl Session<'_> {
                 if removes && leader == subject {
                     last = format!(
                         "{:?}",
-                        session.order(leader, &group, &Order::Transfer { to: None })
+                        session.order(leader, &group, &Order::Transfer { to: None, waits: false })
                     );
                     return None;
                 }
@@ -92,7 +92,7 @@ impl Session<'_> {
 
     /// Has that member lead a group.
     pub(super) fn transfer(&mut self, group: &str, to: usize) -> io::Result<()> {
-        let transfer = Order::Transfer { to: Some(self.node(to)?) };
+        let transfer = Order::Transfer { to: Some(self.node(to)?), waits: false };
         self.wait(&format!("{transfer:?} in group {group}"), |session| {
             let leader = session.leader(group)?;
             (leader == to || session.order(leader, group, &transfer).is_ok()).then_some(())

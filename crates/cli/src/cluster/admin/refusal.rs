@@ -31,7 +31,7 @@ pub(crate) async fn narrowed(
 }
 
 fn narrow(reason: &str, order: &Order, status: &Status) -> Option<String> {
-    let to = if let Order::Transfer { to } = order { to.as_ref() } else { None };
+    let to = if let Order::Transfer { to, .. } = order { to.as_ref() } else { None };
 
     if reason == TransferError::NotAVoter.to_string() {
         no_successor(to?, status).map(|cause| format!("{cause}. Nothing was changed"))
@@ -128,7 +128,7 @@ mod tests {
             "members": [{"node": "a", "voter": true, "disk": "good"}, b],
             "conditions": [], "elections": [],
         });
-        let order = Order::Transfer { to: Some("b".parse().unwrap()) };
+        let order = Order::Transfer { to: Some("b".parse().unwrap()), waits: true };
         narrow(reason, &order, &serde_json::from_value(status).unwrap())
     }
 

@@ -6,7 +6,7 @@ use hustings::status::{JobStatus, Status};
 
 /// One attempt of a run that the schedule or an operator's order started.
 pub(crate) struct Run {
-    job: String,
+    pub(crate) job: String,
     due: String,
     attempt: u32,
 }

@@ -12,7 +12,7 @@ use hustings::NodeId;
 use hustings::event::Role;
 use hustings::internal::Order;
 use hustings::internal::grpc::Security;
-use hustings::status::ElectionStatus;
+use hustings::status::{ElectionStatus, Status};
 use hustings::types::GroupId;
 use hustings_trace::internal::explain::Status as GroupStatus;
 use ratatui::crossterm::event::KeyCode;
@@ -21,6 +21,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::work_lanes::JobLanes;
 use super::{ChangeLog, POLL_INTERVAL, Watch};
+use crate::cluster::admin::runs::Run;
 use crate::cluster::health::Health;
 use crate::cluster::survey::{Group, Survey, Surveyor, format_age, own_disk};
 use crate::cluster::{admin, note, summary};
@@ -137,6 +138,7 @@ impl Poller {
                 security: &security,
                 timeout,
                 shows_progress: false,
+                is_alone: false,
             };
             let done = client.execute(&order, Some(&group)).await;
             let _ = updates.send(Update::Done(done.unwrap_or_else(|failure| failure.to_string())));
@@ -239,7 +241,7 @@ impl LiveView {
             let to = selected.filter(|selected| *selected != leader).cloned();
             let successor = to.as_ref().map_or("the best successor", NodeId::as_str);
             let prompt = format!("Transfer leadership from {leader} to {successor}?");
-            Ok((Order::Transfer { to }, prompt))
+            Ok((Order::Transfer { to, waits: true }, prompt))
         });
         match prompt_text.unwrap_or(Err("No member answers.")) {
             Ok((order, prompt)) => self.prompt = Some((order, prompt)),
@@ -255,9 +257,10 @@ impl LiveView {
         // In a partial view the listed addresses do not work, so the poller uses the given one.
         let address =
             group.address_of(&reporter.node).filter(|_| group.partial.is_none()).map(str::to_owned);
+        let note = describe_wait(&order, reporter);
         let request = AdminRequest { order, group: reporter.group.clone(), address };
         self.message = match self.request_tx.send(request) {
-            Ok(()) => "Command sent. Running work ends first.".to_owned(),
+            Ok(()) => note,
             Err(_) => "Polling has stopped. Restart `hustings watch`.".to_owned(),
         };
     }
@@ -433,6 +436,17 @@ fn note(health: &Health) -> String {
     };
     let progress = health.progress().map(|age| format!("; {age}"));
     format!("{problems}{}.", progress.unwrap_or_default())
+}
+
+/// Says what a command that was just sent waits for.
+fn describe_wait(order: &Order, status: &Status) -> String {
+    let runs = Run::in_progress(status);
+    if runs.is_empty() || !matches!(order, Order::Transfer { .. }) {
+        return "Command sent. Running work ends first.".to_owned();
+    }
+
+    let jobs = Vec::from_iter(runs.iter().map(|run| run.job.as_str()));
+    format!("The transfer waits for job {}. Quitting calls it off.", jobs.join(", "))
 }
 
 fn mark(group: &Group, node: &NodeId) -> Mark {

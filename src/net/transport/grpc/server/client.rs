@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use tokio::sync::Semaphore;
 
 use super::super::journal::DOWNLOADS_MAX;
+use super::super::order_log::OrderLog;
 use super::super::peers::Peers;
 use super::super::security::Caller;
 use super::handshake_log::HandshakeLog;
@@ -40,6 +41,7 @@ pub(super) struct ServerState {
     /// The number of connections from each address that claim to be a member at that address.
     claims: Mutex<BTreeMap<IpAddr, usize>>,
     pub(super) handshake_log: HandshakeLog,
+    pub(super) order_log: OrderLog,
     /// Limits the concurrent downloads of the journal.
     pub(super) downloads: Arc<Semaphore>,
 }
@@ -53,6 +55,7 @@ impl ServerState {
             bytes: AtomicUsize::new(0),
             claims: Mutex::default(),
             handshake_log: HandshakeLog::default(),
+            order_log: OrderLog::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
     }

@@ -106,8 +106,8 @@ fn an_admin_command_is_sent_only_after_confirmation() {
     view.apply_survey(survey_of("b", 4));
     // A digit selects a member, `t` asks to transfer, `r` asks to resign, and only `y` confirms.
     for (keys, order) in [
-        ("1ty", Some(Order::Transfer { to: Some(name("a")) })),
-        ("2ty", Some(Order::Transfer { to: None })),
+        ("1ty", Some(Order::Transfer { to: Some(name("a")), waits: true })),
+        ("2ty", Some(Order::Transfer { to: None, waits: true })),
         ("ry", Some(Order::Resign)),
         ("1tn", None),
         ("rt", None),

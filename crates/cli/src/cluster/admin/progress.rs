@@ -1,0 +1,122 @@
+//! Turns the successive statuses of a member that hands a group over into lines of progress.
+
+use std::time::Duration;
+
+use hustings::status::Status;
+use tokio::time::Instant;
+
+use super::runs::Run;
+use crate::cluster::survey::format_age;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// A run is cut off up to this long before the drain limit, to leave time for its cleanup.
+const CLEANUP_MAX: Duration = Duration::from_secs(2);
+
+/// The progress of one group's handover.
+pub(super) struct Progress {
+    /// The term that is to end.
+    term: u64,
+    pub(super) status: Status,
+    awaited: Vec<Run>,
+    began: Instant,
+    /// Since when the drain limit runs. `None` while the move waits for the runs, without a limit.
+    limited_since: Option<Instant>,
+    /// The time of the last line that said what is awaited.
+    shown_at: Option<Instant>,
+}
+
+impl Progress {
+    pub(super) fn new(status: Status) -> Progress {
+        let began = Instant::now();
+        let awaited = Run::in_progress(&status);
+        let term = status.term;
+        Progress { term, status, awaited, began, limited_since: Some(began), shown_at: None }
+    }
+
+    /// Records the member's answer that the move waits for a run, in this group or another.
+    pub(super) fn record_wait(&mut self) {
+        if self.work_state() != Some("stopping") {
+            self.limited_since = None;
+        }
+    }
+
+    /// Takes a newer status, and returns the lines to print.
+    pub(super) fn update(&mut self, status: Status) -> Vec<String> {
+        let now = Instant::now();
+        self.status = status;
+        if self.work_state() == Some("stopping") {
+            self.limited_since.get_or_insert(now);
+        }
+
+        let limit = self.status.drain_limit_ms.map(Duration::from_millis);
+        let cut_off_at = self.limited_since.zip(limit).map(|(since, limit)| since + limit);
+        let is_at_limit = cut_off_at.is_some_and(|at| now + CLEANUP_MAX >= at);
+
+        let mut lines = Vec::new();
+        self.awaited.retain(|run| {
+            let Some(end) = run.describe_end(&self.status, is_at_limit) else { return true };
+            lines.push(format!("{run} {end}"));
+            false
+        });
+
+        let runs = Run::in_progress(&self.status);
+        let waits_for_runs = self.limited_since.is_none() && self.still_leads() && !runs.is_empty();
+        let is_due = self.shown_at.is_none_or(|at| now >= at + PROGRESS_INTERVAL);
+        if is_due && (waits_for_runs || self.is_stopping()) {
+            self.shown_at = Some(now);
+            self.awaited = runs;
+            lines.push(self.describe_wait());
+        }
+        lines
+    }
+
+    fn describe_wait(&self) -> String {
+        let runs: Vec<String> = self.awaited.iter().map(Run::to_string).collect();
+        let awaited = if runs.is_empty() { "its work to end".to_owned() } else { runs.join(", ") };
+        let waited = self.limited_since.unwrap_or(self.began).elapsed();
+        let waited = humantime::format_duration(Duration::from_secs(waited.as_secs()));
+        let node = &self.status.node;
+        if self.limited_since.is_none() {
+            return format!("{node} waits for {awaited}: {waited} so far");
+        }
+
+        let limit = self.status.drain_limit_ms.map_or("its drain limit".to_owned(), format_age);
+        format!("{node} waits for {awaited}: {waited} of at most {limit}")
+    }
+
+    pub(super) fn was_shown(&self) -> bool {
+        self.shown_at.is_some()
+    }
+
+    pub(super) fn awaits_runs(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
+    pub(super) fn still_leads(&self) -> bool {
+        self.status.term == self.term && leads(&self.status)
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        match self.work_state() {
+            Some("stopping") => true,
+            // A stall does not show whether a handover has begun.
+            Some("stalled") => self.limited_since.is_some(),
+            _ => false,
+        }
+    }
+
+    /// The state of the work of the term that is to end.
+    fn work_state(&self) -> Option<&str> {
+        let work = self.status.work.as_ref()?;
+        (self.status.term == self.term).then_some(work.state.as_str())
+    }
+
+    /// Whether `status`, which may be any member's, names the leader of a later term.
+    pub(super) fn is_ended_by(&self, status: &Status) -> bool {
+        status.term > self.term && status.leader.is_some()
+    }
+}
+
+pub(crate) fn leads(status: &Status) -> bool {
+    status.leader.as_ref() == Some(&status.node)
+}
