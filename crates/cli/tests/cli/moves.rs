@@ -168,8 +168,9 @@ async fn a_member_that_stops_during_a_drain_is_drained() {
 
     stop(&scene.members[0]).await;
 
+    let reply = drain.succeed();
+    assert!(reply.starts_with("n0 ") && reply.contains(" drained"), "{reply}");
     assert!(scene.members[0][0].is_drained());
-    drain.kill();
 }
 
 /// `n0` is preferred in every group, and the others would give it each group after a moment.

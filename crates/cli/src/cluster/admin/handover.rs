@@ -146,6 +146,9 @@ impl<'a> Handover<'a> {
             Order::Drain { waits: true, .. } if may_have_waited && is_up => {
                 return Some(repeat_after_pause().await);
             }
+            Order::Drain { waits: true, .. } if may_have_waited => {
+                return self.confirm_drain().await.map(|done| Next::End(Ok(done)));
+            }
             _ => {}
         }
 
@@ -213,6 +216,24 @@ impl<'a> Handover<'a> {
             }
             if let Some(next) = self.conclude_from(&answers).await {
                 return Some(next);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        None
+    }
+
+    /// Describes the drain of a member that has exited before its reply, once it has a successor.
+    async fn confirm_drain(&self) -> Option<String> {
+        let [group] = &self.groups[..] else { return None };
+        let began = Instant::now();
+        while group.status.drained && began.elapsed() < REPLY_MAX {
+            let answers = self.ask_others().await;
+            let (_, newest) = answers.iter().max_by_key(|(_, status)| status.term)?;
+            if group.is_ended_by(newest) {
+                let (former, leader) = (&group.status.node, newest.leader.as_ref()?);
+                return Some(format!(
+                    "{former} was drained, and no longer answers; {leader} leads"
+                ));
             }
             sleep(POLL_INTERVAL).await;
         }

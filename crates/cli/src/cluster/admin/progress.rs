@@ -44,8 +44,10 @@ impl Progress {
     pub(super) fn update(&mut self, status: Status) -> Vec<String> {
         let now = Instant::now();
         self.status = status;
-        if self.work_state() == Some("stopping") {
-            self.limited_since.get_or_insert(now);
+        if self.limited_since.is_none() && self.work_state() == Some("stopping") {
+            // The limit is news, so show it at once.
+            self.limited_since = Some(now);
+            self.shown_at = None;
         }
 
         let limit = self.status.drain_limit_ms.map(Duration::from_millis);

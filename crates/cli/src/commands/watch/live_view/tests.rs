@@ -121,6 +121,22 @@ fn an_admin_command_is_sent_only_after_confirmation() {
 }
 
 #[test]
+fn a_transfer_names_the_jobs_that_it_waits_for() {
+    let survey = survey_of("b", 4);
+    let mut status = survey.groups.values().find_map(Group::reporter).unwrap().clone();
+    let transfer = Order::Transfer { to: None, waits: true };
+    assert!(!describe_wait(&transfer, &status).contains("waits for"));
+
+    let job = json!({
+        "name": "backup", "declared": true, "due": "2027-01-08T03:00:00Z", "attempt": 1,
+        "outcome": "running", "failures": 0, "missed": 0,
+    });
+    status.jobs.push(from_value(job).unwrap());
+    assert!(describe_wait(&transfer, &status).contains("waits for job backup."));
+    assert!(!describe_wait(&Order::Resign, &status).contains("waits for"));
+}
+
+#[test]
 fn the_help_fits_an_80x24_screen() {
     let (mut view, _updates, _request_rx) = view();
     view.handle_key(KeyCode::Char('?'));
