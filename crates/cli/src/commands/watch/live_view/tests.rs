@@ -106,8 +106,8 @@ fn an_admin_command_is_sent_only_after_confirmation() {
     view.apply_survey(survey_of("b", 4));
     // A digit selects a member, `t` asks to transfer, `r` asks to resign, and only `y` confirms.
     for (keys, order) in [
-        ("1ty", Some(Order::Transfer { to: Some(name("a")) })),
-        ("2ty", Some(Order::Transfer { to: None })),
+        ("1ty", Some(Order::Transfer { to: Some(name("a")), waits: true })),
+        ("2ty", Some(Order::Transfer { to: None, waits: true })),
         ("ry", Some(Order::Resign)),
         ("1tn", None),
         ("rt", None),
@@ -118,6 +118,22 @@ fn an_admin_command_is_sent_only_after_confirmation() {
         let given = request_rx.try_recv().ok();
         assert_eq!(given.map(|given| given.order), order, "{keys}");
     }
+}
+
+#[test]
+fn a_transfer_names_the_jobs_that_it_waits_for() {
+    let survey = survey_of("b", 4);
+    let mut status = survey.groups.values().find_map(Group::reporter).unwrap().clone();
+    let transfer = Order::Transfer { to: None, waits: true };
+    assert!(!describe_wait(&transfer, &status).contains("waits for"));
+
+    let job = json!({
+        "name": "backup", "declared": true, "due": "2027-01-08T03:00:00Z", "attempt": 1,
+        "outcome": "running", "failures": 0, "missed": 0,
+    });
+    status.jobs.push(from_value(job).unwrap());
+    assert!(describe_wait(&transfer, &status).contains("waits for job backup."));
+    assert!(!describe_wait(&Order::Resign, &status).contains("waits for"));
 }
 
 #[test]
