@@ -68,7 +68,7 @@ impl Risk {
     }
 
     /// Whether this attempt must wait for another, which has run for `elapsed`. If this is a
-    /// retry, it has `waited` so far.
+    /// retry, it has `waited` since the end of its backoff.
     pub(super) fn waits_for(self, running: Risk, elapsed: Duration, waited: Duration) -> bool {
         let other_has_turn = elapsed < TURN_MAX;
 

@@ -57,14 +57,7 @@ impl Budget {
             return None;
         }
 
-        // A rare job loses most by giving up, so its few attempts are spread over an outage. With
-        // `retry_for`, an early retry uses nothing up.
-        let first_max = if self.retry_for.is_some() { FIRST_BACKOFF_MAX } else { BACKOFF_MAX };
-        let first = (period / 20).clamp(RETRY_MIN, first_max);
-        let backoff = match reason {
-            Reason::Failed | Reason::TimedOut => doubled(first, self.counted()).min(BACKOFF_MAX),
-            _ => Duration::ZERO,
-        };
+        let backoff = self.uncut_backoff(reason, period);
         if self.may_retry_at_any_time() {
             return Some(backoff);
         }
@@ -95,6 +88,23 @@ impl Budget {
         self.starts = self.starts.saturating_add(1);
         self.crashes = self.crashes.saturating_add(u32::from(reason == Reason::Crashed));
         self.backoff(reason, ended, period).is_none()
+    }
+
+    /// The wait that the last attempt's end calls for, before the limits of `retry_for` cut it.
+    fn uncut_backoff(self, reason: Reason, period: Duration) -> Duration {
+        // A rare job loses most by giving up, so its few attempts are spread over an outage.
+        let first_max = match reason {
+            // With `retry_for`, an early retry that fails uses nothing up.
+            Reason::Failed | Reason::TimedOut if self.retry_for.is_some() => FIRST_BACKOFF_MAX,
+            Reason::Failed | Reason::TimedOut => BACKOFF_MAX,
+            // One crash is usually the host's. A second suggests that an outage kills the job's
+            // process. `retry_for` allows no more crashes, so it does not shorten this wait.
+            Reason::Crashed if self.crashes > 1 => BACKOFF_MAX,
+            _ => return Duration::ZERO,
+        };
+
+        let first = (period / 20).clamp(RETRY_MIN, first_max);
+        doubled(first, self.counted()).min(BACKOFF_MAX)
     }
 
     /// Whether the run must give up, however much of its `retry_for` is left.

@@ -40,12 +40,14 @@ export class Run {
     if (this.isCancelled || this.isCapped(limits)) return false;
 
     this.readyAt = now;
-    if (isFailure(reason)) {
-      const firstMax = limits.retry_for_ms === undefined ? BACKOFF_MAX_MS : FIRST_BACKOFF_MAX_MS;
+    const hasFailed = isFailure(reason);
+    if (hasFailed || (reason === "crashed" && this.crashes > 1)) {
+      // `retryFor` allows more failures, but no more crashes.
+      const firstMax = hasFailed && limits.retry_for_ms !== undefined ? FIRST_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
       const first = Math.min(Math.max(period / 20, BACKOFF_MIN_MS), firstMax);
       this.readyAt += Math.min(first * 2 ** (this.starts - this.stops - 1), BACKOFF_MAX_MS);
-      this.firstFailure ??= now;
     }
+    if (hasFailed) this.firstFailure ??= now;
 
     if (this.hasAttempts(limits)) return true;
     if (this.firstFailure === undefined || limits.retry_for_ms === undefined) return false;

@@ -179,16 +179,16 @@ impl Entry {
         // A stored table may lack the overrun, and have only the length of the success.
         let success = self.success.filter(|success| Some(success.due) == run.due);
         let is_slow = success.and_then(|it| it.ran_ms).map(Duration::from_millis) > Some(period);
-        let has_failed = details.is_some_and(|details| details.first_failure.is_some());
+        let has_backed_off = details.is_some_and(|it| it.first_failure.is_some() || it.crashes > 1);
         let was_behind = success.is_some() && run.counted_starts() == 1 && run.next < run.at;
         let tried_until = run.at.max(run.attempt_details().and_then(|last| last.retry_at));
         let overran_until = details.and_then(|details| details.overran_until);
         let until =
-            overran_until.max(tried_until.filter(|_| is_slow || has_failed || was_behind))?;
+            overran_until.max(tried_until.filter(|_| is_slow || has_backed_off || was_behind))?;
 
         let reason = match ordered {
             Some(_) => Reason::Delayed,
-            None if has_failed => Reason::Retrying,
+            None if has_backed_off => Reason::Retrying,
             None if is_slow || overran_until.is_some() => Reason::Overrun,
             None => Reason::Delayed,
         };

@@ -57,8 +57,15 @@ impl Machine {
         ready.sort_by_key(|(rank, ..)| *rank);
         let mut starts = Vec::new();
         for ((_, is_new_run, _), job, lane, risk) in ready {
-            let waited =
-                if is_new_run { Duration::ZERO } else { self.idle_for(&self.slots[job], now) };
+            // A backoff is no part of the wait for a turn.
+            let slot = &self.slots[job];
+            let since_backoff = now.monotonic.since(slot.retry_at[lane as usize]);
+            let waited = if is_new_run {
+                Duration::ZERO
+            } else {
+                self.idle_for(slot, now).min(since_backoff)
+            };
+
             let mut others = self.slots.iter().filter_map(Slot::started);
             if !others
                 .any(|other| risk.waits_for(other.risk, now.monotonic.since(other.at), waited))

@@ -41,13 +41,16 @@ class Run:
             return False
 
         self.ready_at = now
-        if reason in FAILURES:
-            first_max = BACKOFF_MAX if job._retry_for_ms is None else FIRST_BACKOFF_MAX
+        has_failed = reason in FAILURES
+        if has_failed or (reason == "crashed" and self.crashes > 1):
+            # `retry_for` allows more failures, but no more crashes.
+            is_early = has_failed and job._retry_for_ms is not None
+            first_max = FIRST_BACKOFF_MAX if is_early else BACKOFF_MAX
             first = min(max(period / 20, BACKOFF_MIN), first_max)
             backoff = min(doubled(first, self.starts - self.stops), BACKOFF_MAX)
             self.ready_at = rounded(now + backoff)
-            if self.first_failure is None:
-                self.first_failure = now
+        if has_failed and self.first_failure is None:
+            self.first_failure = now
 
         if self._has_attempts(job):
             return True

@@ -10,10 +10,10 @@ async fn requests_do_not_wait_for_a_run_that_two_crashes_have_interrupted() {
     let site = Site::start(builder(MINUTE), |world| vec![world.planner(), world.nightly()]).await;
     site.order(JobOrder::run("nightly")).await;
 
-    // One attempt fails between the crashes, and the next begins 20 s later.
-    for (wait, failures) in [(5, 1), (25, 0)] {
+    // The second crash delays the run by five minutes. That delay ends during the third failover,
+    // so the run goes first on the next leader.
+    for wait in [5, 5, 299] {
         sleep(wait * SECOND).await;
-        site.world.state().failures = failures;
         let leader = site.server().await;
         assert!(site.longest_gap(site.cluster.kill(&leader)).await <= FAILOVER_MAX);
         site.cluster.restart(&leader).await.unwrap();

@@ -160,9 +160,15 @@ async fn three_crashes_end_a_run_under_retry_for() {
     work.cut_database_from([]);
     sleep(MINUTE).await;
 
-    for _ in 0..3 {
+    for _ in 0..2 {
         crash_leader(&cluster).await;
     }
+    let waiting = status(&cluster, "nightly").await;
+    assert_eq!((waiting.attempt, waiting.waits_for.as_deref()), (3, Some("backoff")));
+    assert!(waiting.retry_at.is_some());
+
+    sleep(MINUTE * 5).await;
+    crash_leader(&cluster).await;
 
     assert_eq!(work.attempts("nightly").len(), 4);
     assert_eq!(losses(&cluster, "nightly").await, ["crashed"]);
@@ -174,20 +180,21 @@ async fn after_two_crashes_a_run_waits_up_to_a_minute_for_a_victim() {
     for is_restarted in [true, false] {
         let work = Workload::default();
         let builder = TestCluster::builder(5).configure(|_, it| it.tolerate_pauses(SECOND * 2));
-        let cluster = start(builder, [work.nightly(HOUR)]).await;
-        sleep(NIGHT + SECOND).await;
+        // The period is short, so that the backoff ends long before the wait for a victim.
+        let cluster = start(builder, [work.job("job", "1m", HOUR)]).await;
+        sleep(MINUTE + SECOND).await;
 
         for _ in 0..2 {
             cluster.kill(cluster.leader().await).await;
             sleep(SECOND * 30).await;
         }
-        assert_eq!(work.attempts("nightly").len(), 2);
+        assert_eq!(work.attempts("job").len(), 2);
 
         if is_restarted {
-            cluster.restart(&work.attempts("nightly")[0].node).await.unwrap();
+            cluster.restart(&work.attempts("job")[0].node).await.unwrap();
         }
         sleep(SECOND * if is_restarted { 10 } else { 40 }).await;
-        assert_eq!(work.attempts("nightly").len(), 3);
+        assert_eq!(work.attempts("job").len(), 3);
     }
 }
 
