@@ -3,14 +3,15 @@
 //! The table (`job_table.rs`) is that *proclaimed* value. `admit` reserves room for each job's
 //! essential fields, and `encode` drops the optional ones if needed. A job is `undeclared` since
 //! the time that the leader's application stopped listing it.
-
-use std::time::Duration;
+//!
+//! A rollback needs the entries of undeclared jobs. So one is *evicted* only to make room for a
+//! declared job, for its lost runs, or for an order.
 
 use bytes::Bytes;
 
 use super::history::keep_last;
 use super::schedule::Schedule;
-use crate::observe::job_table::{Entry, Table, WallTime};
+use crate::observe::job_table::{Action, Entry, OrderRecord, Reason, Table, WallTime};
 use crate::raft::record::PROCLAIMED_LEN_MAX;
 
 /// The bytes reserved for an entry without its name and the parts that `encode` can leave out.
@@ -22,8 +23,6 @@ const ORDER_LEN: usize = 1024;
 const ORDERS_MIN: usize = 4;
 /// The bytes reserved for the key of a pause.
 const PAUSE_KEY_LEN: usize = 16;
-/// A rollback is unlikely to bring back a job that no leader has declared for this long.
-const EVICT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Table {
     /// Adds an entry for the job unless it has one. Returns `false` if there is no room.
@@ -32,25 +31,71 @@ impl Table {
             return true;
         }
 
-        while !self.has_room(name.len() + ENTRY_LEN) {
-            if !self.evict(now) {
-                return false;
-            }
+        let has_room = self.make_room(name.len() + ENTRY_LEN, now);
+        if has_room {
+            self.jobs.insert(name.to_owned(), Entry::default());
         }
-
-        self.jobs.insert(name.to_owned(), Entry::default());
-        true
+        has_room
     }
 
-    /// Removes the job that has been undeclared longest, if for a week. Returns whether there was one.
-    fn evict(&mut self, now: WallTime) -> bool {
-        let undeclared = self.jobs.iter().filter_map(|(name, job)| Some((job.undeclared?, name)));
-        match undeclared.min() {
-            Some((since, name)) if now.since(since) >= EVICT_AFTER => {
-                self.jobs.remove(&name.clone()).is_some()
-            }
-            _ => false,
+    /// Returns `false`, and leaves the table unchanged, if there is no room.
+    pub(super) fn make_room_for_order(&mut self, now: WallTime) -> bool {
+        self.make_room(ORDER_LEN, now)
+    }
+
+    /// Names the orders and pauses that fill the table, with the remedy. Jobs alone cannot fill it.
+    pub(super) fn describe_fullness(&self) -> String {
+        let is_declared = |entry: &&Entry| entry.undeclared.is_none();
+        let declared = self.jobs.values().filter(is_declared);
+        let paused = declared.clone().filter(|entry| entry.paused.is_some()).count();
+        let ordered = declared.filter(|entry| entry.ordered.is_some()).count();
+
+        let remedy = match (ordered, paused) {
+            (_, 0) => "wait for ordered runs to end, or cancel some",
+            (0, _) => "resume some jobs",
+            _ => "wait for ordered runs to end, or resume some jobs",
+        };
+        format!("the job table is full (ordered runs: {ordered}, paused jobs: {paused}): {remedy}")
+    }
+
+    /// Evicts jobs until `len` more bytes can be reserved. Evicts none if all would not be enough.
+    fn make_room(&mut self, len: usize, now: WallTime) -> bool {
+        if self.has_room(len) {
+            return true;
         }
+
+        let mut smaller = self.clone();
+        while let Some(name) = smaller.next_to_evict(now) {
+            smaller.evict(&name);
+            if smaller.has_room(len) {
+                *self = smaller;
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns the job that has been undeclared longest.
+    fn next_to_evict(&self, now: WallTime) -> Option<String> {
+        let candidates = self.jobs.iter().filter_map(|(name, entry)| {
+            // A job that returns without its entry begins at its next due time. If a fast clock has
+            // run that already, only the entry prevents a repeat, so such a job goes last.
+            let last_run = entry.ran.last().map(|range| range.last).max(entry.due);
+            let has_run_ahead = last_run > Some(now);
+
+            // One release often removes many jobs. Those with the least to lose then go first.
+            let is_open = entry.unfinished().is_some() || entry.ordered.is_some();
+            let worth = (entry.paused.is_some(), is_open, !entry.lost.is_empty(), last_run);
+            Some((has_run_ahead, entry.undeclared?, worth, name))
+        });
+        candidates.min().map(|(.., name)| name.clone())
+    }
+
+    /// Removes a job, and closes the orders that wait for its runs.
+    fn evict(&mut self, name: &str) {
+        self.jobs.remove(name);
+        let waiting = self.orders.iter_mut().filter(|order| order.is_open() && order.job == name);
+        waiting.for_each(OrderRecord::close_without_run);
     }
 
     /// Whether `len` more bytes can be reserved.
@@ -68,17 +113,6 @@ impl Table {
             + pauses.map(|it| json(it).len() + PAUSE_KEY_LEN).sum::<usize>()
     }
 
-    /// Evicts jobs until an order fits, if that is possible. Returns whether it has evicted any.
-    pub(super) fn make_room_for_order(&mut self, now: WallTime) -> bool {
-        let count = self.jobs.len();
-        while !self.has_room_for_order() && self.evict(now) {}
-        self.jobs.len() < count
-    }
-
-    pub(super) fn has_room_for_order(&self) -> bool {
-        self.has_room(ORDER_LEN)
-    }
-
     /// Drops the oldest finished orders, until `count` of them are left.
     pub(super) fn trim_orders(&mut self, count: usize) {
         let mut finished = self.orders.iter().filter(|order| !order.is_open()).count();
@@ -91,16 +125,16 @@ impl Table {
 
     /// Serializes the table. While it is too large, the least important parts are dropped.
     pub(super) fn encode(&mut self, now: WallTime) -> Bytes {
-        const HISTORY: [fn(&mut Entry); 5] = [
+        const DETAILS: [fn(&mut Entry); 4] = [
             join_losses,
+            shrink_undeclared,
             |entry| entry.lost.iter_mut().for_each(|loss| loss.error = None),
             drop_finished_details,
-            |entry| keep_last(&mut entry.lost, 3),
-            |entry| keep_last(&mut entry.lost, 1),
         ];
+        const OLD_LOSSES: [fn(&mut Entry); 2] =
+            [|entry| keep_last(&mut entry.lost, 3), |entry| keep_last(&mut entry.lost, 1)];
         const REPEATS_AND_ERRORS: [fn(&mut Entry); 3] = [
-            // The outcome of the last run tells of that success too.
-            |entry| entry.success = entry.success.filter(|success| Some(success.due) != entry.due),
+            drop_repeated_success,
             |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
             |entry| entry.error = None,
         ];
@@ -119,9 +153,19 @@ impl Table {
             return value.into();
         }
 
-        // Measuring the table is slow, so all jobs that may be evicted go at once.
-        while self.evict(now) {}
-        self.reduce(&HISTORY);
+        self.reduce(&DETAILS);
+
+        // Undeclared jobs go before any lost run, but never for the text of an error.
+        while self.next_to_evict(now).is_some() {
+            let mut stored = self.clone();
+            stored.reduce(&REPEATS_AND_ERRORS);
+            let value = json(&stored);
+            match value.len().checked_sub(PROCLAIMED_LEN_MAX) {
+                None | Some(0) => return value.into(),
+                Some(excess) => self.evict_bytes(excess, now),
+            }
+        }
+        self.reduce(&OLD_LOSSES);
 
         // Drop the rest only from the stored copy, so that this leader keeps the full values.
         let mut stored = self.clone();
@@ -132,6 +176,17 @@ impl Table {
             stored.reduce(&OPTIONAL);
         }
         json(&stored).into()
+    }
+
+    /// Evicts jobs whose entries take `len` bytes together. Measuring the table after each is slow.
+    fn evict_bytes(&mut self, mut len: usize, now: WallTime) {
+        while len > 0
+            && let Some(name) = self.next_to_evict(now)
+        {
+            // The brackets of the pair stand in for the separators of the map.
+            len = len.saturating_sub(json(&(&name, &self.jobs[&name])).len());
+            self.evict(&name);
+        }
     }
 
     /// Applies one reduction after another to all jobs, until the table fits.
@@ -149,11 +204,38 @@ impl Table {
     }
 }
 
+impl OrderRecord {
+    /// Closes an open order whose run is no longer in the table.
+    pub(super) fn close_without_run(&mut self) {
+        if self.action == Action::Cancel {
+            self.result = Some(Reason::Cancelled);
+        } else {
+            self.result = Some(Reason::Downtime);
+            self.error = Some("it was dropped, because no leader could run it".to_owned());
+        }
+    }
+}
+
 fn join_losses(entry: &mut Entry) {
     let text = entry.schedule.as_deref().filter(|_| entry.lost.len() > 1);
     if let Some(Ok(schedule)) = text.map(Schedule::parse) {
         entry.join_losses(&schedule);
     }
+}
+
+/// Leaves an undeclared job only what a rollback needs in order to run it.
+fn shrink_undeclared(entry: &mut Entry) {
+    if entry.undeclared.is_some() {
+        entry.error = None;
+        entry.lost.iter_mut().for_each(|loss| loss.error = None);
+        drop_finished_details(entry);
+        drop_repeated_success(entry);
+    }
+}
+
+/// The outcome of the last run tells of that success too.
+fn drop_repeated_success(entry: &mut Entry) {
+    entry.success = entry.success.filter(|success| Some(success.due) != entry.due);
 }
 
 fn drop_finished_details(entry: &mut Entry) {

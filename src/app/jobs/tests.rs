@@ -7,6 +7,7 @@ mod backlog;
 mod capacity;
 mod clocks;
 mod crashes;
+mod eviction;
 mod promise;
 mod schedules;
 mod table;
@@ -34,6 +35,15 @@ fn plan(jobs: &[(&str, &str)]) -> Plan {
     let mut plan = Plan::default();
     for (name, schedule) in jobs {
         plan.add(name, Some(schedule), None, None).unwrap();
+    }
+    plan
+}
+
+/// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
+fn many(prefix: &str, count: usize) -> Plan {
+    let mut plan = Plan::default();
+    for number in 0..count {
+        plan.add(&format!("{prefix}{number:03}"), Some("1m"), None, Some(1)).unwrap();
     }
     plan
 }

@@ -13,6 +13,9 @@ use crate::raft::types::{Time, truncated};
 
 /// The number of finished orders that the table keeps, to recognise an order that is sent again.
 const ORDERS_MAX: usize = 32;
+/// Only a new leader enters jobs in the table.
+const NO_ROOM: &str = "ordered runs and pauses filled the job table when this leader took over: \
+                       let those runs end or resume jobs, and then run `hustings resign`";
 
 impl Machine {
     /// Records an order, unless the table has it already. An error names the cause and the remedy.
@@ -30,10 +33,17 @@ impl Machine {
         }
 
         let job = self.find_job(&request.job)?;
-        self.is_dirty |= self.table.make_room_for_order(now.wall);
         let due = self
             .check(job, request, now.wall)
             .map_err(|cause| format!("job {} {cause}", request.job))?;
+
+        // Room is made last, so that an order which is refused evicts no job.
+        let needs_room = !matches!(request.action, Action::Resume | Action::Cancel);
+        if needs_room && !self.table.make_room_for_order(now.wall) {
+            let cause = self.table.describe_fullness();
+            return Err(format!("job {} gets no order, because {cause}", request.job));
+        }
+
         let record = OrderRecord {
             id: request.id.clone(),
             job: request.job.clone(),
@@ -69,15 +79,19 @@ impl Machine {
     }
 
     fn find_job(&self, name: &str) -> Result<usize, String> {
-        let position = self.slots.iter().position(|slot| slot.spec.name == name);
-        position.filter(|_| self.table.jobs.contains_key(name)).ok_or_else(|| {
-            let known: Vec<_> = self.jobs().map(|(slot, _)| slot.spec.name.as_str()).collect();
-            format!(
+        let Some(job) = self.slots.iter().position(|slot| slot.spec.name == name) else {
+            let known: Vec<_> = self.slots.iter().map(|slot| slot.spec.name.as_str()).collect();
+            return Err(format!(
                 "the leader has no job {:?}. Its jobs are: {}",
                 truncated(name, 64),
                 known.join(", ")
-            )
-        })
+            ));
+        };
+
+        if !self.table.jobs.contains_key(name) {
+            return Err(format!("job {name} does not run, because {NO_ROOM}"));
+        }
+        Ok(job)
     }
 
     /// Validates an order, and returns its run's due time. An error completes "job NAME ...".
@@ -95,10 +109,6 @@ impl Machine {
         }
         if request.force && request.action != Action::Retry {
             return Err("takes force only for retry: leave it out".to_owned());
-        }
-        let needs_room = !matches!(request.action, Action::Resume | Action::Cancel);
-        if needs_room && !self.table.has_room_for_order() {
-            return Err("gets no order, because the job table is full: resume other jobs, or wait for ordered runs to end".to_owned());
         }
 
         let ordered_due = entry.ordered.as_ref().and_then(|run| run.due);
@@ -232,13 +242,8 @@ impl Machine {
                 continue;
             }
 
-            if order.action != Action::Cancel {
-                order.result = Some(Reason::Downtime);
-                order.error = Some("it was dropped, because no leader could run it".to_owned());
-                continue;
-            }
-            order.result = Some(Reason::Cancelled);
-            if let (Some(entry), Some(due)) = (&mut entry, order.due)
+            order.close_without_run();
+            if let (Action::Cancel, Some(entry), Some(due)) = (order.action, &mut entry, order.due)
                 && entry.loss_of(due).is_none()
             {
                 let loss = Loss::of(due, Reason::Cancelled, order.term);

@@ -73,7 +73,8 @@ fn orders_may_fill_the_table_and_it_still_fits_when_their_runs_fail() {
 
     let accepted = names.iter().filter(|name| leaders.order(name, Action::Run).is_ok()).count();
     assert_eq!(accepted, 45);
-    assert!(leaders.order(&names[59], Action::Run).unwrap_err().contains("table is full"));
+    let refusal = leaders.order(&names[59], Action::Run).unwrap_err();
+    assert!(refusal.contains("is full (ordered runs: 45, paused jobs: 0): wait for"), "{refusal}");
 
     for _ in 0..2 {
         for start in leaders.start() {

@@ -3,19 +3,10 @@
 //! `Leaders` (`jobs/tests.rs`) simulates successive leaders that share only the `committed` table.
 //! `elect` begins a term with a `Plan`, the jobs that a release declares. `start` starts the due
 //! attempts. `run(count, step)` advances the clock `count` times, lets each run succeed, and
-//! returns the due times. A job is `excluded` if the table has no room for it.
+//! returns the due times.
 
 use super::*;
 use crate::observe::job_table::Unreadable;
-
-/// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
-fn many(prefix: &str, count: usize) -> Plan {
-    let mut plan = Plan::default();
-    for number in 0..count {
-        plan.add(&format!("{prefix}{number:03}"), Some("1m"), None, Some(1)).unwrap();
-    }
-    plan
-}
 
 #[test]
 fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
@@ -59,25 +50,6 @@ fn a_stored_schedule_that_is_now_refused_opens_and_its_correction_loses_no_run()
     let due_times = leaders.run(15, MINUTE);
     assert_eq!(due_times, [interrupted.due.unwrap(), at("2026-01-01T00:30:00Z")]);
     assert!(Plan::default().add("a", Some("15M"), None, None).is_err());
-}
-
-#[test]
-fn a_full_table_evicts_only_jobs_that_are_undeclared_for_a_week() {
-    let mut leaders = Leaders::new(&many("first-", 128));
-    leaders.elect(&many("second-", 128));
-    assert!(leaders.machine.excluded().is_empty());
-
-    leaders.advance(DAY * 6);
-    leaders.elect(&many("third-", 128));
-    assert!(leaders.machine.excluded().len() > 120);
-
-    leaders.advance(DAY);
-    leaders.elect(&many("third-", 128));
-    assert!(leaders.machine.excluded().is_empty());
-    assert_eq!(
-        leaders.committed.jobs.keys().filter(|name| name.starts_with("second")).count(),
-        128
-    );
 }
 
 #[test]
