@@ -220,7 +220,9 @@ class Lab(contextlib.ExitStack):
         self.keep = self.enter_context
         self.control = self.listen("control")
         inherited = {
-            k: v for k, v in os.environ.items() if not k.startswith(("HUSTINGS_", "OTEL_"))
+            k: v
+            for k, v in os.environ.items()
+            if not k.startswith(("HUSTINGS_", "OTEL_")) and k not in ("TZ", "CRON_TZ")
         }
         python_path = [os.environ.get("PYTHONPATH"), str(HERE.parent / "python/src")]
         self.environment = inherited | {

@@ -253,18 +253,6 @@ def test_an_operator_runs_cancels_pauses_and_resumes(lab, start):
     assert member.job("relay")["failures"] == 0
 
 
-@pytest.mark.parametrize("member_zone", ["UTC", pytest.param("Asia/Tokyo", marks=pytest.mark.long)])
-def test_the_members_warnings_and_an_ignored_zone_are_logged_once(lab, start, member_zone):
-    member = lab.member(LONG_LEASE, environment={"TZ": member_zone})
-    lab.environment["TZ"] = "Asia/Tokyo"
-    start(member.socket, YEARLY, {"name": "disputed", "schedule": "0 0 */31 1 1 UTC"}, RELAY)
-    next_attempt(lab)
-
-    zone, days = (lab.directory / "drivers.log").read_text().splitlines()
-    assert "report" in zone and "Asia/Tokyo" in zone
-    assert "disputed" in days and "cron implementations disagree" in days
-
-
 def test_a_stop_is_neither_late_nor_a_failure_and_a_cancelled_return_is_late(lab, start, listener):
     driver = start(listener.getsockname(), RELAY)
     member = accept_and_grant(lab, listener)

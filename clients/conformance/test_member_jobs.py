@@ -1,4 +1,4 @@
-"""The member's side of jobs: warnings, deferred stops, and why it thinks that an attempt ended."""
+"""The member's side of jobs: refusals, deferred stops, and why it thinks that an attempt ended."""
 
 import json
 import signal
@@ -48,24 +48,18 @@ def first_run(lab: Lab) -> dict[str, Any]:
     return wait_until(find, "an attempt ends")
 
 
-def test_every_client_gets_a_warning_and_the_member_logs_it_once(lab: Lab) -> None:
-    member = lab.member(environment={"TZ": "UTC"})
-    for _ in range(3):
-        client: Connection = member.connect()
-        [warning] = client.ask("job", name="a", schedule="0 9 */2 * mon")["warnings"]
-        assert client.ask("job", name="b", schedule="@daily") == IDLE
-
-    member.signal(signal.SIGTERM)
-    member.process.wait(TIMEOUT)
-    assert "disagree" in warning and lab.logs().count(warning) == 1
-
-
-def test_the_member_refuses_the_schedules_that_the_test_doubles_refuse(lab: Lab) -> None:
-    client: Connection = lab.member(environment={"CRON_TZ": "UTC"}).connect()
-    for number, case in enumerate(json.loads((HERE / "schedules.json").read_text())):
+@pytest.mark.parametrize("variables", [{}, {"TZ": "Asia/Tokyo"}], ids=str)
+def test_the_member_refuses_the_schedules_that_the_test_doubles_refuse(
+    lab: Lab, variables: dict[str, str]
+) -> None:
+    client: Connection = lab.member(environment=variables).connect()
+    cases = json.loads((HERE / "schedules.json").read_text())
+    for number, case in enumerate(it for it in cases if it.get("variables", {}) == variables):
         answer = client.ask("job", name=f"job{number}", schedule=case["schedule"])
-        assert answer.get("error") == ("invalid_job" if "refusal" in case else None), case
-        assert case.get("refusal", "") in answer.get("message", "")
+        if "refusal" in case:
+            assert answer["error"] == "invalid_job" and case["refusal"] in answer["message"], case
+        else:
+            assert answer == IDLE, case
 
 
 @pytest.mark.parametrize("who", ["client", "sidecar", "standby"])

@@ -180,11 +180,10 @@ impl Job {
 }
 
 impl Jobs {
-    /// Validates a list of 1 to 128 jobs. It warns of a schedule that other schedulers read
-    /// differently: in the log, or on stderr if there is no subscriber.
+    /// Validates a list of 1 to 128 jobs.
     ///
     /// # Errors
-    /// [`JobError`] for the first invalid job, such as one with an impossible schedule.
+    /// [`JobError`] for the first invalid job, such as one with an impossible or ambiguous schedule.
     pub fn new(jobs: impl IntoIterator<Item = Job>) -> Result<Jobs, JobError> {
         let mut plan = Plan::default();
         let mut work = Vec::new();

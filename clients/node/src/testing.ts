@@ -351,7 +351,7 @@ export class FakeMember {
     try {
       const job = new FakeJob(declaration, client.jobs, this.table);
       client.jobs.push(job);
-      client.send({ ...IDLE, warnings: job.warnings() });
+      client.send(IDLE);
     } catch (error) {
       const message = `job ${JSON.stringify(declaration.name)} ${(error as Error).message}`;
       client.send({ state: "refused", error: "invalid_job", message });

@@ -4,15 +4,26 @@ import { HustingsError } from "./errors.js";
 import { DAY, periodOf } from "./fake/schedule.js";
 import type { Job } from "./job.js";
 
-const UTC = /^(.*[:/])?(utc|gmt|universal|zulu)?[-+0]*$/i;
+/** UTC, or no zone at all: `:/etc/localtime` selects the host's, as an unset variable does. */
+const NO_OTHER_ZONE = /^:*((.*\/)?(utc|uct|gmt|greenwich|universal|zulu|localtime)[-+0:]*)?$/i;
+const HOURLY = /^(@hourly|\S+( (\*|\?|\*\/1)){4})$/;
 const REMEDY = "Name the zone in the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`";
 
-/** Only schedulers read CRON_TZ, so its zone is meant for the job. TZ may be meant for the log. */
+/** Refuses cron without a zone, if its author may expect the zone of a variable to apply. */
 export function refuseIgnoredZone({ name, schedule }: Job): void {
-  if (!hasLocalZone("CRON_TZ") || schedule === undefined || !isCronWithoutZone(schedule)) return;
+  if (schedule === undefined || !isCronWithoutZone(schedule)) return;
 
-  const problem = `it would be read in UTC, although the variable CRON_TZ=${JSON.stringify(process.env.CRON_TZ)} is set`;
-  throw new HustingsError("REFUSED", `job "${name}" has the schedule "${schedule}": ${problem}. ${REMEDY}`);
+  // Only schedulers read CRON_TZ. TZ may be meant for the log, so it is no reason to refuse a
+  // schedule that is due in every hour.
+  const isHourly = HOURLY.test(wordsOf(schedule).join(" "));
+  const variable = (isHourly ? ["CRON_TZ"] : ["CRON_TZ", "TZ"]).find(hasLocalZone);
+  if (variable === undefined) return;
+
+  const value = process.env[variable] ?? "";
+  const zone = /^:?([a-z]+\/[-+/\w]+)$/i.exec(value.trim())?.[1] ?? "Europe/Berlin";
+  const problem = `it would be read in UTC, although the variable ${variable}=${JSON.stringify(value)} is set`;
+  const remedy = `Name the zone in the schedule, as in \`${schedule} ${zone}\` or \`${schedule} UTC\``;
+  throw new HustingsError("REFUSED", `job "${name}" has the schedule "${schedule}": ${problem}. ${remedy}`);
 }
 
 /** Returns the warning about an accepted job, unless the member has given it already. */
@@ -26,7 +37,7 @@ export function ignoredZoneWarnings({ name, schedule }: Job, ofMember: string[] 
 }
 
 function hasLocalZone(variable: string): boolean {
-  return !UTC.test(process.env[variable]?.trim() ?? "");
+  return !NO_OTHER_ZONE.test(process.env[variable]?.trim() ?? "");
 }
 
 /** Whether it is a period of whole days, or cron without a zone. */

@@ -73,7 +73,7 @@ export class LocalLink implements Link {
     try {
       const declared = new FakeJob(JSON.parse(jobLine(job)) as Declaration, others, new Map());
       this.#scheduler.jobs.push(declared);
-      for (const text of [...declared.warnings(), ...ignoredZoneWarnings(job)]) warn(text);
+      for (const text of ignoredZoneWarnings(job)) warn(text);
     } catch (error) {
       const { cause, message } = error as Error;
       const subject = `job ${JSON.stringify(job.name)}`;

@@ -312,7 +312,7 @@ test("HUSTINGS_LEAD=never checks the jobs, and runs nothing", async (t) => {
   setVariables(t, { HUSTINGS_LEAD: "never" });
   captureLog(t);
   await assert.rejects(whileLeader([new Job("a", () => 1, { schedule: "often" })]), /invalid schedule/);
-  const rare = ["0 0 L * *", "0 0 15W * ?", "0 0 */2 * mon", "2wk"];
+  const rare = ["0 0 L * *", "0 0 15W * ?", "0 0 */2 * +mon", "2wk"];
   const jobs = rare.map((schedule, index) => new Job(`${index}`, () => 1, { schedule }));
   await whileLeader(jobs, { signal: globalThis.AbortSignal.timeout(50) });
   assert.equal(await whileLeader(() => "ran", { signal: globalThis.AbortSignal.timeout(50) }), undefined);

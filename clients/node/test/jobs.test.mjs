@@ -36,42 +36,31 @@ async function lead(t, work, options) {
   return { member, closing, result, warnings };
 }
 
-for (const { schedule, refusal } of SCHEDULES.filter(({ refusal }) => refusal)) {
-  test(`"${schedule}" is refused`, async (t) => {
+function setVariables(t, variables) {
+  Object.assign(process.env, variables);
+  t.after(() => Object.keys(variables).forEach((name) => delete process.env[name]));
+}
+
+for (const { schedule, variables = {}, refusal } of SCHEDULES.filter(({ refusal }) => refusal)) {
+  test(`"${schedule}" is refused with ${JSON.stringify(variables)}`, async (t) => {
+    setVariables(t, variables);
     const member = await FakeMember.start();
     t.after(() => member.close());
 
     const result = whileLeader([new Job("a", nothing, { schedule })], { socket: member.socket });
-    await assert.rejects(result, { code: "REFUSED", message: new RegExp(refusal) });
+    await assert.rejects(result, ({ code, message }) => code === "REFUSED" && message.includes(refusal));
   });
 }
 
-for (const { schedule, after, next, warning } of SCHEDULES.filter(({ refusal }) => !refusal)) {
-  test(`the due times of "${schedule}" after ${after}`, async (t) => {
+for (const { schedule, variables = {}, after, next } of SCHEDULES.filter(({ refusal }) => !refusal)) {
+  test(`the due times of "${schedule}" after ${after}, with ${JSON.stringify(variables)}`, async (t) => {
+    setVariables(t, variables);
     const dues = [];
     const job = { name: "a", work: ({ due }) => dues.push(due), schedule };
     const { member, warnings } = await lead(t, [job], { start: new Date(after) });
     await member.advance(new Date(next.at(-1)) - new Date(after));
     assert.deepEqual(dues, next.map((due) => new Date(due)));
-    assert.deepEqual(warnings.map((text) => text.includes(warning)), warning ? [true] : []);
-  });
-}
-
-for (const [zone, schedule, warning] of [
-  ["", "1h"],
-  [":Etc/UTC", "@daily"],
-  ["Asia/Tokyo", "0 9 * * *", 'TZ="Asia/Tokyo" is ignored'],
-  ["Asia/Tokyo", "1d", "is ignored"],
-  ["Asia/Tokyo", "TZ=UTC @daily"],
-  ["Asia/Tokyo", "15m"],
-]) {
-  test(`"${schedule}" with TZ=${zone} warns ${warning ? "once" : "of nothing"}`, async (t) => {
-    process.env.TZ = zone;
-    t.after(() => delete process.env.TZ);
-    const { member, warnings } = await lead(t, [new Job("a", nothing, { schedule })]);
-    await member.stop();
-    await member.grant();
-    assert.deepEqual(warnings.map((text) => text.includes(warning)), warning ? [true] : []);
+    assert.deepEqual(warnings, []);
   });
 }
 
@@ -206,18 +195,4 @@ test("advance waits for every loop that it has woken", async (t) => {
   const { member } = await lead(t, (lead) => Promise.all([loop(lead, 1000), loop(lead, 5000)]));
   await member.advance(10_000);
   assert.deepEqual(counts, { 1000: 10, 5000: 2 });
-});
-
-test("cron without a zone is refused beside CRON_TZ", async (t) => {
-  t.after(() => delete process.env.CRON_TZ);
-  const start = (schedule) => whileLeader([new Job("a", () => undefined, { schedule })], { socket: "unused", signal: globalThis.AbortSignal.abort() });
-
-  process.env.CRON_TZ = "Asia/Tokyo";
-  for (const schedule of ["0 9 * * *", "@daily"]) {
-    await assert.rejects(start(schedule), { code: "REFUSED", message: /CRON_TZ="Asia\/Tokyo" is set\. Name/ });
-  }
-
-  for (const schedule of ["0 9 * * * Asia/Tokyo", "@daily UTC", "15m", "@every 1h", undefined]) await start(schedule);
-  process.env.CRON_TZ = "UTC";
-  await start("0 9 * * *");
 });

@@ -50,7 +50,9 @@ def fake():
 @pytest.mark.parametrize(
     "case", [it for it in SCHEDULES if "refusal" not in it], ids=lambda case: case["schedule"]
 )
-def test_due_times_are_those_of_the_member(case, caplog):
+def test_due_times_are_those_of_the_member(case, monkeypatch, caplog):
+    for name, value in case.get("variables", {}).items():
+        monkeypatch.setenv(name, value)
     start = date_of(case["after"])
     expected = [date_of(text) for text in case["next"]]
     dues = []
@@ -60,41 +62,19 @@ def test_due_times_are_those_of_the_member(case, caplog):
         member.grant()
         member.advance((expected[-1] - start).total_seconds())
     assert dues == expected
-    assert len(caplog.messages) == ("warning" in case)
-    assert case.get("warning", "") in caplog.text
+    assert caplog.messages == []
 
 
 @pytest.mark.parametrize(
-    ("zone", "schedule", "warning"),
-    [
-        ("", "1h", ""),
-        (":Etc/UTC", "@daily", ""),
-        ("Asia/Tokyo", "0 9 * * *", 'TZ="Asia/Tokyo" is ignored'),
-        ("Asia/Tokyo", "1d", "is ignored"),
-        ("Asia/Tokyo", "TZ=UTC @daily", ""),
-        ("Asia/Tokyo", "15m", ""),
-    ],
+    "case", [it for it in SCHEDULES if "refusal" in it], ids=lambda case: case["schedule"]
 )
-def test_a_doubtful_job_warns_once(fake, monkeypatch, caplog, zone, schedule, warning):
-    monkeypatch.setenv("TZ", zone)
-    with hustings.blocking.start([Job("a", nothing, schedule)]):
-        fake.grant()
-        fake.ask_to_stop()
-        fake.grant()
-    assert len(caplog.messages) == bool(warning)
-    assert warning in caplog.text
+def test_a_doubtful_schedule_is_refused(case, fake, monkeypatch):
+    for name, value in case.get("variables", {}).items():
+        monkeypatch.setenv(name, value)
 
-
-def test_cron_without_a_zone_is_refused_beside_cron_tz(fake, monkeypatch):
-    monkeypatch.setenv("CRON_TZ", "Asia/Tokyo")
-    for schedule in ("0 9 * * *", "@daily"):
-        with pytest.raises(hustings.RefusedError, match='CRON_TZ="Asia/Tokyo" is set. Name'):
-            hustings.blocking.start([Job("a", nothing, schedule)])
-
-    for schedule in ("0 9 * * * Asia/Tokyo", "@daily UTC", "15m", "@every 1h", None):
-        hustings.blocking.start([Job("a", nothing, schedule)]).stop()
-    monkeypatch.setenv("CRON_TZ", "UTC")
-    hustings.blocking.start([Job("a", nothing, "0 9 * * *")]).stop()
+    with pytest.raises(hustings.RefusedError) as refusal:
+        hustings.blocking.start([Job("a", nothing, case["schedule"])])
+    assert case["refusal"] in str(refusal.value)
 
 
 def test_a_leaving_client_stops_its_continuous_job_in_time_although_the_clock_stands():

@@ -30,7 +30,7 @@ def test_never_checks_the_jobs_and_runs_nothing(monkeypatch):
 
 
 def test_never_accepts_the_schedules_that_a_member_does(member, monkeypatch, caplog):
-    rare = ["0 0 L * *", "0 0 * 2 1#5", "0 0 15W * ?", "0 0 */2 * mon", "2000000us"]
+    rare = ["0 0 L * *", "0 0 * 2 1#5", "0 0 15W * ?", "0 0 */2 * +mon", "2000000us"]
     jobs = [Job(str(number), print, schedule) for number, schedule in enumerate(rare)]
     blocking.start(jobs).stop()
 
@@ -57,7 +57,7 @@ def test_always_runs_times_out_and_retries_jobs_on_the_real_clock(monkeypatch, c
     assert "only for development" in caplog.text
 
 
-def test_always_keeps_a_continuous_job_going_while_the_exit_waits_for_a_run(monkeypatch, caplog):
+def test_always_keeps_a_continuous_job_going_while_the_exit_waits_for_a_run(monkeypatch):
     monkeypatch.setenv("HUSTINGS_LEAD", "always")
     events = SimpleQueue()
     clients = SimpleQueue()
@@ -67,11 +67,10 @@ def test_always_keeps_a_continuous_job_going_while_the_exit_waits_for_a_run(monk
         events.put(("run", lead.sleep(0.2)))
 
     relay = Job("relay", lambda lead: events.put(("relay", lead.sleep(3600))))
-    with blocking.start([Job("a", run, "1s"), relay, Job("b", print, "0 0 */31 1 1")]) as client:
+    with blocking.start([Job("a", run, "1s"), relay]) as client:
         clients.put(client)
         assert events.get(timeout=PATIENCE) == ("run", True)
     assert events.get_nowait() == ("relay", False)
-    assert "cron implementations disagree" in caplog.text
 
 
 def test_its_fence_survives_a_restart_and_a_real_clusters_resource_refuses_it(member, monkeypatch):

@@ -118,9 +118,8 @@ impl Plan {
         }
 
         let parse = |text| {
-            let cron_tz = std::env::var("CRON_TZ").ok();
-            let clear =
-                |schedule: Schedule| schedule.check_clear(cron_tz.as_deref()).map(|()| schedule);
+            let variable = |name: &str| std::env::var(name).ok();
+            let clear = |schedule: Schedule| schedule.check_clear(variable).map(|()| schedule);
             Schedule::parse(text).and_then(clear).map_err(|cause| {
                 refuse(&format!("has the invalid schedule {:?}: {cause}", shortened(text)))
             })
@@ -150,7 +149,7 @@ impl Plan {
         };
 
         let zone = schedule.ignored_zone();
-        let causes = [schedule.ambiguity(), zone.as_deref()].into_iter().flatten();
+        let causes = zone.into_iter();
         let text = &schedule.text;
         causes.map(|cause| format!("job {name:?} has the schedule {text:?}: {cause}")).collect()
     }

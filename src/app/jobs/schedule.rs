@@ -19,6 +19,11 @@ const PERIOD_MIN: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 const EXAMPLES: &str =
     "Use five cron fields such as `30 2 * * *`, a name such as `@daily`, or a period such as `15m`";
+const DISPUTED_DAYS: &str = "cron implementations disagree on whether a date must match one day \
+    field or both. For both, put `+` before the weekday, as in `0 9 */2 * +mon`. For either, write \
+    both fields without `*`, as in `0 9 1-31/2 * mon`";
+const EQUAL_ENDS: &str =
+    "cron implementations disagree on a range with equal ends. Write one value, or `*`";
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 #[derive(Debug, Clone)]
@@ -100,38 +105,53 @@ impl Schedule {
     }
 
     /// Refuses a schedule that its author may well have meant otherwise. `parse` accepts it, because
-    /// a stored job table can have one. `cron_tz` is the value of the variable `CRON_TZ`.
-    pub(super) fn check_clear(&self, cron_tz: Option<&str>) -> Result<(), String> {
-        let mut units = self.text.split(|letter: char| !letter.is_alphabetic());
-        match (&self.rule, cron_tz) {
-            (Rule::Period { .. }, _) if units.any(|unit| unit == "M") => {
-                Err("`M` can mean minutes or months. Write `m` for minutes, or `@monthly`".into())
+    /// a stored job table can have one. `variable` reads the environment.
+    pub(super) fn check_clear(
+        &self,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<(), String> {
+        let Rule::Cron(cron, _) = &self.rule else {
+            if self.text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M") {
+                return Err(
+                    "`M` can mean minutes or months. Write `m` for minutes, or `@monthly`".into()
+                );
             }
-            (Rule::Cron(..), Some(zone)) if !self.names_zone() && !is_utc(zone) => Err(format!(
-                "it names no zone, and the variable CRON_TZ is {zone:?}. Members may differ in their \
-                 variables, so name the zone in the schedule, as in `30 2 * * * Europe/Berlin` or \
-                 `@daily UTC`"
-            )),
-            _ => Ok(()),
+            return Ok(());
+        };
+
+        if cron::has_disputed_days(cron) {
+            return Err(DISPUTED_DAYS.to_owned());
         }
+        if cron::has_range_with_equal_ends(&self.text) {
+            return Err(EQUAL_ENDS.to_owned());
+        }
+        if self.names_zone() {
+            return Ok(());
+        }
+
+        // Only schedulers read `CRON_TZ`. `TZ` may be meant for the log, so it is no reason to refuse
+        // a schedule that is due in every hour.
+        let names: &[&str] = if cron::is_hourly(cron) { &["CRON_TZ"] } else { &["CRON_TZ", "TZ"] };
+        for name in names {
+            if let Some(zone) = variable(name).filter(|zone| names_other_zone(zone)) {
+                return Err(self.describe_missing_zone(name, &zone));
+            }
+        }
+        Ok(())
+    }
+
+    fn describe_missing_zone(&self, variable: &str, value: &str) -> String {
+        let text = &self.text;
+        let zone = value.trim().trim_start_matches(':');
+        let zone = if time_zone(zone).is_ok() { zone } else { "Europe/Berlin" };
+        format!(
+            "it names no zone, and the member's variable {variable} is {value:?}. Members may differ \
+             in their variables, so name the zone in the schedule, as in `{text} {zone}` or `{text} UTC`"
+        )
     }
 
     fn names_zone(&self) -> bool {
         split_zone(&Vec::from_iter(self.text.split(' '))).1.is_some()
-    }
-
-    /// Describes how the text is read, with a remedy, if other schedulers read it differently.
-    pub(super) fn ambiguity(&self) -> Option<&'static str> {
-        match &self.rule {
-            Rule::Cron(cron, _) if cron::has_disputed_days(cron) => Some(
-                "cron implementations disagree on its days. Here it is due if either the day of the \
-                 month or the weekday matches. To confirm that, write both without `*`, as in `1-31/2`",
-            ),
-            Rule::Cron(..) if cron::has_range_with_equal_ends(&self.text) => Some(
-                "cron implementations disagree on a range with equal ends. Write one value, or `*`",
-            ),
-            _ => None,
-        }
     }
 
     /// Describes a zone in the environment that the user may expect to apply, with a remedy.
@@ -145,7 +165,7 @@ impl Schedule {
         }
 
         ["CRON_TZ", "TZ"].into_iter().find_map(|variable| {
-            let zone = std::env::var(variable).ok().filter(|zone| !is_utc(zone))?;
+            let zone = std::env::var(variable).ok().filter(|zone| names_other_zone(zone))?;
             Some(format!(
                 "it is read in UTC, and the variable {variable}={zone:?} is ignored. Name the zone in \
                  the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`"
@@ -154,10 +174,13 @@ impl Schedule {
     }
 }
 
-/// Whether a value of `TZ` means UTC.
-fn is_utc(zone: &str) -> bool {
-    let name = zone.trim().rsplit([':', '/']).next().unwrap_or_default().to_ascii_lowercase();
-    matches!(name.trim_end_matches(['+', '-', '0']), "" | "utc" | "gmt" | "universal" | "zulu")
+/// Whether a value of `TZ` names a zone other than UTC. `:/etc/localtime` names none: it selects the
+/// host's zone, as an unset variable does.
+fn names_other_zone(value: &str) -> bool {
+    let value = value.trim().trim_start_matches(':').to_ascii_lowercase();
+    let name = value.rsplit('/').next().unwrap_or_default().trim_end_matches(['+', '-', '0', ':']);
+    let is_utc = matches!(name, "utc" | "uct" | "gmt" | "greenwich" | "universal" | "zulu");
+    !(value.is_empty() || is_utc || name == "localtime")
 }
 
 /// Splits off a zone that comes first, as in a crontab, or last, as in a systemd timer.

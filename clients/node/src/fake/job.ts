@@ -70,12 +70,6 @@ export class FakeJob {
     return this.schedule === undefined;
   }
 
-  warnings(): string[] {
-    const { name, schedule = "" } = this.declared;
-    const cause = this.schedule?.ambiguity;
-    return cause === undefined ? [] : [`job "${name}" has the schedule "${schedule}": ${cause}`];
-  }
-
   /** Begins a leadership. A new job, or a changed schedule, begins at its next due time. */
   takeOver(now: number): void {
     const { entry, declared } = this;

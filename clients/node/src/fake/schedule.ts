@@ -28,15 +28,15 @@ const NICKNAMES: Record<string, string> = {
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
 const WEEKDAYS = "sun mon tue wed thu fri sat".split(" ");
 const DISPUTED_DAYS =
-  "cron implementations disagree on its days. Here it is due if either the day of the month or " +
-  "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`";
+  "cron implementations disagree on whether a date must match one day field or both. For both, " +
+  "put `+` before the weekday, as in `0 9 */2 * +mon`. For either, write both fields without " +
+  "`*`, as in `0 9 1-31/2 * mon`";
+const EQUAL_ENDS = "cron implementations disagree on a range with equal ends. Write one value, or `*`";
 
 /** This model cannot evaluate the schedule, but a member may accept it. */
 export class Unsupported extends Error {}
 
 export interface Schedule {
-  /** How it is read, if other schedulers read it differently. */
-  ambiguity: string | undefined;
   /** Returns the first due time that is later than `time`. */
   after(time: number): number;
 }
@@ -52,7 +52,7 @@ export function parseSchedule(written: string): Schedule {
     if (written.split(/[^a-z]+/i).includes("M")) {
       throw new Error("`M` can mean minutes or months. Write `m` for minutes, or `@monthly`");
     }
-    return { ambiguity: undefined, after: (time) => (Math.floor(time / period) + 1) * period };
+    return { after: (time) => (Math.floor(time / period) + 1) * period };
   }
   if (/^(@every )?(\d[\d. ]*[a-zµ]+ ?)+$/.test(text)) {
     throw new Unsupported("FakeMember reads periods in ms, s, m, h, d and w");
@@ -64,6 +64,8 @@ export function parseSchedule(written: string): Schedule {
     throw new Error("FakeMember reads a period, or five cron fields and an optional zone");
   }
 
+  if (/\b(\w+)-\1\b/.test(words.slice(0, 5).join(" ").replaceAll("sun", "0"))) throw new Error(EQUAL_ENDS);
+
   const cron = new Cron(words);
   // This throws for a date that never comes.
   cron.after(0);
@@ -71,7 +73,6 @@ export function parseSchedule(written: string): Schedule {
 }
 
 class Cron implements Schedule {
-  readonly ambiguity: string | undefined;
   private readonly times: number[];
   private readonly days: number[];
   private readonly months: number[];
@@ -84,7 +85,8 @@ class Cron implements Schedule {
 
   constructor([minute = "", hour = "", day = "", month = "", weekday = "", zone = "utc"]: string[]) {
     day = day.replaceAll("?", "*");
-    weekday = weekday.replaceAll("?", "*");
+    const needsBothDays = weekday.startsWith("+");
+    weekday = weekday.replace(/^\+/, "").replaceAll("?", "*");
 
     const minutes = valuesOf(minute, 0, 59);
     this.times = valuesOf(hour, 0, 23).flatMap((h) => minutes.map((m) => h * HOUR + m * MINUTE));
@@ -98,8 +100,8 @@ class Cron implements Schedule {
     // With a wildcard in one of the day fields, a date must match both.
     const isDebianWildcard = day.startsWith("*") || weekday.startsWith("*");
     const isKubernetesWildcard = `${day},${weekday}`.split(",").some((part) => part === "*" || part === "*/1");
-    this.matchesEitherDay = !(isDebianWildcard && isKubernetesWildcard);
-    this.ambiguity = isDebianWildcard === isKubernetesWildcard ? undefined : DISPUTED_DAYS;
+    if (isDebianWildcard !== isKubernetesWildcard && !needsBothDays) throw new Error(DISPUTED_DAYS);
+    this.matchesEitherDay = !(needsBothDays || isDebianWildcard);
   }
 
   after(time: number): number {

@@ -8,18 +8,30 @@ from ._errors import RefusedError
 from ._job import Job, parse_duration_ms
 
 _DAY_MS = 86_400_000
-_UTC = r"(.*[:/])?(utc|gmt|universal|zulu)?[-+0]*"
+# UTC, or no zone at all: `:/etc/localtime` selects the host's, as an unset variable does.
+_NO_OTHER_ZONE = r":*((.*/)?(utc|uct|gmt|greenwich|universal|zulu|localtime)[-+0:]*)?"
+_HOURLY = r"@hourly|\S+( (\*|\?|\*/1)){4}"
 _REMEDY = "Name the zone in the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`"
 
 
 def refuse_ignored_zone(job: Job) -> None:
-    """Only schedulers read CRON_TZ, so its zone is meant for the job. TZ may be meant for the log."""
-    zone = _local_zone("CRON_TZ")
-    if zone and job._schedule is not None and _is_cron_without_zone(job._schedule.lower()):
-        raise RefusedError(
-            f'job "{job.name}" has the schedule "{job._schedule}": it would be read in UTC, although '
-            f'the variable CRON_TZ="{zone}" is set. {_REMEDY}'
-        )
+    """Refuses cron without a zone, if its author may expect the zone of a variable to apply."""
+    schedule = job._schedule
+    if schedule is None or not _is_cron_without_zone(schedule.lower()):
+        return
+
+    # Only schedulers read CRON_TZ. TZ may be meant for the log, so it is no reason to refuse a
+    # schedule that is due in every hour.
+    is_hourly = re.fullmatch(_HOURLY, schedule.lower())
+    for variable in ["CRON_TZ"] if is_hourly else ["CRON_TZ", "TZ"]:
+        if value := _local_zone(variable):
+            name = re.fullmatch(r":?([A-Za-z]+/[-+/\w]+)", value.strip())
+            zone = name[1] if name else "Europe/Berlin"
+            raise RefusedError(
+                f'job "{job.name}" has the schedule "{schedule}": it would be read in UTC, although '
+                f'the variable {variable}="{value}" is set. Name the zone in the schedule, as in '
+                f"`{schedule} {zone}` or `{schedule} UTC`"
+            )
 
 
 def ignored_zone_warnings(job: Job, of_member: Sequence[str] = ()) -> list[str]:
@@ -42,7 +54,7 @@ def ignored_zone_warnings(job: Job, of_member: Sequence[str] = ()) -> list[str]:
 
 def _local_zone(variable: str) -> str | None:
     zone = os.environ.get(variable, "")
-    return None if re.fullmatch(_UTC, zone.strip().lower()) else zone
+    return None if re.fullmatch(_NO_OTHER_ZONE, zone.strip().lower()) else zone
 
 
 def _could_be_local(schedule: str) -> bool:

@@ -152,21 +152,6 @@ async fn the_start_and_the_drop_are_written_before_the_process_can_exit() {
 }
 
 #[test]
-fn a_schedule_with_disputed_days_is_warned_of_once() {
-    if is_child() {
-        let job = Job::scheduled("nightly", "0 0 */2 * 1", async |_, _| Ok(()));
-        return replica(async |service| service.run_jobs([job]).await);
-    }
-    let mut replicas = Replicas::start(&[]);
-    let leader = replicas.leader();
-
-    assert!(replicas.stop(leader, Signal::TERM).success());
-
-    let log = replicas.read(&format!("n{leader}.log"));
-    assert_eq!(log.matches("disagree on its days").count(), 1, "{log}");
-}
-
-#[test]
 fn the_default_log_has_the_start_and_each_leader_with_its_reason_and_nothing_else() {
     if is_child() {
         return replica(async |service| service.run(idle).await);

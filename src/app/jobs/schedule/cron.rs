@@ -1,7 +1,8 @@
 //! Parses the five fields of cron as Debian's cron and Kubernetes do, wherever those two agree.
 //!
 //! A date is due if it matches either day field: the day of the month, or the weekday. If one of
-//! them is a *wildcard*, it must match both. Implementations differ in what counts as a wildcard.
+//! them is a *wildcard*, or the weekday begins with `+`, it must match both. Implementations differ in
+//! what counts as a wildcard.
 
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule};
@@ -38,7 +39,14 @@ pub(super) fn has_disputed_days(cron: &Cron) -> bool {
 /// Whether the text has a range such as `5-5` or `0-sun`, which some read as the whole field.
 pub(super) fn has_range_with_equal_ends(text: &str) -> bool {
     let text = text.to_ascii_lowercase().replace("sun", "0");
-    text.split([' ', ',', '/']).filter_map(|it| it.split_once('-')).any(|(start, end)| start == end)
+    text.split([' ', ',', '/', '+'])
+        .filter_map(|it| it.split_once('-'))
+        .any(|(start, end)| start == end)
+}
+
+/// Whether it names no hour and no day, so that it is due in every hour of any zone.
+pub(super) fn is_hourly(cron: &Cron) -> bool {
+    cron.pattern.as_str().split(' ').skip(1).all(|field| matches!(field, "*" | "?" | "*/1"))
 }
 
 /// Refuses a step that exceeds its field: cron would run `*/90` every 60 minutes.

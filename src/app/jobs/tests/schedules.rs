@@ -3,6 +3,8 @@
 //! `at` parses a UTC time, and `plan` declares jobs by name and schedule (`jobs/tests.rs`).
 //! `Schedule::after` is the next due time, and `newest` the last one that has been reached.
 
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::app::jobs::schedule::Schedule;
 
@@ -93,24 +95,22 @@ fn the_cases_of_the_clients_agree() {
         schedule: String,
         after: String,
         next: Vec<String>,
-        /// A part of the warning about the text, if it gets one.
-        warning: Option<String>,
+        /// The environment of the process that declares it.
+        #[serde(default)]
+        variables: BTreeMap<String, String>,
         /// A part of the error that a declaration gets, although a stored table may have the text.
         refusal: Option<String>,
     }
 
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/conformance/schedules.json");
     let cases: Vec<Case> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-    for Case { schedule, after, next, warning, refusal } in cases {
+    for Case { schedule, after, next, variables, refusal } in cases {
         let expected: Vec<WallTime> = next.iter().map(|due| at(due)).collect();
         assert_eq!(due_times(&schedule, &after, next.len()), expected, "{schedule}");
 
-        let ambiguity = Schedule::parse(&schedule).unwrap().ambiguity();
-        assert_eq!(ambiguity.is_some(), warning.is_some(), "{schedule}");
-        assert!(ambiguity.unwrap_or_default().contains(&warning.unwrap_or_default()), "{schedule}");
-
-        let error = Schedule::parse(&schedule).unwrap().check_clear(None).err();
-        assert_eq!(error.is_some(), refusal.is_some(), "{schedule}");
+        let variable = |name: &str| variables.get(name).cloned();
+        let error = Schedule::parse(&schedule).unwrap().check_clear(variable).err();
+        assert_eq!(error.is_some(), refusal.is_some(), "{schedule} with {variables:?}");
         assert!(error.unwrap_or_default().contains(&refusal.unwrap_or_default()), "{schedule}");
     }
 }

@@ -53,6 +53,27 @@ fn a_stored_schedule_that_is_now_refused_opens_and_its_correction_loses_no_run()
 }
 
 #[test]
+fn stored_schedules_with_disputed_days_open_whole_and_their_runs_are_kept() {
+    let stored = concat!(
+        r#"{"hustings_jobs":1,"cluster":7,"jobs":{"#,
+        r#""days":{"schedule":"0 0 1-7 * */7","next":1767312000000,"due":1767225600000,"#,
+        r#""attempt":1,"outcome":"running","term":1,"at":1767225600000,"#,
+        r#""ran":[[1767225600000,1767225600000,1,0]]},"#,
+        r#""ends":{"schedule":"0 9-9 * * *","next":1767258000000}}}"#,
+    );
+    let mut table = Table::decode(stored.as_bytes()).unwrap();
+    assert_eq!(table.encode(WallTime(0)), stored);
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.committed = table;
+    leaders.elect(&plan(&[("days", "0 0 1-7 * +*/7 UTC")]));
+
+    let due_times = leaders.run(10, DAY);
+    assert_eq!(due_times, [at("2026-01-01T00:00:00Z"), at("2026-01-04T00:00:00Z")]);
+    assert_eq!(leaders.committed.jobs["ends"].schedule.as_deref(), Some("0 9-9 * * *"));
+}
+
+#[test]
 fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
     let mut leaders = Leaders::new(&Plan::default());
     leaders.term = 1_000_000;

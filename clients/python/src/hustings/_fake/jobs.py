@@ -58,13 +58,7 @@ class FakeJob:
         self._took_over = self._started_at = self._ended_at = -math.inf
 
     def warnings(self) -> list[str]:
-        job = self.declared
-        if self.schedule is None:
-            return []
-
-        subject = f'job "{job.name}" has the schedule "{job._schedule}"'
-        cause = self.schedule.ambiguity
-        return ([f"{subject}: {cause}"] if cause else []) + ignored_zone_warnings(job)
+        return ignored_zone_warnings(self.declared)
 
     def take_over(self, now: float) -> None:
         """Begins a leadership. A new job, or a changed schedule, begins at its next due time."""

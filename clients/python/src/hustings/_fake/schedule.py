@@ -27,9 +27,11 @@ NICKNAMES = {
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec"
 WEEKDAYS = "sun mon tue wed thu fri sat"
 DISPUTED_DAYS = (
-    "cron implementations disagree on its days. Here it is due if either the day of the month or "
-    "the weekday matches. To confirm that, write both without `*`, as in `1-31/2`"
+    "cron implementations disagree on whether a date must match one day field or both. For both, "
+    "put `+` before the weekday, as in `0 9 */2 * +mon`. For either, write both fields without "
+    "`*`, as in `0 9 1-31/2 * mon`"
 )
+EQUAL_ENDS = "cron implementations disagree on a range with equal ends. Write one value, or `*`"
 
 
 class Unsupported(ValueError):
@@ -37,8 +39,6 @@ class Unsupported(ValueError):
 
 
 class Period:
-    ambiguity = None
-
     def __init__(self, ms: float, text: str) -> None:
         if not 1000 <= ms <= 366 * DAY * 1000:
             raise ValueError("the shortest period is 1s, and the longest 366d")
@@ -54,7 +54,8 @@ class Cron:
     def __init__(self, fields: list[str], zone: tzinfo) -> None:
         minute, hour, day, month, weekday = fields
         day = day.replace("?", "*")
-        weekday = weekday.replace("?", "*")
+        needs_both_days = weekday.startswith("+")
+        weekday = weekday.removeprefix("+").replace("?", "*")
         self._zone = zone
         self._times = [
             3600 * h + 60 * m for h in _values(hour, 0, 23) for m in _values(minute, 0, 59)
@@ -69,8 +70,9 @@ class Cron:
         # With a wildcard in one of the day fields, a date must match both.
         is_debian_wildcard = day.startswith("*") or weekday.startswith("*")
         is_kubernetes_wildcard = not {"*", "*/1"}.isdisjoint(f"{day},{weekday}".split(","))
-        self._matches_either_day = not (is_debian_wildcard and is_kubernetes_wildcard)
-        self.ambiguity = DISPUTED_DAYS if is_debian_wildcard != is_kubernetes_wildcard else None
+        if is_debian_wildcard != is_kubernetes_wildcard and not needs_both_days:
+            raise ValueError(DISPUTED_DAYS)
+        self._matches_either_day = not (needs_both_days or is_debian_wildcard)
 
     def after(self, time: float) -> float:
         yesterday = int(time // DAY) - 1
@@ -120,6 +122,9 @@ def parse(written: str) -> Period | Cron:
     words = re.sub(r"^@\w+", lambda name: NICKNAMES.get(name[0], name[0]), text).split()
     if len(words) not in (5, 6):
         raise ValueError("FakeMember reads a period, or five cron fields and an optional zone")
+
+    if re.search(r"\b(\w+)-\1\b", " ".join(words[:5]).replace("sun", "0")):
+        raise ValueError(EQUAL_ENDS)
 
     cron = Cron(words[:5], _zone(words[5]) if len(words) == 6 else UTC)
     # This raises for a date that never comes.

@@ -115,28 +115,21 @@ fn retry_for_goes_on_after_the_third_attempt() {
 }
 
 #[test]
-fn a_doubtful_schedule_gets_one_warning_at_the_start() {
-    for (flags, zone, warning) in [
-        (&["* * */2 * mon"][..], "TZ=", Some("implementations disagree")),
-        (&["* * * * 0-sun"], "TZ=", Some("equal ends")),
-        (&["1h"], "TZ=Asia/Tokyo", None),
-        (&["1m"], "CRON_TZ=Asia/Tokyo", None),
-        (&["30 2 * * * Asia/Tokyo"], "CRON_TZ=Asia/Tokyo", None),
-        (&["30 2 * * *"], "CRON_TZ=UTC", None),
-        (&["@daily", "--attempts", "3"], "TZ=Asia/Tokyo", Some(" TZ=")),
-        (&["1d", "--retry-for", "1h"], "CRON_TZ=Etc/GMT+10", Some("CRON_TZ=")),
-        (&["@daily UTC", "--retry-for", "1h"], "TZ=Asia/Tokyo", None),
-        (&["*/5 9-17 * * *"], "TZ=:Etc/UTC", None),
+fn a_clear_schedule_starts_without_a_warning_whatever_the_zone_of_the_process() {
+    for (schedule, zone) in [
+        ("1d", "TZ=Asia/Tokyo"),
+        ("*/5 * * * *", "TZ=Asia/Tokyo"),
+        ("30 2 * * * Asia/Tokyo", "CRON_TZ=Asia/Tokyo"),
+        ("*/5 9-17 * * *", "TZ=:Etc/UTC"),
     ] {
         let mut cluster = RunCluster::of(&[]);
         let mut member = cluster.member(with_signals(zone), "a");
-        member.env_remove("TZ").env_remove("CRON_TZ").arg("--schedule").args(flags);
+        member.env_remove("TZ").env_remove("CRON_TZ").args(["--schedule", schedule]);
         cluster.spawn("a", with_script(&mut member, "true"));
         cluster.wait_for_log("a", "the member started");
 
         let log = cluster.log("a");
-        assert_eq!(log.matches("has the schedule").count(), warning.iter().count(), "{log}");
-        assert!(log.contains(warning.unwrap_or_default()), "{log}");
+        assert!(!log.contains("has the schedule"), "{log}");
     }
 }
 
@@ -146,7 +139,8 @@ fn an_ambiguous_schedule_is_refused() {
         ("1M", "TZ=", "Write `m` for minutes"),
         ("@every 1h 30M", "TZ=", "Write `m` for minutes"),
         ("30 2 * * *", "CRON_TZ=Asia/Tokyo", "name the zone in the schedule"),
-        ("@daily", "CRON_TZ=Asia/Tokyo", "name the zone in the schedule"),
+        ("@daily", "TZ=Asia/Tokyo", "`@daily Asia/Tokyo` or `@daily UTC`"),
+        ("0 0 1-7 * */7", "TZ=", "put `+` before the weekday"),
     ] {
         let mut cluster = RunCluster::of(&[]);
         let mut member = cluster.member(with_signals(zone), "a");
