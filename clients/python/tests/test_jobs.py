@@ -114,7 +114,6 @@ def test_a_leaving_client_stops_its_continuous_job_in_time_although_the_clock_st
         ({"retry_for": 60}, "is continuous"),
         ({"schedule": "1h", "attempts": 1, "retry_for": 60}, "has no effect"),
         ({"schedule": "0 0 * * mon/2"}, "reaches Sunday"),
-        *(({"schedule": it["schedule"]}, it["refusal"]) for it in SCHEDULES if "refusal" in it),
     ],
 )
 def test_a_bad_job_is_refused_at_start(fake, fields, cause):

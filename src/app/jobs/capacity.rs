@@ -23,6 +23,12 @@ const ORDER_LEN: usize = 1024;
 const ORDERS_MIN: usize = 4;
 /// The bytes reserved for the key of a pause.
 const PAUSE_KEY_LEN: usize = 16;
+/// Reductions for the stored copy of the table only. The leader keeps the full values.
+const REPEATS_AND_ERRORS: [fn(&mut Entry); 3] = [
+    drop_repeated_success,
+    |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
+    |entry| entry.error = None,
+];
 
 impl Table {
     /// Adds an entry for the job unless it has one. Returns `false` if there is no room.
@@ -133,11 +139,6 @@ impl Table {
         ];
         const OLD_LOSSES: [fn(&mut Entry); 2] =
             [|entry| keep_last(&mut entry.lost, 3), |entry| keep_last(&mut entry.lost, 1)];
-        const REPEATS_AND_ERRORS: [fn(&mut Entry); 3] = [
-            drop_repeated_success,
-            |entry| entry.ordered.iter_mut().for_each(|run| run.error = None),
-            |entry| entry.error = None,
-        ];
         const OPTIONAL: [fn(&mut Entry); 7] = [
             |entry| entry.lost.clear(),
             |entry| entry.success = None,
@@ -153,19 +154,13 @@ impl Table {
             return value.into();
         }
 
-        self.reduce(&DETAILS);
-
-        // Undeclared jobs go before any lost run, but never for the text of an error.
-        while self.next_to_evict(now).is_some() {
-            let mut stored = self.clone();
-            stored.reduce(&REPEATS_AND_ERRORS);
-            let value = json(&stored);
-            match value.len().checked_sub(PROCLAIMED_LEN_MAX) {
-                None | Some(0) => return value.into(),
-                Some(excess) => self.evict_bytes(excess, now),
+        // Undeclared jobs go before any lost run. If that cannot keep all, they go for the latest.
+        for reductions in [&DETAILS[..], &OLD_LOSSES] {
+            self.reduce(reductions);
+            if let Some(value) = self.encode_by_evicting(now) {
+                return value;
             }
         }
-        self.reduce(&OLD_LOSSES);
 
         // Drop the rest only from the stored copy, so that this leader keeps the full values.
         let mut stored = self.clone();
@@ -176,6 +171,26 @@ impl Table {
             stored.reduce(&OPTIONAL);
         }
         json(&stored).into()
+    }
+
+    /// Evicts as few jobs as possible, and none for the text of an error. Returns `None`, and evicts
+    /// nothing, if all undeclared jobs would not be enough.
+    fn encode_by_evicting(&mut self, now: WallTime) -> Option<Bytes> {
+        self.next_to_evict(now)?;
+
+        let mut smaller = self.clone();
+        loop {
+            let mut stored = smaller.clone();
+            stored.reduce(&REPEATS_AND_ERRORS);
+            let value = json(&stored);
+            if value.len() <= PROCLAIMED_LEN_MAX {
+                *self = smaller;
+                return Some(value.into());
+            }
+
+            smaller.next_to_evict(now)?;
+            smaller.evict_bytes(value.len() - PROCLAIMED_LEN_MAX, now);
+        }
     }
 
     /// Evicts jobs whose entries take `len` bytes together. Measuring the table after each is slow.

@@ -122,10 +122,7 @@ fn due_times_that_pass_during_the_delay_after_a_crash_are_lost_as_retrying() {
     assert_eq!(leaders.run(97, SECOND).len(), 2);
 
     let lost = &leaders.committed.jobs["a"].lost;
-    assert_eq!(
-        Vec::from_iter(lost.iter().map(|it| (it.reason, it.count))),
-        [(Reason::Retrying, 2)]
-    );
+    assert_eq!(Vec::from_iter(lost.iter().map(|loss| loss.reason)), [Reason::Retrying; 2]);
 }
 
 #[test]
@@ -207,11 +204,16 @@ fn overlapping_last_attempts_hold_up_a_suspect_for_only_half_a_minute() {
     leaders.advance(SECOND);
     leaders.elect(&plan); // After its second crash, "suspect" waits for others' last attempts.
 
-    // Its backoff ends after 300 s, and only then does the half minute begin.
-    leaders.run(299, SECOND);
-    for (seconds, job) in [(1, "early"), (19, "late"), (11, "suspect")] {
+    // Both others start a second before its backoff ends. Only then does the half minute begin.
+    leaders.run(298, SECOND);
+    leaders.advance(SECOND);
+    let [_, late] = &leaders.start()[..] else { panic!("the others have not started") };
+    leaders.end(late, Outcome::Succeeded);
+
+    for (seconds, jobs) in [(1, &[][..]), (19, &["late"]), (10, &[]), (1, &["suspect"])] {
         leaders.advance(SECOND * seconds);
-        assert_eq!(Vec::from_iter(leaders.start().iter().map(|it| &plan.jobs[it.job].name)), [job]);
+        let starts = leaders.start();
+        assert_eq!(Vec::from_iter(starts.iter().map(|it| plan.jobs[it.job].name.as_str())), jobs);
     }
 }
 

@@ -59,6 +59,22 @@ fn a_rollback_after_an_outage_finds_every_job_while_there_is_room() {
 }
 
 #[test]
+fn losses_that_cannot_fit_anyway_evict_no_job() {
+    let mut leaders = Leaders::new(&plan(&[("gone", "1d")]));
+    leaders.elect(&many("new-", 128));
+
+    // Each round loses a run and misses another, and those losses cannot be joined.
+    for _ in 0..6 {
+        leaders.advance(MINUTE * 2);
+        leaders.start().iter().for_each(|start| leaders.end(start, Outcome::Failed));
+        leaders.commit();
+    }
+
+    assert!(leaders.committed.jobs["new-000"].lost.len() < 10);
+    assert_eq!(count(&leaders, "gone"), 1);
+}
+
+#[test]
 fn a_pause_and_an_unfinished_run_outlast_the_idle_jobs_of_their_release() {
     let mut leaders = Leaders::new(&many("first-", 128));
     leaders.order("first-000", Action::Pause).unwrap();
@@ -113,7 +129,7 @@ fn only_an_accepted_order_that_needs_room_evicts() {
     assert_eq!(count(&leaders, "first-"), 128);
 
     leaders.order("second-000", Action::Run).unwrap();
-    assert_eq!(count(&leaders, "first-"), 120);
+    assert_eq!(count(&leaders, "first-"), 121);
 }
 
 #[test]

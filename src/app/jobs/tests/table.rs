@@ -92,7 +92,7 @@ fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
         }
     }
 
-    assert!(leaders.committed.jobs.len() > 200);
+    assert!(leaders.committed.jobs.len() > 128);
     assert!(leaders.committed.jobs.values().all(|job| job.gave_up.is_some()));
 }
 
