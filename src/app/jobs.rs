@@ -190,9 +190,6 @@ impl Jobs {
         for job in jobs {
             let schedule = job.schedule.as_deref();
             plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
-            for warning in plan.warnings_of_last() {
-                crate::host::logging::warn_at_start(&warning);
-            }
             plan.jobs[work.len()].is_blocking = job.work.is_blocking;
             if let Some(requests) = &job.requests {
                 requests.complete(&mut plan)?;

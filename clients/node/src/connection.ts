@@ -9,8 +9,6 @@ import type { Job } from "./job.js";
 import { Lease, testClocks, TIMER_MAX } from "./lease.js";
 import { TOO_OLD } from "./member.js";
 import * as protocol from "./protocol.js";
-import { ignoredZoneWarnings } from "./time-zone.js";
-import type { Warn } from "./warnings.js";
 
 /** After this process was blocked, the member gets this long to confirm the lease. */
 const GRACE_MS = 500;
@@ -48,18 +46,16 @@ export class Connection {
   /** The jobs that the member has yet to accept. */
   readonly #undeclared: Job[];
   readonly #hasJobs: boolean;
-  readonly #warn: Warn;
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
   /** The end of the lease, or of the grace. */
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(path: string, jobs: readonly Job[], warn: Warn) {
+  constructor(path: string, jobs: readonly Job[]) {
     this.#path = path;
     this.#undeclared = [...jobs];
     this.#hasJobs = jobs.length > 0;
-    this.#warn = warn;
     // `onread` takes half the CPU time of a stream's "data" events.
     const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
     const callback = (length: number) => {
@@ -120,13 +116,6 @@ export class Connection {
     this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job));
   }
 
-  #warnOfJob(job: Job, answer: protocol.Answer): void {
-    const warnings = (answer.warnings ?? []) as string[];
-    for (const text of [...warnings, ...ignoredZoneWarnings(job, warnings)]) {
-      this.#warn(text.replaceAll(" retry_for ", " retryFor "));
-    }
-  }
-
   /** Sends what there is to report, or a plain renewal if no request is unanswered. */
   #renew(): void {
     const lease = this.#lease;
@@ -181,7 +170,6 @@ export class Connection {
     } else if (state === "leading") {
       this.#extend(answer);
     } else if (job && state === "idle") {
-      this.#warnOfJob(job, answer);
       this.#undeclared.shift();
       this.#sent.shift();
       this.#declareOrLead();

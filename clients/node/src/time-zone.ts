@@ -1,13 +1,12 @@
-// Refuses or warns of a time zone in this process's environment, which a sidecar cannot see.
+// Checks a schedule against the time zone of this process, which a sidecar cannot see.
 
 import { HustingsError } from "./errors.js";
-import { DAY, periodOf } from "./fake/schedule.js";
+import { periodOf } from "./fake/schedule.js";
 import type { Job } from "./job.js";
 
 /** UTC, or no zone at all: `:/etc/localtime` selects the host's, as an unset variable does. */
 const NO_OTHER_ZONE = /^:*((.*\/)?(utc|uct|gmt|greenwich|universal|zulu|localtime)[-+0:]*)?$/i;
 const HOURLY = /^(@hourly|\S+( (\*|\?|\*\/1)){4})$/;
-const REMEDY = "Name the zone in the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`";
 
 /** Refuses cron without a zone, if its author may expect the zone of a variable to apply. */
 export function refuseIgnoredZone({ name, schedule }: Job): void {
@@ -26,24 +25,8 @@ export function refuseIgnoredZone({ name, schedule }: Job): void {
   throw new HustingsError("REFUSED", `job "${name}" has the schedule "${schedule}": ${problem}. ${remedy}`);
 }
 
-/** Returns the warning about an accepted job, unless the member has given it already. */
-export function ignoredZoneWarnings({ name, schedule }: Job, ofMember: string[] = []): string[] {
-  const variable = ["CRON_TZ", "TZ"].find(hasLocalZone);
-  if (variable === undefined || schedule === undefined || !couldBeLocal(schedule)) return [];
-
-  const setting = `${variable}=${JSON.stringify(process.env[variable])}`;
-  if (ofMember.some((other) => other.includes(setting))) return [];
-  return [`job "${name}" has the schedule "${schedule}": it is read in UTC, and the variable ${setting} is ignored. ${REMEDY}`];
-}
-
 function hasLocalZone(variable: string): boolean {
   return !NO_OTHER_ZONE.test(process.env[variable]?.trim() ?? "");
-}
-
-/** Whether it is a period of whole days, or cron without a zone. */
-function couldBeLocal(schedule: string): boolean {
-  const period = periodOf(wordsOf(schedule).join(" "));
-  return period === undefined ? isCronWithoutZone(schedule) : period % DAY === 0;
 }
 
 function isCronWithoutZone(schedule: string): boolean {

@@ -30,17 +30,6 @@ export async function warningIfOverdue<T>(lease: Lease, work: () => T | PromiseL
   }
 }
 
-export type Warn = (text: string) => void;
-
-/** Returns a function that logs each text once. */
-export function warningOnce(): Warn {
-  const logged = new Set<string>();
-  return (text) => {
-    if (!logged.has(text)) console.warn(`hustings: ${text}`);
-    logged.add(text);
-  };
-}
-
 export function warnOfReturn(subject: string, consequence: string): void {
   console.warn(
     `hustings: ${subject} returned without being asked to stop, ${consequence}. Any timer or ` +

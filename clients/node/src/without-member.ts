@@ -9,8 +9,6 @@ import type { Job } from "./job.js";
 import { type Grant, Lease, TIMER_MAX } from "./lease.js";
 import type { Mode } from "./member.js";
 import { type Ending, jobLine, ordersOf } from "./protocol.js";
-import { ignoredZoneWarnings } from "./time-zone.js";
-import type { Warn } from "./warnings.js";
 
 /**
  * A database accepts the same token again after a restart. The lowest one can never lock a real
@@ -44,8 +42,8 @@ export class LocalLink implements Link {
   readonly #scheduler = new FakeScheduler();
   #timer: NodeJS.Timeout;
 
-  constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean, warn: Warn) {
-    for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode, warn);
+  constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean) {
+    for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode);
 
     if (mode === "never") {
       // As a wait for a member does, this keeps the process alive until the call's signal aborts.
@@ -69,18 +67,17 @@ export class LocalLink implements Link {
     this.#lease.lose("the work has returned");
   }
 
-  #declare(job: Job, others: Job[], mode: Mode, warn: Warn): void {
+  #declare(job: Job, others: Job[], mode: Mode): void {
     try {
       const declared = new FakeJob(JSON.parse(jobLine(job)) as Declaration, others, new Map());
       this.#scheduler.jobs.push(declared);
-      for (const text of ignoredZoneWarnings(job)) warn(text);
     } catch (error) {
       const { cause, message } = error as Error;
       const subject = `job ${JSON.stringify(job.name)}`;
       if (mode === "always" || !(cause instanceof Unsupported)) {
         throw new HustingsError("REFUSED", `${subject} ${message}`);
       }
-      warn(`only a member can check the schedule of ${subject}: ${cause.message}`);
+      console.warn(`hustings: only a member can check the schedule of ${subject}: ${cause.message}`);
     }
   }
 

@@ -13,7 +13,7 @@ import { asWork, isInWork } from "./own-abort.js";
 import { processWide } from "./process-wide.js";
 import { refuseIgnoredZone } from "./time-zone.js";
 import { flushSpans, traced } from "./tracing.js";
-import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warningOnce, warnOfReturn } from "./warnings.js";
+import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warnOfReturn } from "./warnings.js";
 import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 
 /** How long the first connection is tried: a sidecar may start after its application. */
@@ -124,13 +124,11 @@ async function contend<T>(
 ): Promise<T | undefined> {
   const retry = new Retry(path);
   const jobs = Array.isArray(work) ? work : [];
-  // Each leadership has a new link, which brings the same warnings.
-  const warn = warningOnce();
   let wereJobsAccepted = false;
   while (!signal?.aborted) {
     const connection: Link = call.mode
-      ? new LocalLink(call.mode, jobs, wereJobsAccepted, warn)
-      : new Connection(path, jobs, warn);
+      ? new LocalLink(call.mode, jobs, wereJobsAccepted)
+      : new Connection(path, jobs);
     const granted = await waitForGrant(connection, signal);
     wereJobsAccepted ||= connection.hasAskedToLead;
 

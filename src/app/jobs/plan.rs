@@ -141,19 +141,6 @@ impl Plan {
         self.jobs.iter().map(|job| job.name.as_str())
     }
 
-    /// The warnings about the job that was added last, which its user should see at the start.
-    #[must_use]
-    pub fn warnings_of_last(&self) -> Vec<String> {
-        let Some(Spec { name, schedule: Some(schedule), .. }) = self.jobs.last() else {
-            return Vec::new();
-        };
-
-        let zone = schedule.ignored_zone();
-        let causes = zone.into_iter();
-        let text = &schedule.text;
-        causes.map(|cause| format!("job {name:?} has the schedule {text:?}: {cause}")).collect()
-    }
-
     /// Declares that runs are stopped this long before the member's drain limit.
     pub fn reserve_cleanup(&mut self, cleanup: Duration) {
         self.cleanup = cleanup;

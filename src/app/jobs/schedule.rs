@@ -24,7 +24,6 @@ const DISPUTED_DAYS: &str = "cron implementations disagree on whether a date mus
     both fields without `*`, as in `0 9 1-31/2 * mon`";
 const EQUAL_ENDS: &str =
     "cron implementations disagree on a range with equal ends. Write one value, or `*`";
-const DAY_MS: u64 = 24 * 3600 * 1000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Schedule {
@@ -152,25 +151,6 @@ impl Schedule {
 
     fn names_zone(&self) -> bool {
         split_zone(&Vec::from_iter(self.text.split(' '))).1.is_some()
-    }
-
-    /// Describes a zone in the environment that the user may expect to apply, with a remedy.
-    pub(super) fn ignored_zone(&self) -> Option<String> {
-        let could_be_local = match self.rule {
-            Rule::Period { millis } => millis.is_multiple_of(DAY_MS),
-            Rule::Cron(..) => !self.names_zone(),
-        };
-        if !could_be_local {
-            return None;
-        }
-
-        ["CRON_TZ", "TZ"].into_iter().find_map(|variable| {
-            let zone = std::env::var(variable).ok().filter(|zone| names_other_zone(zone))?;
-            Some(format!(
-                "it is read in UTC, and the variable {variable}={zone:?} is ignored. Name the zone in \
-                 the schedule, as in `30 2 * * * Europe/Berlin` or `@daily UTC`"
-            ))
-        })
     }
 }
 

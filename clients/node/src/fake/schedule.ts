@@ -4,7 +4,7 @@
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
-export const DAY = 24 * HOUR;
+const DAY = 24 * HOUR;
 /** Two Februaries with a fifth Monday can be 40 years apart. */
 const SEARCH_DAYS = 40 * 366;
 const UNITS: [RegExp, number][] = [

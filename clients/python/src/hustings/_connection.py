@@ -18,7 +18,7 @@ from ._job import Job
 from ._lease import Lease
 from ._protocol import Ending
 from ._system import HAS_UNIX_SOCKETS, after_fork, now
-from ._time_zone import ignored_zone_warnings, refuse_ignored_zone
+from ._time_zone import refuse_ignored_zone
 from ._without_member import LocalLink, chosen_mode
 
 # How long the first connection is tried, in seconds: a sidecar may start after its application.
@@ -46,9 +46,6 @@ _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 class Link(Protocol):
     """Waits for one leadership, and keeps it: a `Connection`, or the test double's."""
-
-    # The warnings about the declared jobs.
-    warnings: list[str]
 
     async def lead(self) -> Lease | None: ...
     def report(self, ending: Ending) -> None: ...
@@ -99,7 +96,6 @@ class Endpoint:
         self._newest: Connection | None = None
         self._were_jobs_accepted = False
         self._logged_refusal: str | None = None
-        self._logged_warnings: set[str] = set()
 
     async def begin(self) -> Link:
         """Makes the call's first connection. `retire` must follow, unless this raises."""
@@ -120,16 +116,6 @@ class Endpoint:
 
     async def connect(self, timeout: float | None) -> Link:
         """Connects, and declares the jobs. After a setback, the link is closed and never leads."""
-        link = await self._open(timeout)
-
-        # Each leadership has a new link, which brings the same warnings.
-        for warning in link.warnings:
-            if warning not in self._logged_warnings:
-                self._logged_warnings.add(warning)
-                log.warning("%s", warning)
-        return link
-
-    async def _open(self, timeout: float | None) -> Link:
         if self._double is not None:
             return self._double(self.jobs)
         if self._mode is not None:
@@ -215,7 +201,6 @@ class Connection:
     """Has at most two requests under way, apart from the release."""
 
     def __init__(self, opened: Socket) -> None:
-        self.warnings: list[str] = []
         # The member has accepted any jobs, and has then shown that it lacks a part of the protocol.
         self.is_too_old = False
         self._loop = asyncio.get_running_loop()
@@ -243,9 +228,6 @@ class Connection:
             raise RefusedError(answer.get("message"))
         if answer.get("error") == "invalid_request":
             raise RefusedError(TOO_OLD)
-
-        warnings = answer.get("warnings", [])
-        self.warnings += [*warnings, *ignored_zone_warnings(job, warnings)]
         return True
 
     async def _send_job(self, job: Job) -> Mapping[str, Any] | None:

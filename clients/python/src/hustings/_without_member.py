@@ -54,7 +54,6 @@ class LocalLink:
         self._mode = mode
         self._is_restart = is_restart
         declared = declare(jobs, {}, will_run=mode == "always")
-        self.warnings = [warning for job in declared for warning in job.warnings()]
         self._scheduler = FakeScheduler(declared, _DRAIN_LIMIT)
         self._lease = Lease(_GRANT)
         self._lease.valid_until = math.inf

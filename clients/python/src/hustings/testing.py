@@ -291,7 +291,6 @@ class _Link:
         self.loop = asyncio.get_running_loop()
         self.lease: _Lease | None = None
         self.jobs = jobs
-        self.warnings = [warning for job in jobs for warning in job.warnings()]
         self.scheduler = FakeScheduler(jobs, member._timeout)
         self._member, self._granted = member, asyncio.Event()
 

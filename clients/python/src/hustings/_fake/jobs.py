@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 
 from .._errors import RefusedError, log
 from .._job import Job
-from .._time_zone import ignored_zone_warnings
 from . import schedule as schedules
 from .run import BACKOFF_MIN, FAILURES, Reason, Run, doubled, rounded
 
@@ -56,9 +55,6 @@ class FakeJob:
         self.active: Run | None = None
         self.last_reason: Reason | None = None
         self._took_over = self._started_at = self._ended_at = -math.inf
-
-    def warnings(self) -> list[str]:
-        return ignored_zone_warnings(self.declared)
 
     def take_over(self, now: float) -> None:
         """Begins a leadership. A new job, or a changed schedule, begins at its next due time."""

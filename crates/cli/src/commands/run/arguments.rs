@@ -101,9 +101,6 @@ impl Arguments {
             format!("{}: {error}", cite(settings, key))
         })?;
 
-        for warning in plan.warnings_of_last() {
-            warn!(target: LOG_TARGET, "{warning}");
-        }
         if timeout.is_some() && settings.work_timeout.is_some_and(|limit| !limit.is_zero()) {
             let ignored = cite(settings, "work_timeout");
             warn!(target: LOG_TARGET, "{ignored} has no effect beside {}: remove one", cite(settings, "timeout"));

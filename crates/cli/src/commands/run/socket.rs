@@ -52,8 +52,6 @@ const HANG_LIMIT: Duration = Duration::from_secs(10);
 /// The permissions of the socket by default, and of the files that record its leases.
 const PRIVATE_MODE: u32 = 0o600;
 const CLIENTS_MAX: usize = 128;
-/// The most warnings about jobs that are logged. Clients still get the others.
-const WARNINGS_MAX: usize = 512;
 /// A single member's lease never ends, so its clients get `tolerate_pauses` plus this to renew.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
 /// The interval at which the socket is checked, and made again if it was removed.
@@ -102,8 +100,6 @@ struct Policy {
     pending_kills: watch::Sender<()>,
     /// The names of the jobs of each client that waits or leads.
     declared: std::sync::Mutex<Vec<Weak<BTreeSet<String>>>>,
-    /// The warnings about jobs that have been logged.
-    warnings: std::sync::Mutex<BTreeSet<String>>,
     leases: std::sync::Mutex<LeaseRecord>,
 }
 
@@ -177,7 +173,6 @@ impl Listener {
             completion: Completion::default(),
             pending_kills: watch::Sender::new(()),
             declared: std::sync::Mutex::default(),
-            warnings: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
         });
         Ok(Server {
@@ -302,16 +297,6 @@ impl Policy {
     fn count_clients(&self) -> usize {
         let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
         declared.iter().filter(|names| names.strong_count() > 0).count()
-    }
-
-    /// Logs the warnings that are new. Each worker of a server declares the same jobs.
-    fn warn_once(&self, warnings: &[String]) {
-        let mut logged = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
-        for warning in warnings {
-            if logged.len() < WARNINGS_MAX && logged.insert(warning.clone()) {
-                warn!(target: LOG_TARGET, "{warning}");
-            }
-        }
     }
 
     /// Warns if another client has declared other jobs than `plan`. Later clients are compared with

@@ -90,7 +90,7 @@ impl Client {
         while let Some(request) = next {
             match request {
                 Ok(Request::Job(job)) => {
-                    let response = self.declare(&job, &policy);
+                    let response = self.declare(&job);
                     self.connection.send(&response);
                 }
                 Ok(Request::Lead {}) => {
@@ -133,7 +133,7 @@ impl Client {
         }
     }
 
-    fn declare(&mut self, job: &Declaration, policy: &Policy) -> Response {
+    fn declare(&mut self, job: &Declaration) -> Response {
         let schedule = job.schedule.as_deref();
         let timeout = job.timeout_ms.map(Duration::from_millis);
         let retry_for = job.retry_for_ms.map(Duration::from_millis);
@@ -142,9 +142,7 @@ impl Client {
             return Response::refused("invalid_job", error.to_string());
         }
 
-        let warnings = self.plan.warnings_of_last();
-        policy.warn_once(&warnings);
-        Response::Declared { warnings }
+        Response::Idle
     }
 
     /// Reports a waiting client whose process has ended without a release. An application server

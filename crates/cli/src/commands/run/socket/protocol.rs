@@ -93,12 +93,6 @@ pub(super) struct EndedAttempt {
 pub(super) enum Response {
     /// The connection holds no leadership, and does not wait for one.
     Idle,
-    /// The response to a valid `job`.
-    #[serde(rename = "idle")]
-    Declared {
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        warnings: Vec<String>,
-    },
     /// The response to `leader`, which only an idle connection gets.
     #[serde(rename = "idle")]
     Leader {
