@@ -180,20 +180,16 @@ impl Job {
 }
 
 impl Jobs {
-    /// Validates a list of 1 to 128 jobs. It warns of a schedule that other schedulers read
-    /// differently: in the log, or on stderr if there is no subscriber.
+    /// Validates a list of 1 to 128 jobs.
     ///
     /// # Errors
-    /// [`JobError`] for the first invalid job, such as one with an impossible schedule.
+    /// [`JobError`] for the first invalid job, such as one with an impossible or ambiguous schedule.
     pub fn new(jobs: impl IntoIterator<Item = Job>) -> Result<Jobs, JobError> {
         let mut plan = Plan::default();
         let mut work = Vec::new();
         for job in jobs {
             let schedule = job.schedule.as_deref();
             plan.add_retrying(&job.name, schedule, job.timeout, job.attempts, job.retry_for)?;
-            for warning in plan.warnings_of_last() {
-                crate::host::logging::warn_at_start(&warning);
-            }
             plan.jobs[work.len()].is_blocking = job.work.is_blocking;
             if let Some(requests) = &job.requests {
                 requests.complete(&mut plan)?;

@@ -118,9 +118,8 @@ impl Plan {
         }
 
         let parse = |text| {
-            let cron_tz = std::env::var("CRON_TZ").ok();
-            let clear =
-                |schedule: Schedule| schedule.check_clear(cron_tz.as_deref()).map(|()| schedule);
+            let variable = |name: &str| std::env::var(name).ok();
+            let clear = |schedule: Schedule| schedule.check_clear(variable).map(|()| schedule);
             Schedule::parse(text).and_then(clear).map_err(|cause| {
                 refuse(&format!("has the invalid schedule {:?}: {cause}", shortened(text)))
             })
@@ -140,19 +139,6 @@ impl Plan {
     /// The names of the jobs.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.jobs.iter().map(|job| job.name.as_str())
-    }
-
-    /// The warnings about the job that was added last, which its user should see at the start.
-    #[must_use]
-    pub fn warnings_of_last(&self) -> Vec<String> {
-        let Some(Spec { name, schedule: Some(schedule), .. }) = self.jobs.last() else {
-            return Vec::new();
-        };
-
-        let zone = schedule.ignored_zone();
-        let causes = [schedule.ambiguity(), zone.as_deref()].into_iter().flatten();
-        let text = &schedule.text;
-        causes.map(|cause| format!("job {name:?} has the schedule {text:?}: {cause}")).collect()
     }
 
     /// Declares that runs are stopped this long before the member's drain limit.

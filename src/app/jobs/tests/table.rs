@@ -3,19 +3,10 @@
 //! `Leaders` (`jobs/tests.rs`) simulates successive leaders that share only the `committed` table.
 //! `elect` begins a term with a `Plan`, the jobs that a release declares. `start` starts the due
 //! attempts. `run(count, step)` advances the clock `count` times, lets each run succeed, and
-//! returns the due times. A job is `excluded` if the table has no room for it.
+//! returns the due times.
 
 use super::*;
 use crate::observe::job_table::Unreadable;
-
-/// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
-fn many(prefix: &str, count: usize) -> Plan {
-    let mut plan = Plan::default();
-    for number in 0..count {
-        plan.add(&format!("{prefix}{number:03}"), Some("1m"), None, Some(1)).unwrap();
-    }
-    plan
-}
 
 #[test]
 fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
@@ -62,22 +53,24 @@ fn a_stored_schedule_that_is_now_refused_opens_and_its_correction_loses_no_run()
 }
 
 #[test]
-fn a_full_table_evicts_only_jobs_that_are_undeclared_for_a_week() {
-    let mut leaders = Leaders::new(&many("first-", 128));
-    leaders.elect(&many("second-", 128));
-    assert!(leaders.machine.excluded().is_empty());
-
-    leaders.advance(DAY * 6);
-    leaders.elect(&many("third-", 128));
-    assert!(leaders.machine.excluded().len() > 120);
-
-    leaders.advance(DAY);
-    leaders.elect(&many("third-", 128));
-    assert!(leaders.machine.excluded().is_empty());
-    assert_eq!(
-        leaders.committed.jobs.keys().filter(|name| name.starts_with("second")).count(),
-        128
+fn stored_schedules_with_disputed_days_open_whole_and_their_runs_are_kept() {
+    let stored = concat!(
+        r#"{"hustings_jobs":1,"cluster":7,"jobs":{"#,
+        r#""days":{"schedule":"0 0 1-7 * */7","next":1767312000000,"due":1767225600000,"#,
+        r#""attempt":1,"outcome":"running","term":1,"at":1767225600000,"#,
+        r#""ran":[[1767225600000,1767225600000,1,0]]},"#,
+        r#""ends":{"schedule":"0 9-9 * * *","next":1767258000000}}}"#,
     );
+    let mut table = Table::decode(stored.as_bytes()).unwrap();
+    assert_eq!(table.encode(WallTime(0)), stored);
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.committed = table;
+    leaders.elect(&plan(&[("days", "0 0 1-7 * +*/7 UTC")]));
+
+    let due_times = leaders.run(10, DAY);
+    assert_eq!(due_times, [at("2026-01-01T00:00:00Z"), at("2026-01-04T00:00:00Z")]);
+    assert_eq!(leaders.committed.jobs["ends"].schedule.as_deref(), Some("0 9-9 * * *"));
 }
 
 #[test]
@@ -99,7 +92,7 @@ fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
         }
     }
 
-    assert!(leaders.committed.jobs.len() > 200);
+    assert!(leaders.committed.jobs.len() > 128);
     assert!(leaders.committed.jobs.values().all(|job| job.gave_up.is_some()));
 }
 

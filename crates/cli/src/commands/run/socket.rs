@@ -17,7 +17,6 @@ mod queue;
 mod release_watch;
 mod sparing;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -53,8 +52,6 @@ pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// The permissions of the socket by default, and of the files that record its leases.
 const PRIVATE_MODE: u32 = 0o600;
 const CLIENTS_MAX: usize = 128;
-/// The most warnings about jobs that are logged. Clients still get the others.
-const WARNINGS_MAX: usize = 512;
 /// A single member's lease never ends, so its clients get `tolerate_pauses` plus this to renew.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
 /// The interval at which the socket is checked, and made again if it was removed.
@@ -102,8 +99,6 @@ struct Policy {
     /// Has a receiver for each holder that is killed unless it releases.
     pending_kills: watch::Sender<()>,
     queue: Queue,
-    /// The warnings about jobs that have been logged.
-    warnings: std::sync::Mutex<BTreeSet<String>>,
     leases: std::sync::Mutex<LeaseRecord>,
 }
 
@@ -177,7 +172,6 @@ impl Listener {
             completion: Completion::default(),
             pending_kills: watch::Sender::new(()),
             queue: Queue::default(),
-            warnings: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
         });
         Ok(Server {
@@ -296,16 +290,6 @@ impl Server {
 impl Policy {
     fn leases(&self) -> MutexGuard<'_, LeaseRecord> {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Logs the warnings that are new. Each worker of a server declares the same jobs.
-    fn warn_once(&self, warnings: &[String]) {
-        let mut logged = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
-        for warning in warnings {
-            if logged.len() < WARNINGS_MAX && logged.insert(warning.clone()) {
-                warn!(target: LOG_TARGET, "{warning}");
-            }
-        }
     }
 }
 

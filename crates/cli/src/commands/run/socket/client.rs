@@ -85,7 +85,7 @@ impl Client {
         while let Some(request) = next {
             match request {
                 Ok(Request::Job(job)) => {
-                    let response = self.declare(&job, &policy);
+                    let response = self.declare(&job);
                     self.connection.send(&response);
                 }
                 Ok(Request::Lead {}) => {
@@ -124,7 +124,7 @@ impl Client {
         }
     }
 
-    fn declare(&mut self, job: &Declaration, policy: &Policy) -> Response {
+    fn declare(&mut self, job: &Declaration) -> Response {
         let schedule = job.schedule.as_deref();
         let timeout = job.timeout_ms.map(Duration::from_millis);
         let retry_for = job.retry_for_ms.map(Duration::from_millis);
@@ -133,9 +133,7 @@ impl Client {
             return Response::refused("invalid_job", error.to_string());
         }
 
-        let warnings = self.plan.warnings_of_last();
-        policy.warn_once(&warnings);
-        Response::Declared { warnings }
+        Response::Idle
     }
 
     /// Reports a waiting client whose process has ended without a release. An application server
