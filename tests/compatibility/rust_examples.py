@@ -1,7 +1,7 @@
 """Compiles the release's Rust examples, and the Rust in its manual, against this checkout.
 
-The release's library is replaced by one that re-exports this one. So its examples keep their
-sources, their manifests and their dependencies.
+The release's library is replaced by one that re-exports this one, and its reader by this reader.
+So its examples keep their sources, their manifests and their dependencies.
 """
 
 import json
@@ -40,8 +40,11 @@ def point_at_checkout(tree: Path) -> None:
     current = tomllib.loads((ROOT / "Cargo.toml").read_text())["features"]
     features = [it for it in tomllib.loads(text)["features"] if it in current and it[0] != "_"]
 
-    # Of the workspace's members, only the examples remain.
-    text = re.sub(r'^    "(benches|tests)/.*\n', "", text, flags=re.MULTILINE)
+    # The examples remain in the workspace, and the package that compiles the guide's programs.
+    others = r'^    "(crates/|benches/|tests/(?!integration)).*\n'
+    text = re.sub(others, "", text, flags=re.MULTILINE)
+    reader = f"hustings-trace = {{ path = {json.dumps(str(ROOT / 'crates/trace'))} }}"
+    text = re.sub(r"^hustings-trace = .*", lambda _: reader, text, flags=re.MULTILINE)
     text += f"""
 [dependencies.checkout]
 package = "hustings"
@@ -51,6 +54,10 @@ features = {json.dumps(features)}
     (tree / "Cargo.toml").write_text(text)
     (tree / "src/lib.rs").write_text(LIBRARY)
     shutil.copy(ROOT / "Cargo.lock", tree)
+
+    # The tests' helpers use hidden modules, which may change in any release.
+    guide = tree / "tests/integration/Cargo.toml"
+    guide.write_text(re.sub(r"hustings-test-support = .*\n", "", guide.read_text()))
 
 
 def build(tree: Path) -> dict[str, Path]:

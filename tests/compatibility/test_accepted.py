@@ -8,10 +8,12 @@ from accepted import ACCEPTED, GUIDE, Edit, upgrade_steps
 CHANGELOG = Path(__file__).resolve().parents[2] / "CHANGELOG.md"
 
 
-@pytest.mark.parametrize("heading", sorted({it.heading for it in ACCEPTED}))
-def test_the_changelog_has_the_step(heading):
-    steps = upgrade_steps(CHANGELOG.read_text())
-    assert heading in steps, f"CHANGELOG.md needs `#### {heading}` under `{GUIDE}`"
+def test_the_changelog_has_each_step():
+    changelog = CHANGELOG.read_text()
+    assert GUIDE in changelog.splitlines()
+
+    missing = {it.heading for it in ACCEPTED} - upgrade_steps(changelog)
+    assert not missing, f"CHANGELOG.md needs `#### {min(missing)}` under `{GUIDE}`"
 
 
 def test_only_a_heading_of_the_upgrade_guide_is_a_step():

@@ -34,7 +34,7 @@ FINISHING = [
 COMMANDS = {name: name for name in FINISHING} | {
     "delegation": "delegation --tasks 150 --kills 2",
     "saga": "saga --tasks 150 --kills 2",
-    "service": "HUSTINGS_SINGLE=true service",
+    "service": "HUSTINGS_SINGLE=true HUSTINGS_DATA=data/single service",
 }
 
 # The command of replica $N, and what the leader prints.
@@ -156,8 +156,8 @@ def test_every_example_compiles_and_has_a_test(programs):
 def test_the_rust_in_the_manual_compiles_and_runs(programs):
     done = rust_examples.cargo(TREE, "test", "--doc", *rust_examples.EVERYTHING)
     assert done.returncode == 0, done.stdout + done.stderr
-    for page in ("Readme", "guide::getting_started", "guide::library"):
-        assert re.search(f"{page} .* ok", done.stdout), done.stdout
+    for page in ("Readme", "getting_started", "service", "guide::library", "guide::transports"):
+        assert re.search(f" - {page} .* ok", done.stdout), done.stdout
 
 
 @pytest.mark.parametrize("name", FINISHING)

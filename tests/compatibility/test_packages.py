@@ -14,23 +14,12 @@ from accepted import Check, accepted, upgrade_files
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASED_TREE = Path(os.environ["RELEASED_TREE"])
-# These tests play a member from before the release.
-WITH_OLDER_MEMBER = (
-    "an_old_member",
-    "an_older_member",
-    "a_member_that_refuses_stop",
-    "a_member_that_was_rolled_back",
-    "a_cancelled_run_is_no_success",
-    "128_long_errors",
-    "a_stop_is_neither_late",
-)
 
 
 def test_the_released_packages_work_on_this_member(tmp_path):
     suite = copy_suite(tmp_path, RELEASED_TREE)
-    # The scripted tests start no member, and those of the fault judge run a broken client. The
-    # errors that are cut "by an old package" come from one before the release.
-    chosen = ["--ignore=test_scripted.py", "-k", "not (the_judge_catches or (cut and package))"]
+    # The scripted tests start no member, and those of the fault judge run a broken client.
+    chosen = ["--ignore=test_scripted.py", "-k", "not the_judge_catches"]
     check_suite(Check.OLD_PACKAGES, suite, os.environ["HUSTINGS_PROGRAM"], chosen)
 
 
@@ -38,8 +27,7 @@ def test_these_packages_work_on_the_released_member(tmp_path):
     suite = copy_suite(tmp_path, ROOT)
     member = Path(os.environ["HUSTINGS_RELEASED"], "hustings")
     # The member's tests use no package.
-    chosen = ["--ignore=test_member.py", "-k", f"not ({' or '.join(WITH_OLDER_MEMBER)})"]
-    check_suite(Check.OLD_MEMBER, suite, member, chosen)
+    check_suite(Check.OLD_MEMBER, suite, member, ["--ignore=test_member.py"])
 
 
 def copy_suite(folder, packages):

@@ -33,9 +33,9 @@ class Scenario:
         return [it for it in (self.command, *self.files.values()) if isinstance(it, Excerpt)]
 
 
-STANDBY = "hustings run --standby --kill-holder --"
-LONG_DRAIN = "hustings run --standby --kill-holder --drain-limit 90s --"
-WATCHED_DRAIN = "hustings run --standby --kill-holder --drain-limit 90s --work-timeout 3s --"
+STANDBY = "hustings run --standby --"
+LONG_DRAIN = "hustings run --standby --drain-limit 90s --"
+WATCHED_DRAIN = "hustings run --standby --drain-limit 90s --work-timeout 3s --"
 PYTEST = "python -m pytest -p no:cacheprovider"
 NODE_COMMAND = Excerpt("-- node app.mjs", "clients/node")
 WORKER_COMMAND = Excerpt("-- python3 worker.py", "cli.md")
@@ -364,7 +364,7 @@ EXAMPLES = [
     Scenario(
         "example-fastapi",
         situations.silent,
-        "hustings run --work-timeout 1m --kill-holder --standby -- "
+        "hustings run --work-timeout 1m --standby -- "
         "uvicorn app:app --workers 2 --timeout-worker-healthcheck 60",
         files={"app.py": Example("fastapi/app.py")},
         expected=("row 1",),

@@ -6,7 +6,7 @@ from deployment import Deployment
 
 # Longer than the 20 s after which work is silent, and the 30 s after which it is absent.
 IDLE_SECONDS = 35
-# Longer than a client's lease, and far shorter than the time until `--kill-holder` acts.
+# Longer than a client's lease, and far shorter than the time until a hung holder is killed.
 BLOCKED_SECONDS = 8
 
 

@@ -10,9 +10,11 @@ import functools
 
 import pytest
 from test_cases import TOKENS, each_mode, entered
-from writer import NO_BOOTSTRAP, RECIPE, RELEASE, RUST
+from writer import RECIPE, RELEASE, RUST
 
 STAMP = "SELECT group_key FROM raft_fence_group WHERE resource = 'hustings.bootstrap/orders'"
+# The hash that a single member of 0.1.8 sends. No release stores a stamp for it.
+NO_BOOTSTRAP = "0" * 16
 
 
 @pytest.fixture
@@ -63,7 +65,7 @@ def test_a_token_that_the_recipe_has_stored_belongs_to_no_cluster(db, start, dri
     assert entered(start(RECIPE, 6)).write().result() == "done"
 
 
-def test_0_1_8_and_this_release_refuse_each_other_s_cluster(db, start, driver):
+def test_a_released_client_and_this_one_refuse_each_other_s_cluster(db, start, driver):
     entered(start(RELEASE, 5))
     assert start(driver, 5).enter().result() == "refused"
 

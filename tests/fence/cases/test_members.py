@@ -120,7 +120,7 @@ def test_a_single_member_writes_after_a_restart_and_after_a_wipe(db, tmp_path, p
 
 
 @each_program
-def test_a_single_member_of_0_1_8_is_upgraded_in_either_order(db, tmp_path, program):
+def test_a_released_single_member_is_upgraded_in_either_order(db, tmp_path, program):
     if "HUSTINGS_RELEASED" not in os.environ:
         pytest.skip("HUSTINGS_RELEASED must name the folder of the released program")
     old = os.path.join(os.environ["HUSTINGS_RELEASED"], "hustings")

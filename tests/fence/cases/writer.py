@@ -36,12 +36,10 @@ from database import PATIENCE
 HERE = Path(__file__).parent
 RUST = ["sqlx", "tokio-postgres"]
 DRIVERS = [*RUST, "psycopg", "asyncpg", "pg"]
-# The commit of release 0.1.8. As a driver, it is that release's Python package with psycopg.
-RELEASE = "1321ca64"
+# The commit of release 0.2.0. As a driver, it is that release's Python package with psycopg.
+RELEASE = "428600d5"
 # As a driver, this is the manual's SQL recipe with psycopg. It has no shared mode and no attempts.
 RECIPE = "recipe"
-# The hash that a single member of that release sends.
-NO_BOOTSTRAP = "0" * 16
 
 
 class Call:

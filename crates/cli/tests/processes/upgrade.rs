@@ -11,18 +11,6 @@ const MEMBERS: [&str; 3] = ["a", "b", "c"];
 #[test]
 #[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/compatibility"]
 fn a_released_cluster_is_upgraded_member_by_member() {
-    upgrade(&[]);
-}
-
-/// A program that chose no timing had a short lease, and gets the tolerance with this release.
-#[test]
-#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/compatibility"]
-fn an_upgrade_may_replace_a_short_lease_with_the_default_tolerance() {
-    upgrade(&["--heartbeat", "150"]);
-}
-
-/// The released members get the options `timing`, and their successors none.
-fn upgrade(timing: &[&str]) {
     let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/compatibility");
     let released = PathBuf::from(released);
     let tools = [released.join("hustings"), env!("CARGO_BIN_EXE_hustings").into()];
@@ -30,8 +18,7 @@ fn upgrade(timing: &[&str]) {
     let journals = MEMBERS.map(|id| folder.path().join(id).display().to_string());
     let mut cluster = NodeCluster::untraced(&MEMBERS);
     for (id, journal) in MEMBERS.into_iter().zip(&journals) {
-        let options = [timing, &["--journal", journal]].concat();
-        cluster.start_program(&released.join("node"), id, &options);
+        cluster.start_program(&released.join("node"), id, &["--journal", journal]);
     }
     let mut fence = lead_in_turn(&cluster, &tools, 0);
 

@@ -46,17 +46,17 @@ const programs = {
     shutdown.abort();
   },
 
-  /** The nested calls are on the pool, and commit or roll back with the block around them. */
+  /** The nested calls get the client of the block around them, and commit or roll back with it. */
   awaited: withPool(async (fenced) => {
     await fenced(async (client) => {
       await insert("outer")(client);
-      await fenced(insert("nested"));
-      await fenced(insert("nested again"));
+      await fenced(insert("nested"), client);
+      await fenced(insert("nested again"), client);
     });
 
     await fenced(async (client) => {
       await insert("declined")(client);
-      await fenced(insert("declined nested"));
+      await fenced(insert("declined nested"), client);
       throw new Error("declined");
     }).catch((error) => console.log(error.message));
   }),

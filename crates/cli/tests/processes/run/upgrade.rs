@@ -21,8 +21,9 @@ fn drains_and_witnesses_are_kept() {
         assert!(cluster.admin("drain", "b", &[]).status().unwrap().success());
         roll_out(&mut cluster, Path::new(HUSTINGS), order);
 
+        let before = reports(&cluster);
         assert!(cluster.admin("resign", "a", &[]).status().unwrap().success());
-        wait_for("a report of this release", || cluster.read("a.journal").contains("in_term"));
+        wait_for("a report of this release", || reports(&cluster) > before);
         let mut check = Command::new(&released);
         let checked = check.arg("check").arg(cluster.path("a.journal")).output().unwrap();
         let said = String::from_utf8_lossy(&[checked.stdout, checked.stderr].concat()).into_owned();
@@ -30,6 +31,11 @@ fn drains_and_witnesses_are_kept() {
 
         roll_out(&mut cluster, &released, order);
     }
+}
+
+/// Counts the reports in the journal of `a`, which both releases write.
+fn reports(cluster: &RunCluster) -> usize {
+    cluster.read("a.journal").matches("in_term").count()
 }
 
 fn start(cluster: &mut RunCluster, program: &Path, node: &str) {
