@@ -17,6 +17,7 @@ pub use crate::host::storage::file::{recovery, slot};
 pub use crate::host::storage::memory::VolatileStorage;
 pub use crate::member::driver::StopReason;
 pub use crate::member::work::news::{ApplicationEvent, WorkEnd, WorkEvent};
+pub use crate::member::work::session::stuck::CANCEL_LIMIT;
 pub use crate::observe::gauges::Gauges;
 pub use crate::observe::observer::command::{UserCommand, UserCommandKind};
 pub use crate::observe::observer::explain::recent::Recent;

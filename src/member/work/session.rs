@@ -18,7 +18,7 @@ mod hang;
 mod progress;
 #[cfg(feature = "jobs")]
 pub(crate) mod requests;
-mod stuck;
+pub(crate) mod stuck;
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -9,7 +9,7 @@ use crate::member::work::session::Session;
 use crate::raft::types::Time;
 
 /// Cancelled work that takes longer to end cannot be stopped.
-const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+pub const CANCEL_LIMIT: Duration = Duration::from_secs(10);
 /// On a busy host, dropping the work may take this long, however short the drain limit is.
 const OVERRUN_LIMIT_MIN: Duration = Duration::from_secs(2);
 const RECHECK_MIN: Duration = Duration::from_millis(10);
