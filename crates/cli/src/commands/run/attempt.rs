@@ -5,7 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use hustings::elector::{Elector, Leadership};
-use hustings::internal::{ElectorInternals, LeadershipInternals, StopReason, WorkEvent};
+use hustings::internal::{CANCEL_LIMIT, StopReason, WorkEvent};
+use hustings::internal::{ElectorInternals, LeadershipInternals};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::sleep;
@@ -26,9 +27,9 @@ pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 /// A scheduled run may use the whole drain limit. It then gets the stop signal, and this time to
 /// clean up. With `--schedule`, the elector's drain limit is extended by as much.
 pub(super) const RUN_CLEANUP: Duration = Duration::from_secs(1);
-/// The longest time that a run has after its stop signal, as at its timeout. After 10 s the scheduler
-/// would take it for stuck, and move leadership.
-const RUN_STOP_MAX: Duration = Duration::from_secs(9);
+/// The longest time that a run has after its stop signal, as at its timeout. Its end must be
+/// reported before the scheduler takes it for stuck, and moves leadership.
+const RUN_STOP_MAX: Duration = CANCEL_LIMIT.saturating_sub(REPORT_LIMIT);
 /// The interval at which the alive file is checked for progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
