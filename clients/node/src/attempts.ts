@@ -1,5 +1,6 @@
 // Starts the attempts of jobs as the member orders, and reports how they ended.
 
+import { types } from "./builtins.js";
 import type { Link } from "./connection.js";
 import { describe, isCausedByAbort, logFailure } from "./errors.js";
 import { nameBlocker } from "./fence/limits.js";
@@ -41,6 +42,13 @@ export function runAttempts(jobs: Job[], connection: Link, lease: Lease): Promis
   });
 }
 
+/** Throws if the work has returned its code instead of running it, as a wrapped generator does. */
+export function checkResult<T>(subject: string, result: T): T {
+  if (!types.isGeneratorObject(result)) return result;
+  const remedy = "make it a plain or async function, or iterate over it in the work";
+  throw new TypeError(`${subject} returned a generator, whose code has not run: ${remedy}`);
+}
+
 async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
   const { id } = attempt.start;
   const job = jobs.find(({ name }) => name === attempt.start.job);
@@ -49,7 +57,8 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
   const lead = leadershipOf(attempt);
   try {
     await lead.confirm();
-    await warningIfOverdue(attempt, () => traced(attempt, () => job.work(lead)));
+    const call = async () => checkResult(`the work of job ${JSON.stringify(job.name)}`, await job.work(lead));
+    await warningIfOverdue(attempt, () => traced(attempt, call));
   } catch (error) {
     if (isCausedByAbort(error, attempt.signal)) return { id, interrupted: true };
     nameBlocker(error, attempt.blockers);

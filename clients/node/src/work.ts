@@ -1,7 +1,7 @@
 // Runs the work under each leadership.
 
 import { delay, paths } from "./builtins.js";
-import { runAttempts } from "./attempts.js";
+import { checkResult, runAttempts } from "./attempts.js";
 import { now } from "./clock.js";
 import { Connection, type Link, type Setback } from "./connection.js";
 import { describe, HustingsError, isCausedByAbort, logFailure } from "./errors.js";
@@ -40,8 +40,7 @@ interface Call {
   /** The absolute path of its socket. */
   key: string;
   mode: Mode | undefined;
-  /** Equal for the same work, also in another copy of the application's module. */
-  identity: string;
+  work: Work<unknown> | Job[];
   signal: AbortSignal | undefined;
   /** Set while it runs jobs. It resolves when all their attempts have ended. */
   holding?: Promise<void>;
@@ -58,7 +57,8 @@ const calls = processWide("calls", new Set<Call>());
  * | throws | The error is logged, and the work moves on. It waits for the next leadership. |
  * | returns by itself | Leadership is handed over, and this resolves to the work's result. |
  *
- * A return by itself logs a warning if there is no result, or a timer is left.
+ * A return by itself logs a warning if there is no result, or a timer is left. To return a generator
+ * is a failure, also in a job: its code has not run.
  *
  * With a list of jobs in place of the work, it runs until `signal` aborts. Scheduled runs then get
  * the `drain_limit` to finish, without `lead.stopping`. Continuous jobs go on meanwhile.
@@ -80,8 +80,8 @@ export async function whileLeader<T>(
   const path = mode === undefined ? socketPath(socket) : "";
   if (mode !== undefined) console.warn(`hustings: HUSTINGS_LEAD=${mode}: ${MODE_WARNINGS[mode]}`);
 
-  const call = { key: paths.resolve(path), mode, identity: identityOf(checked), signal };
-  if (mode !== "never" && !signal?.aborted) refuseOtherWork(call, { hasJobs: Array.isArray(checked) });
+  const call = { key: paths.resolve(path), mode, work: checked, signal };
+  if (mode !== "never" && !signal?.aborted) refuseOtherWork(call);
 
   calls.add(call);
   try {
@@ -92,24 +92,23 @@ export async function whileLeader<T>(
   }
 }
 
-function identityOf(work: Work<unknown> | Job[]): string {
-  if (!Array.isArray(work)) return `${work.name} ${String(work)}`;
-  return JSON.stringify(work.map((job) => [job.name, job.schedule, String(job.work)]).sort());
-}
-
 /** Only one of a member's clients leads at a time, so the work of a second call would never run. */
-function refuseOtherWork(call: Call, { hasJobs }: { hasJobs: boolean }): void {
+function refuseOtherWork(call: Call): void {
   const others = rivalsOf(call).filter(({ signal }) => !signal?.aborted);
-  if (others.some(({ identity }) => identity !== call.identity)) {
+  if (others.some(({ work }) => !isSameWork(work, call.work))) {
     const problem = "this process already seeks leadership for other work, and only one call leads at a time";
     throw new HustingsError("REFUSED", `${problem}. ${ONE_CALL}, or end the first call before this one`);
   }
+}
 
-  // An application that is set up twice looks like two closures for different work.
-  if (others.length > 0 && !hasJobs) {
-    const problem = "this process already seeks leadership for the same function, and only one of the calls runs it at a time";
-    console.warn(`hustings: ${problem}. ${ONE_CALL}`);
-  }
+/** Functions are compared by identity, because two closures of one text can do different work. */
+function isSameWork(first: Call["work"], second: Call["work"]): boolean {
+  if (!Array.isArray(first) || !Array.isArray(second)) return first === second;
+  return first.length === second.length && first.every((job) => second.some((other) => isSameJob(job, other)));
+}
+
+function isSameJob(first: Job, second: Job): boolean {
+  return first.name === second.name && first.schedule === second.schedule && first.work === second.work;
 }
 
 function rivalsOf(call: Call): Call[] {
@@ -189,8 +188,9 @@ async function hold<T>(
   const lead = leadershipOf(lease);
   // The release ends the link's own timer, and those of `lead.sleep`.
   const timersBefore = countTimers() - 1;
+  const checked = async () => checkResult("the work", await work(lead));
   // Without a signal, spare the process the cost of an async context.
-  const call = signal ? () => asWork(lease, () => work(lead)) : () => work(lead);
+  const call = signal ? () => asWork(lease, checked) : checked;
   let finished: { value: T } | undefined;
   let failure: string | undefined;
   try {

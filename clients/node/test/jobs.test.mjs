@@ -221,3 +221,35 @@ test("cron without a zone is refused beside CRON_TZ", async (t) => {
   process.env.CRON_TZ = "UTC";
   await start("0 9 * * *");
 });
+
+const wrapped = (work) => (lead) => work(lead);
+const generators = {
+  "a generator": wrapped(function* () { yield; }),
+  "an async generator": wrapped(async function* () { yield; }),
+  "a promise of a generator": async () => (function* () { yield; })(),
+};
+
+for (const [name, work] of Object.entries(generators)) {
+  test(`a job that returns ${name} has failed`, async (t) => {
+    const { member } = await lead(t, [new Job("a", work, { schedule: "1m" })]);
+    await member.advance(MINUTE);
+
+    assert.match(member.failures.join(), /^a: TypeError: the work of job "a" returned a generator/);
+  });
+
+  test(`a loop that returns ${name} has failed`, async (t) => {
+    const { member } = await lead(t, work);
+    while (member.failures.length === 0) await delay(1, undefined, { signal: t.signal });
+
+    assert.match(member.failures.join(), /^TypeError: the work returned a generator/);
+  });
+}
+
+test("a wrapped function succeeds, and may return an iterator", async (t) => {
+  const runs = [];
+  const work = wrapped((lead) => (runs.push(runOf(lead)), runs.values()));
+  const { member } = await lead(t, [new Job("a", work, { schedule: "1m" })]);
+  await member.advance(MINUTE + 30_000);
+
+  assert.deepEqual([runs, member.failures], [["00:01 #1"], []]);
+});

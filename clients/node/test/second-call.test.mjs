@@ -11,6 +11,7 @@ const REFUSED = { code: "REFUSED", message: /Pass all work to one call/ };
 
 const mail = (lead) => lead.sleep(Infinity);
 const backup = (lead) => lead.sleep(Infinity);
+const consumer = (queue) => (lead) => lead.sleep(Infinity).then(() => queue);
 const jobs = (...names) => names.map((name) => new Job(name, mail));
 
 async function withMember(t) {
@@ -32,6 +33,9 @@ const others = {
   "another function under one name": [jobs("mail"), [new Job("mail", (lead) => backup(lead))]],
   "a loop beside jobs": [jobs("mail"), mail],
   "another loop": [mail, backup],
+  "another closure of one loop": [consumer("orders"), consumer("emails")],
+  "another closure of one job": [[new Job("mail", consumer("orders"))], [new Job("mail", consumer("emails"))]],
+  "another bound function": [mail.bind("orders"), mail.bind("emails")],
 };
 
 for (const [name, [first, second]] of Object.entries(others)) {
@@ -45,17 +49,23 @@ for (const [name, [first, second]] of Object.entries(others)) {
   });
 }
 
-test("the same jobs may be started twice, and so may an application", async (t) => {
-  await withMember(t);
-  const { mock } = t.mock.method(globalThis.console, "warn", () => undefined);
-  const setUp = () => start((lead) => mail(lead));
+const list = [{ name: "mail", work: consumer("orders") }];
+const same = {
+  "one loop": [mail, mail],
+  "one list": [list, list],
+  "a list of the same jobs": [jobs("mail", "backup"), jobs("backup", "mail")],
+};
 
-  await Promise.all([start(jobs("mail", "backup")), start(jobs("backup", "mail"))].map((stop) => stop()));
-  assert.equal(mock.callCount(), 0);
+for (const [name, works] of Object.entries(same)) {
+  test(`${name} may be started twice`, async (t) => {
+    await withMember(t);
+    const { mock } = t.mock.method(globalThis.console, "warn", () => undefined);
 
-  await Promise.all([setUp(), setUp()].map((stop) => stop()));
-  assert.match(mock.calls[0].arguments[0], /the same function/);
-});
+    await Promise.all(works.map(start).map((stop) => stop()));
+
+    assert.equal(mock.callCount(), 0);
+  });
+}
 
 test("no call is refused where nothing runs", async (t) => {
   t.mock.method(globalThis.console, "warn", () => undefined);

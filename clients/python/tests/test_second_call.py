@@ -1,7 +1,9 @@
 """Only one call of a process leads at a time, so a second one with other work is refused."""
 
 import asyncio
+import dataclasses
 import functools
+import os
 import threading
 
 import pytest
@@ -23,6 +25,34 @@ def jobs(*names):
     return [Job(name, mail) for name in names]
 
 
+def consume(queue, lead):
+    lead.sleep(1e9)
+
+
+def closure(queue):
+    return lambda lead: consume(queue, lead)
+
+
+@dataclasses.dataclass
+class Consumer:
+    queue: list = dataclasses.field(default_factory=list)
+
+    def __call__(self, lead):
+        consume(self.queue, lead)
+
+    def run(self, lead):
+        consume(self.queue, lead)
+
+
+# The two functions of each pair have the same code.
+LOOKALIKES = [
+    (functools.partial(consume, "orders"), functools.partial(consume, "emails")),
+    (closure("orders"), closure("emails")),
+    (Consumer().run, Consumer().run),
+    (Consumer(), Consumer()),
+]
+
+
 @pytest.mark.parametrize(
     ("first", "second"),
     [
@@ -32,7 +62,8 @@ def jobs(*names):
         (jobs("mail"), [Job("mail", backup)]),
         (jobs("mail"), mail),
         (mail, backup),
-        (functools.partial(mail), functools.partial(backup)),
+        *LOOKALIKES,
+        *(([Job("mail", first)], [Job("mail", second)]) for first, second in LOOKALIKES),
     ],
 )
 def test_other_work_is_refused_until_the_first_call_has_ended(member, first, second):
@@ -42,19 +73,57 @@ def test_other_work_is_refused_until_the_first_call_has_ended(member, first, sec
     blocking.start(second).stop()
 
 
-def test_the_same_jobs_may_be_started_twice(member, caplog):
-    with blocking.start(jobs("mail", "backup")), blocking.start(jobs("backup", "mail")):
-        pass
+@pytest.mark.parametrize("has_jobs", [False, True])
+def test_other_async_work_is_refused_until_the_first_call_has_ended(member, has_jobs):
+    def lifespan(queue):
+        async def work(lead):
+            consumed.put_nowait(queue)
+            await lead.sleep(1e9)
 
-    assert "already seeks" not in caplog.text
+        return hustings.leading([Job("consume", work)] if has_jobs else work)
+
+    async def main():
+        for queue in ("orders", "emails"):
+            async with lifespan(queue):
+                with pytest.raises(RefusedError, match="Pass all work to one call"):
+                    await lifespan("other").__aenter__()
+                assert await asyncio.wait_for(consumed.get(), PATIENCE) == queue
+
+    consumed = asyncio.Queue()
+    asyncio.run(main())
 
 
-def test_an_application_may_be_set_up_twice(member, caplog):
-    def set_up():
-        return blocking.start(lambda lead: mail(lead))
+CONSUMER = Consumer()
 
-    with set_up(), set_up():
-        assert "the same function" in caplog.text
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        (mail, mail),
+        (CONSUMER, CONSUMER),
+        (CONSUMER.run, CONSUMER.run),
+        ([Job("mail", closure("orders"))],) * 2,
+        ([Job("mail", CONSUMER.run)], [Job("mail", CONSUMER.run)]),
+        (jobs("mail", "backup"), jobs("backup", "mail")),
+    ],
+)
+def test_the_same_work_may_be_started_twice(member, caplog, first, second):
+    with blocking.start(first), blocking.start(second):
+        assert not caplog.text
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_forked_worker_may_start_other_work(member):
+    with blocking.start(mail):
+        if (child := os.fork()) == 0:
+            status = 1
+            try:
+                blocking.start(backup).stop()
+                status = 0
+            finally:
+                os._exit(status)
+
+        assert os.waitpid(child, 0)[1] == 0
 
 
 def test_no_call_is_refused_where_nothing_runs(monkeypatch):

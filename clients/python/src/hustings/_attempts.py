@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from . import _django
 from ._connection import Endpoint, Link
 from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
-from ._execution import Execution, keeping_failure
+from ._execution import Execution, check_result, keeping_failure
 from ._fence.limits import name_blocker
 from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
@@ -37,11 +37,12 @@ def overdue_attempt(endpoint: Endpoint) -> Attempt | None:
 async def call_in_task(job: Job, attempt: Attempt) -> None:
     """Even `sys.exit(0)` is a failure here: a signal handler may have called it in mid-run."""
     with traced(attempt):
+        subject = f"the work of job {job.name!r}"
         result = job._work(Leadership(attempt))
         if inspect.isawaitable(result):
-            await result
-        elif _is_left_undone(job, result):
-            raise TypeError(f"the work of job {job.name!r} {NEEDS_ASYNC}")
+            check_result(subject, await result)
+        elif _is_left_undone(job, check_result(subject, result)):
+            raise TypeError(f"{subject} {NEEDS_ASYNC}")
         else:
             # Its effects have happened, so a failure would only repeat them.
             log.warning("%s has blocked the event loop. Its work %s", attempt, NEEDS_ASYNC)

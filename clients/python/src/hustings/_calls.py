@@ -1,11 +1,10 @@
 """The calls that seek leadership in this process. Only one of a member's clients leads at a time."""
 
-import functools
-import inspect
 import threading
 from collections.abc import Sequence
+from types import BuiltinMethodType, MethodType
 
-from ._errors import RefusedError, log
+from ._errors import RefusedError
 from ._job import Job
 from ._system import after_fork
 
@@ -14,42 +13,41 @@ _REMEDY = (
     "[hustings.Job(name, work), hustings.Job(name, work, schedule=...)]"
 )
 
+# The function of each job by its name and schedule, or that of plain work under None.
+type _Functions = dict[tuple[str, str | None] | None, object]
+
 # The member and the work of each call.
-_calls: dict[object, tuple[object, object]] = {}
+_calls: dict[object, tuple[object, _Functions]] = {}
 _lock = threading.Lock()
 
 
 def register(call: object, member: object, work: object, jobs: Sequence[Job]) -> None:
     """Raises if another call has other work, which would keep this one's from running."""
-    declared = frozenset((job._name, job._schedule, _code_of(job._work)) for job in jobs)
-    identity = declared or _code_of(work)
+    functions: _Functions = {(job._name, job._schedule): job._work for job in jobs} or {None: work}
     with _lock:
         others = [other for key, other in _calls.copy().values() if key == member]
-        if any(other != identity for other in others):
+        if not all(_is_same_work(other, functions) for other in others):
             raise RefusedError(
                 "this process already seeks leadership for other work, and only one call leads at "
                 f"a time. {_REMEDY}, or end the first call before this one"
             )
-        _calls[call] = (member, identity)
-
-    # An application that is set up twice looks like two closures for different work.
-    if others and not jobs:
-        log.warning(
-            "this process already seeks leadership for the same function, and only one of the "
-            "calls runs it at a time. %s",
-            _REMEDY,
-        )
+        _calls[call] = (member, functions)
 
 
 def unregister(call: object) -> None:
     _calls.pop(call, None)
 
 
-def _code_of(work: object) -> object:
-    while isinstance(work, functools.partial):
-        work = work.func
-    function = inspect.unwrap(work) if callable(work) else work
-    return getattr(function, "__code__", type(function))
+def _is_same_work(first: _Functions, second: _Functions) -> bool:
+    return first.keys() == second.keys() and all(_is_same(first[it], second[it]) for it in first)
+
+
+def _is_same(first: object, second: object) -> bool:
+    # Each access to a method makes a new object. Other callables may be equal by value and still do
+    # different work, as two dataclasses that each hold an empty list.
+    if isinstance(first, (MethodType, BuiltinMethodType)):
+        return first == second
+    return first is second
 
 
 def _forget_all() -> None:

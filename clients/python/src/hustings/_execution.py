@@ -9,7 +9,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from typing import Any
 
 from ._errors import REMINDER_INTERVAL, log
@@ -113,6 +113,21 @@ class Execution:
         self._calls.discard(ended)
         if not self._tasks and not self._calls:
             self._on_end()
+
+
+def check_result[T](subject: str, result: T) -> T:
+    """Raises if the work has returned its code instead of running it, as behind a decorator."""
+    if isinstance(result, (Generator, AsyncGenerator)):
+        raise TypeError(
+            f"{subject} returned a generator, whose code has not run: remove its `yield`, or "
+            "iterate over it in the work"
+        )
+    if isinstance(result, Coroutine):
+        result.close()
+        raise TypeError(
+            f"{subject} returned a coroutine, whose code has not run: await it in async work"
+        )
+    return result
 
 
 async def keeping_failure[T](

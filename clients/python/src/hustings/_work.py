@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import functools
+import inspect
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import cast
@@ -10,6 +12,7 @@ from . import _connection
 from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
 from ._connection import Endpoint, Link
 from ._errors import log
+from ._execution import check_result
 from ._job import Job, jobs_of
 from ._leadership import Leadership
 from ._lease import Lease
@@ -31,6 +34,7 @@ async def while_leader[T](
     | returns by itself | Leadership is handed over, and this returns the work's result. |
 
     A return by itself logs a warning if the result is None, or a task, timer or thread is left.
+    To return a generator or a coroutine is a failure, also in a job: its code has not run.
 
     Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
     work before it cancels that. A second cancellation does not wait. A work function that cancels
@@ -127,7 +131,7 @@ async def _lead_each_time[T](
                 link.close()
                 await asyncio.sleep(pause)
             elif callable(work):
-                single = SingleLoop(work, endpoint, link, lease)
+                single = SingleLoop(functools.partial(_call_work, work), endpoint, link, lease)
                 await single.hold()
                 if single.has_finished:
                     return cast("T", single.task.result())
@@ -138,6 +142,14 @@ async def _lead_each_time[T](
             link = await endpoint.connect(None)
     finally:
         endpoint.retire()
+
+
+async def _call_work[T](work: Callable[[Leadership], Awaitable[T]], lead: Leadership) -> T:
+    result = work(lead)
+    if not inspect.isawaitable(result):
+        # For a generator, this names the mistake better than the `await` would.
+        check_result("the work", result)
+    return check_result("the work", await result)
 
 
 async def _wait_for_grant(endpoint: Endpoint, link: Link) -> Lease | None:

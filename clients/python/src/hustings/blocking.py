@@ -28,6 +28,7 @@ from typing import Any, Self, cast
 from . import _connection, _django, _exit, _leadership, _lease, _who_leads, _work
 from ._blocking_leadership import Leadership
 from ._errors import HustingsError, log
+from ._execution import check_result
 from ._job import NEEDS_BLOCKING, Job, jobs_of
 from ._tracing import preload, traced
 
@@ -313,7 +314,7 @@ def _is_exit_status_0(error: BaseException | None) -> bool:
 
 def _call_work[T](work: Callable[[Leadership], T], lead: Leadership) -> T:
     with traced(lead._lease):
-        return work(lead)
+        return check_result("the work", work(lead))
 
 
 def _call_job(job: Job, attempt: _lease.Attempt) -> None:
@@ -323,3 +324,4 @@ def _call_job(job: Job, attempt: _lease.Attempt) -> None:
             result.close()
         if inspect.isawaitable(result):
             raise TypeError(f"the work of job {job.name!r} {NEEDS_BLOCKING}")
+        check_result(f"the work of job {job.name!r}", result)
