@@ -54,8 +54,13 @@ pub enum Ending {
     Failed(WorkFailure),
     /// It failed, and asks for no retry.
     GaveUp(WorkFailure),
+    /// It returned without an error, but a part of its work was cut off. It is not retried, because
+    /// that would repeat the part that is done, and end in the same way.
+    Unfinished(WorkFailure),
     /// It was ended from outside.
     Interrupted,
+    /// Whatever ran it has gone, for this reason if one is known. It may have ended in any way.
+    Unseen(Option<WorkFailure>),
     /// It is certain that it never began.
     NotStarted,
     /// It returned without an error, but only after something else had asked it to stop.
@@ -124,7 +129,7 @@ impl Attempt {
         session.fences.record_blockers(session.lease.now(), lines);
     }
 
-    /// Reports that the code has ended. Dropping the attempt reports [`Ending::Interrupted`].
+    /// Reports that the code has ended. Dropping the attempt reports [`Ending::Unseen`].
     pub fn end(mut self, ending: Ending) {
         self.ending = ending;
     }
@@ -201,7 +206,7 @@ impl Running {
             work_timeout: silence_limit,
             due: start.due,
             span: span.clone(),
-            ending: Ending::Interrupted,
+            ending: Ending::Unseen(None),
             endings,
             owner: Some((owner, claim)),
         };
@@ -315,8 +320,10 @@ impl Running {
     pub(super) fn judge(&self, ending: Ending, is_planned: bool) -> (End, Option<WorkFailure>) {
         let lease = &self.session.lease;
         let is_continuous = self.start.due.is_none();
-        let is_final = matches!(ending, Ending::GaveUp(_));
+        let is_final = matches!(ending, Ending::GaveUp(_) | Ending::Unfinished(_));
         let has_returned = matches!(ending, Ending::Returned | Ending::Late);
+        let is_unseen = self.stuck_since().is_some()
+            || matches!(ending, Ending::Unfinished(_) | Ending::Unseen(_));
 
         // A continuous job that goes on during a handover can still fail.
         let goes_on = lease.defers_stop() && matches!(ending, Ending::Failed(_));
@@ -337,7 +344,10 @@ impl Running {
                 (Outcome::Failed, Some(WorkFailure::of_error(text)))
             }
             Ending::Returned => (Outcome::Succeeded, None),
-            Ending::Failed(failure) | Ending::GaveUp(failure) => (Outcome::Failed, Some(failure)),
+            Ending::Failed(failure) | Ending::GaveUp(failure) | Ending::Unfinished(failure) => {
+                (Outcome::Failed, Some(failure))
+            }
+            Ending::Unseen(failure) => (Outcome::Interrupted, failure),
             Ending::Interrupted | Ending::NotStarted | Ending::Late => (Outcome::Interrupted, None),
         };
 
@@ -354,7 +364,6 @@ impl Running {
         };
 
         let is_late = has_returned && !is_continuous && outcome != Outcome::Succeeded;
-        let is_unseen = self.stuck_since().is_some();
         let has_died = failure.as_ref().is_some_and(WorkFailure::is_death);
         let has_failed_run = outcome == Outcome::Failed && !is_continuous;
         let silent_since = self.silent_since.or(has_failed_run.then(|| self.session.alive_at()));

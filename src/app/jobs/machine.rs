@@ -142,7 +142,7 @@ pub(super) struct End {
     pub(super) is_final: bool,
     /// It returned without an error after it was cancelled.
     pub(super) is_late: bool,
-    /// Nobody has seen its code end, so it may have done all its work.
+    /// Nobody has seen all of its code end, so it may have done all its work.
     pub(super) is_unseen: bool,
     /// It failed because its process died.
     pub(super) has_died: bool,

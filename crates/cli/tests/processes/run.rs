@@ -24,6 +24,7 @@ mod parent;
 mod proxies;
 mod reasons;
 mod recovery;
+mod repeats;
 mod rollout;
 mod schedule;
 mod scratch;
@@ -34,6 +35,7 @@ mod start;
 mod stops;
 mod trace_ids;
 mod upgrade;
+mod workers;
 mod wrong_directory;
 
 use std::ffi::OsStr;

@@ -322,8 +322,8 @@ impl Attempt<'_> {
     fn ending_after_guard_failure(&self, error: &io::Error) -> Ending {
         match error.kind() {
             io::ErrorKind::TimedOut if self.sent.terminate.has_passed() => Ending::Lapsed,
-            io::ErrorKind::TimedOut => Ending::Error("its guard stalled".to_owned()),
-            _ => Ending::Error("its guard process ended".to_owned()),
+            io::ErrorKind::TimedOut => Ending::Unwatched("its guard stalled".to_owned()),
+            _ => Ending::Unwatched("its guard process ended".to_owned()),
         }
     }
 

@@ -51,13 +51,23 @@ pub(super) struct Launch {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct StopPolicy {
     pub(super) signal: i32,
-    /// The signal goes to the process group, and not only to the command's own process.
-    pub(super) to_group: bool,
+    pub(super) target: StopTarget,
     pub(super) drain_limit: Duration,
     /// The time that a command without a lease deadline may outlive the supervisor.
     pub(super) orphan_limit: Duration,
     /// The command is a scheduled run, whose outcome is recorded.
     pub(super) is_run: bool,
+}
+
+/// The processes that get the stop signal.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(super) enum StopTarget {
+    /// The command's own process.
+    Command,
+    /// The command's process group.
+    Group,
+    /// The group, without the workers that a server stops itself. See `guard/workers.rs`.
+    GroupExceptWorkers,
 }
 
 impl StopPolicy {
@@ -86,18 +96,20 @@ pub(super) enum GuardReport {
 pub(super) enum Ending {
     /// Exited by itself, with this status.
     Exited(i32),
-    /// A scheduled run exited with 0, and processes of its group had to be killed.
+    /// A scheduled run exited with 0, and processes other than daemons had to be killed.
     Unfinished,
     /// Terminated by this signal, without a stop request.
     Signaled(i32),
-    /// Could not be started or monitored, for this reason.
+    /// Could not be started, for this reason.
     Error(String),
+    /// Its guard failed in this way. It was killed, unless it had exited unseen.
+    Unwatched(String),
     /// Exited after a stop request; `is_late` if its status was 0.
     Stopped { is_late: bool },
     /// As `Stopped`, for a scheduled run after a stop signal that was sent to all processes.
     Interrupted { is_late: bool },
-    /// Had to be killed after a stop request.
-    Killed,
+    /// Had to be killed after a stop request; `is_late` if its own process had exited with 0.
+    Killed { is_late: bool },
     /// The lease was not renewed in time.
     Lapsed,
 }

@@ -7,6 +7,9 @@
 //! signal, and at its `kill` SIGKILL, so the command ends before the lease even if the supervisor
 //! hangs.
 
+mod session;
+mod workers;
+
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -18,19 +21,23 @@ use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
 
 use super::channel::{
-    Channel, Ending, GuardCommand, GuardReport, Launch, SECRET_VAR, StopPolicy, address,
+    Channel, Ending, GuardCommand, GuardReport, Launch, SECRET_VAR, StopPolicy, StopTarget, address,
 };
 use super::deadline::{Deadline, TICK, Timestamp};
 use super::launcher::Listener;
 use super::reaper::Reaper;
 use super::signals::{Dispositions, SIGNAL_SKEW, Signals};
 use super::{alive_file, command, runtime_dir};
+use workers::Spared;
 
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
 /// The time for *leftovers*, the processes that outlive the command, to end by themselves. A shell
 /// does not wait for the `gzip` in `exec > >(gzip > file)`.
 pub(super) const LEFTOVER_LIMIT: Duration = Duration::from_secs(2);
+/// Workers that their server has not stopped get the stop signal this long before SIGKILL, so that a
+/// parent which only waits for them can still clean up.
+const LAST_CALL: Duration = Duration::from_millis(500);
 
 /// Runs as the guard, until the supervisor and the command have both ended.
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
@@ -58,7 +65,9 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
 
     // The secret shows the supervisor that this connection comes from its own guard.
     channel.send(&GuardReport::Hello(secret))?;
-    Guard { channel, reaper, signals, is_orphan: false }.serve(command).await;
+    Guard { channel, reaper, signals, is_orphan: false, survivors: Vec::new() }
+        .serve(command)
+        .await;
 
     // The supervisor was killed, and could not remove its temporary directory.
     if let Some(directory) = directory {
@@ -73,6 +82,8 @@ struct Guard {
     signals: Signals,
     /// The supervisor has ended.
     is_orphan: bool,
+    /// The processes of earlier runs that could not be killed, as `session` lists them.
+    survivors: Vec<i32>,
 }
 
 /// One run of the command.
@@ -83,6 +94,8 @@ struct Child {
     deadline: Deadline,
     /// The end of the drain limit. Set when a stop is requested.
     drain_until: Option<Timestamp>,
+    /// The processes that the stop signal has left out.
+    spared: Option<Spared>,
     /// The stop was caused by a lease that was not renewed in time.
     has_lapsed: bool,
     /// Set once the command's own process has been reaped.
@@ -147,6 +160,7 @@ impl Guard {
             policy,
             deadline,
             drain_until: None,
+            spared: None,
             has_lapsed: false,
             status: None,
             leftovers_until: Timestamp::NEVER,
@@ -157,6 +171,8 @@ impl Guard {
 
         // Kill whatever the command has left behind. `sweep` returns whether all of it is gone.
         let survivors = !self.reaper.sweep(Some(pid)).await;
+        let left = if survivors { session::others() } else { Vec::new() };
+        self.survivors = left.iter().map(|process| process.id).collect();
 
         if child.has_lapsed {
             ending = Ending::Lapsed;
@@ -205,7 +221,13 @@ impl Guard {
                 None => child.deadline.terminate,
             };
             if child.drain_until.is_some() && next.has_passed() {
-                return Ending::Killed;
+                return Ending::Killed { is_late: child.has_succeeded() };
+            }
+
+            match &mut child.spared {
+                Some(spared) if next.remaining() <= LAST_CALL => spared.signal_all(),
+                Some(spared) => spared.signal_abandoned(),
+                None => {}
             }
 
             if child.policy.is_run && child.status.is_none() {
@@ -240,7 +262,8 @@ impl Guard {
         let (ending, must_wait) = if child.drain_until.is_some() {
             // A wrapper script often ends before the worker that it started has drained. Processes
             // that were not asked to stop are not waited for.
-            (Ending::Stopped { is_late: status.success() }, child.policy.to_group && has_group)
+            let was_asked = child.policy.target != StopTarget::Command;
+            (Ending::Stopped { is_late: status.success() }, was_asked && has_group)
         } else {
             let signaled = status.signal().map(Ending::Signaled);
             (status.code().map(Ending::Exited).or(signaled)?, has_children || has_group)
@@ -251,13 +274,18 @@ impl Guard {
                 return None;
             }
 
-            // A process that has left the group is a daemon, such as an agent of ssh, and no work.
-            if child.policy.is_run && has_group && matches!(ending, Ending::Exited(0)) {
+            let would_succeed = child.policy.is_run && matches!(ending, Ending::Exited(0));
+            if would_succeed && (has_group || self.has_work_in_session()) {
                 return Some(Ending::Unfinished);
             }
             self.report(&GuardReport::KilledLeftovers);
         }
         Some(ending)
+    }
+
+    /// A process that has left the session is a daemon, such as an agent of ssh, and no work.
+    fn has_work_in_session(&self) -> bool {
+        session::others().iter().any(|process| !self.survivors.contains(&process.id))
     }
 
     /// Applies the messages that have arrived. A lapse is final, so a later renewal is ignored.
@@ -296,10 +324,17 @@ impl Child {
         self.drain_until.get_or_insert(Timestamp::now().after(self.policy.drain_limit));
 
         let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
-        if self.policy.to_group {
-            let _ = process::kill_process_group(self.pid, signal);
-        } else if self.status.is_none() {
-            let _ = process::kill_process(self.pid, signal);
+        match self.policy.target {
+            StopTarget::Command if self.status.is_some() => {}
+            StopTarget::Command => {
+                let _ = process::kill_process(self.pid, signal);
+            }
+            StopTarget::Group => {
+                let _ = process::kill_process_group(self.pid, signal);
+            }
+            StopTarget::GroupExceptWorkers => {
+                self.spared = Some(workers::signal_others(self.pid, signal));
+            }
         }
 
         // A stopped process cannot handle the signal. Do not wake one that has no lease.

@@ -62,11 +62,11 @@ impl RestartBackoff {
         let cause = match ending {
             Ending::Exited(status) => WorkFailure::Exit(status),
             Ending::Signaled(signal) => WorkFailure::Signal(signal),
-            Ending::Error(text) => WorkFailure::Error(text.into()),
+            Ending::Error(text) | Ending::Unwatched(text) => WorkFailure::Error(text.into()),
             Ending::Stopped { .. }
             | Ending::Interrupted { .. }
             | Ending::Unfinished
-            | Ending::Killed
+            | Ending::Killed { .. }
             | Ending::Lapsed => WorkFailure::Error("it was stopped".into()),
         };
 
@@ -140,7 +140,7 @@ impl Runner {
                 }
                 drop(guard);
                 self.reaper.sweep(group).await;
-                Ending::Error("its guard process ended or stalled".to_owned())
+                Ending::Unwatched("its guard process ended or stalled".to_owned())
             }
         }
     }

@@ -22,7 +22,7 @@ use tracing::{error, info, warn};
 
 use super::alive_file::AliveFile;
 use super::attempt::{Purpose, Runner};
-use super::channel::{Ending, GuardReport, Launch, StopPolicy};
+use super::channel::{Ending, GuardReport, Launch, StopPolicy, StopTarget};
 use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
 use super::runtime_dir::{self, Prefix, RuntimeDir};
@@ -58,7 +58,7 @@ impl Supervisor {
         let stop_signal = settings.stop_signal.as_deref().and_then(signals::named);
         let stop = StopPolicy {
             signal: stop_signal.unwrap_or(Signal::TERM).as_raw(),
-            to_group: settings.stop_target.as_deref() != Some("command"),
+            target: stop_target(settings, arguments.standby),
             drain_limit,
             orphan_limit: if arguments.standby { drain_limit } else { SINGLE_GRACE },
             is_run: false,
@@ -198,7 +198,7 @@ impl Supervisor {
             self.notice_shared_signal(elector, &ending).await;
 
             match ending {
-                Ending::Killed => {
+                Ending::Killed { .. } => {
                     return warn!(
                         target: LOG_TARGET,
                         "the command was killed: it did not end within the drain_limit. Set that above the time \
@@ -257,7 +257,9 @@ impl Supervisor {
             }
             Ending::Exited(status) if unprompted => WorkEnd::Failed(WorkFailure::Exit(status)),
             Ending::Signaled(signal) if unprompted => WorkEnd::Failed(WorkFailure::Signal(signal)),
-            Ending::Error(text) if unprompted => WorkEnd::Failed(WorkFailure::Error(text.into())),
+            Ending::Error(text) | Ending::Unwatched(text) if unprompted => {
+                WorkEnd::Failed(WorkFailure::Error(text.into()))
+            }
             Ending::Exited(_)
             | Ending::Unfinished
             | Ending::Signaled(_)
@@ -266,11 +268,11 @@ impl Supervisor {
                 info!(target: LOG_TARGET, fence, cause, "the command stopped");
                 WorkEnd::Stopped
             }
-            Ending::Error(text) => {
+            Ending::Error(text) | Ending::Unwatched(text) => {
                 warn!(target: LOG_TARGET, fence, cause, "the command was ended while it stopped: {text}");
                 WorkEnd::Stopped
             }
-            Ending::Killed => {
+            Ending::Killed { .. } => {
                 warn!(
                     target: LOG_TARGET,
                     fence,
@@ -357,6 +359,16 @@ impl Supervisor {
 
         let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
         Launch { environment, enters_pwd: self.enters_pwd, discards }
+    }
+}
+
+/// Workers are spared only under `--standby`. Otherwise the command is the leader's work, and all
+/// of it must learn of the stop before the lease ends.
+fn stop_target(settings: &Settings, is_standby: bool) -> StopTarget {
+    match settings.stop_target.as_deref() {
+        Some("command") => StopTarget::Command,
+        None if is_standby => StopTarget::GroupExceptWorkers,
+        _ => StopTarget::Group,
     }
 }
 

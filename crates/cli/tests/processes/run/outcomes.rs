@@ -23,7 +23,7 @@ fn first_attempt(cluster: &RunCluster) -> Value {
 
 #[test]
 fn a_run_ends_only_when_its_children_have() {
-    for launcher in ["", "setsid"] {
+    for launcher in ["", "timeout 1h", "setsid"] {
         let cluster = start(&[], &format!("{launcher} sh -c 'sleep 0.2; touch archive' &"));
 
         assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
@@ -45,19 +45,24 @@ fn children_that_stay_are_killed_with_a_warning() {
 
 #[test]
 fn a_run_whose_children_were_killed_gives_up_without_a_retry() {
-    let cluster = start(&[], "sleep 600 &");
+    // The last two children have process groups of their own.
+    let scripts = ["sleep 600 &", "timeout 1h sleep 600 &", "exec bash -c 'set -m; sleep 600 &'"];
 
-    let attempt = first_attempt(&cluster);
-    assert_eq!((&attempt["outcome"], &attempt["gave_up"]), (&"failed".into(), &true.into()));
-    assert!(attempt.to_string().contains("`wait` for them"), "{attempt}");
+    for cluster in scripts.map(|script| start(&[], script)) {
+        let attempt = first_attempt(&cluster);
+        assert_eq!((&attempt["outcome"], &attempt["gave_up"]), (&"failed".into(), &true.into()));
+        assert!(attempt.to_string().contains("`wait` for them"), "{attempt}");
+    }
 }
 
 #[test]
 fn a_run_that_leaves_only_a_daemon_succeeds() {
-    let cluster = start(&[], "setsid sleep 600 &");
+    let scripts = ["setsid sleep 600 &", "setsid timeout 1h sleep 600 &"];
 
-    assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
-    cluster.wait_for_log("a", LEFTOVERS);
+    for cluster in scripts.map(|script| start(&[], script)) {
+        assert_eq!(first_attempt(&cluster)["outcome"], "succeeded");
+        cluster.wait_for_log("a", LEFTOVERS);
+    }
 }
 
 #[test]

@@ -98,6 +98,10 @@ impl Supervisor {
             Ending::Exited(_) | Ending::Unfinished | Ending::Signaled(_) | Ending::Error(_) => {
                 WorkEnd::Stopped
             }
+            Ending::Unwatched(cause) => {
+                warn!(target: LOG_TARGET, due, "the run was killed, and may have done its work: {cause}");
+                WorkEnd::Stopped
+            }
             Ending::Interrupted { .. } => {
                 warn!(
                     target: LOG_TARGET,
@@ -107,18 +111,18 @@ impl Supervisor {
                 );
                 WorkEnd::Stopped
             }
-            Ending::Stopped { .. } | Ending::Killed if !is_cancelled => {
+            Ending::Stopped { .. } | Ending::Killed { .. } if !is_cancelled => {
                 // The run may have been stopped at its drain limit. The elector's limit is
                 // `RUN_CLEANUP` longer. Wait for it, so that the elector records the work as
                 // dropped at the drain limit.
                 let _ = timeout(RUN_CLEANUP, lead.lease_lost()).await;
                 if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed }
             }
-            Ending::Killed if lead.holds_lease() => {
+            Ending::Killed { .. } if lead.holds_lease() => {
                 warn!(target: LOG_TARGET, due, "the run was killed: it did not end after its stop signal");
                 WorkEnd::Stopped
             }
-            Ending::Stopped { .. } | Ending::Killed | Ending::Lapsed => {
+            Ending::Stopped { .. } | Ending::Killed { .. } | Ending::Lapsed => {
                 self.work_end_of(lead, ending).await
             }
         }
@@ -156,21 +160,28 @@ fn outcome_of(ending: &Ending) -> jobs::Ending {
     match ending {
         Ending::Exited(0) => jobs::Ending::Returned,
         Ending::Exited(status) => jobs::Ending::Failed(WorkFailure::Exit(*status)),
-        // A retry would repeat the part that is done, and end in the same way.
         Ending::Unfinished => {
             let text = format!(
                 "it exited while its background processes ran, and they were killed after \
                  {LEFTOVER_LIMIT:?}. Make it `wait` for them, or end them"
             );
-            jobs::Ending::GaveUp(WorkFailure::Error(text.as_str().into()))
+            jobs::Ending::Unfinished(WorkFailure::Error(text.as_str().into()))
         }
         Ending::Signaled(signal) => jobs::Ending::Failed(WorkFailure::Signal(*signal)),
         Ending::Error(text) => jobs::Ending::Failed(WorkFailure::Error(text.as_str().into())),
-        Ending::Stopped { is_late: true } | Ending::Interrupted { is_late: true } => {
-            jobs::Ending::Late
+        Ending::Unwatched(text) => {
+            jobs::Ending::Unseen(Some(WorkFailure::Error(text.as_str().into())))
         }
-        Ending::Stopped { .. } | Ending::Interrupted { .. } | Ending::Killed | Ending::Lapsed => {
-            jobs::Ending::Interrupted
+        // A lapse hides the exit status.
+        Ending::Lapsed => jobs::Ending::Unseen(None),
+        Ending::Stopped { is_late }
+        | Ending::Interrupted { is_late }
+        | Ending::Killed { is_late } => {
+            if *is_late {
+                jobs::Ending::Late
+            } else {
+                jobs::Ending::Interrupted
+            }
         }
     }
 }
