@@ -65,6 +65,8 @@ pub trait LeadershipInternals: Sized {
     fn hang(&self) -> Option<(Time, WorkFailure)>;
     fn lease_end(&self) -> Option<Time>;
     fn bootstrap_hex(&self) -> Option<String>;
+    /// The time on the member's clock, which a test may simulate.
+    fn now(&self) -> Time;
 }
 
 impl LeadershipInternals for Leadership {
@@ -86,6 +88,10 @@ impl LeadershipInternals for Leadership {
 
     fn bootstrap_hex(&self) -> Option<String> {
         Leadership::bootstrap_hex(self)
+    }
+
+    fn now(&self) -> Time {
+        self.session.lease.now()
     }
 }
 

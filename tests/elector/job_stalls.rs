@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use hustings::elector::Elector;
 use hustings::event::EventKind;
-use hustings::internal::VolatileStorage;
+use hustings::internal::{LeadershipInternals, VolatileStorage};
 use hustings::jobs::{Job, JobOrder, Jobs};
 use hustings::transport::memory::MemoryNetwork;
 use rand::rngs::Xoshiro256PlusPlus;
@@ -63,8 +63,7 @@ impl Workload {
             let (end, deadlines) = (end.clone(), deadlines.clone());
             async move {
                 while end.run_until_cancelled(sleep(SECOND / 10)).await.is_some() {
-                    let deadline =
-                        Instant::now() + lead.valid_until().since(hustings::clock::now());
+                    let deadline = Instant::now() + lead.valid_until().since(lead.now());
                     deadlines.lock().unwrap().push((lead.fence().get(), deadline));
                 }
                 Ok(())

@@ -153,7 +153,9 @@ impl<'a> Scheduler<'a> {
                 [other] => format!(" and job {other}"),
                 _ => format!(" and {} more", others.len()),
             };
-            let problem = format!("the job table has no room for job {first}{others}");
+            let problem = format!(
+                "the job table has no room for job {first}{others}, because ordered runs and pauses filled it"
+            );
             session.set_job_table_problem(Some(problem));
         }
         if let (Some((due, job)), true) = (machine.next_due(), store.is_usable) {

@@ -234,7 +234,7 @@ kinds! {
         "a job ran for a future time, so a leader's clock is or was wrong",
     /// This leader cannot read or extend the job table.
     JobTable "job_table" Page Waits Reporter
-        "jobs do not run, because the job table is unusable",
+        "jobs do not run, because the job table is unusable or full",
     /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
     CommandFailing "command_failing" Page Waits Reporter
         "the command keeps exiting",

@@ -44,6 +44,10 @@ class Reference(Nemesis):
             for job in list(self.paused):
                 self.insist("resume", job)
             self.settle()
+
+            # A second crash would delay an ordered run of the monthly job by five minutes.
+            if name in CRASHES and MONTHLY in self.cluster.jobs:
+                self.await_orders(MONTHLY)
         finally:
             self.faults.append(Fault(name, began, time.time(), disturbed, crashes=name in CRASHES))
 

@@ -135,7 +135,10 @@ impl Machine {
     fn is_short(&self, slot: &Slot) -> bool {
         let success = self.table.jobs.get(&slot.spec.name).and_then(|entry| entry.success);
         let usual = success.and_then(|success| success.ran_ms).map(Duration::from_millis);
-        usual.or(slot.spec.timeout).is_some_and(|duration| duration <= SHORT_RUN)
+        let is_usually_short = usual.or(slot.spec.timeout).is_some_and(|it| it <= SHORT_RUN);
+
+        // The attempts of jobs that have begun to hang could overlap, and block a move for ever.
+        is_usually_short && slot.last_duration() <= SHORT_RUN
     }
 
     pub(in crate::app::jobs) fn record_progress(&mut self, job: usize, alive_at: Option<Time>) {

@@ -167,6 +167,29 @@ async fn runs_that_abut_or_overlap_delay_a_move_only_briefly() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn short_jobs_that_have_begun_to_hang_do_not_block_a_move_for_ever() {
+    let hangs_from = Instant::now() + SECOND * 20;
+    let hanging = move |name: &str, limit| {
+        let run = move |_, _| async move {
+            sleep(SECOND * if Instant::now() < hangs_from { 0 } else { 3600 }).await;
+            Ok(())
+        };
+        Job::scheduled(name, "2s", run).timeout(SECOND * limit)
+    };
+    let jobs = move |_: &NodeId, _: &Elector| {
+        // With a job that works, the failures ask for no move of their own.
+        let consumer =
+            Job::continuous("consumer", async |lead| Ok(lead.sleep(SECOND * 3600).await?));
+        [consumer, hanging("a", 31), hanging("b", 37), hanging("c", 43)]
+    };
+    let cluster = TestCluster::builder(3).start_jobs(jobs).await.expect("it starts");
+    let scene = Scene { old: cluster.leader().await, cluster, attempts: Arc::default() };
+    sleep(SECOND * 30).await;
+
+    scene.cluster.within(SECOND * 60, scene.send(&TRANSFER)).await.expect("it hands over");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_abandoned_move_changes_nothing() {
     for order in [TRANSFER, DRAIN] {
         let scene = Scene::start(&[("backup", RARELY, 30_000), ("export", RARELY, 1)]).await;

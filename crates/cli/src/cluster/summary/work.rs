@@ -11,7 +11,7 @@ const STANDSTILLS: [(&str, &str); 6] = [
     ("work_stalled", "work is stalled"),
     ("work_silent", "work is silent"),
     ("commit_stalled", "work cannot commit"),
-    ("job_table", "no scheduled job can start"),
+    ("job_table", "scheduled jobs cannot start"),
     ("job_overdue", "a job is overdue"),
 ];
 

@@ -1,7 +1,6 @@
 //! No successor begins before any `valid_until` that the former leader has handed out.
 
-use hustings::clock::now;
-use hustings::types::Time;
+use hustings::internal::LeadershipInternals;
 
 use super::*;
 
@@ -11,6 +10,10 @@ type NewRequests = fn(&World, &NodeId, &hustings::Elector) -> Requests;
 const DEFAULT: NewRequests = |_, _, elector| Requests::new(elector);
 const QUICK: NewRequests = |_, _, elector| Requests::new(elector).finish_within(SECOND / 2);
 
+fn time_left(lead: &Leadership) -> Duration {
+    lead.valid_until().since(lead.now())
+}
+
 /// Returns by how much the successor's first request precedes the latest deadline of the leader's
 /// requests and of its run, if that has one. The newest request stays open.
 async fn overlap(site: &Site, disturb: impl Future<Output = ()>) -> Duration {
@@ -18,12 +21,19 @@ async fn overlap(site: &Site, disturb: impl Future<Output = ()>) -> Duration {
     let run = site.world.state().nightly.clone();
 
     let watch = async {
-        let (mut deadline, mut _open) = (Time::ZERO, None);
+        let (mut deadline, mut _open) = (Instant::now(), None);
         loop {
-            deadline = deadline.max(run.as_ref().map_or(Time::ZERO, Leadership::valid_until));
+            let now = Instant::now();
+            if let Some(run) = &run {
+                deadline = deadline.max(now + time_left(run));
+            }
+
             match site.ask() {
-                Some(guard) if guard.fence().get() > fence => return deadline.since(now()),
-                Some(guard) => (deadline, _open) = (deadline.max(guard.valid_until()), Some(guard)),
+                Some(guard) if guard.fence().get() > fence => return deadline - now,
+                Some(guard) => {
+                    deadline = deadline.max(now + time_left(&guard));
+                    _open = Some(guard);
+                }
                 None => {}
             }
             sleep(SECOND / 100).await;
@@ -67,10 +77,10 @@ async fn a_deadline_is_about_one_lease_ahead_until_the_run_is_about_to_time_out(
     sleep(SECOND).await;
     let run = site.world.state().nightly.clone().expect("the run has begun");
 
-    for deadline in [run.valid_until(), site.guard().await.valid_until()] {
-        assert!((LEASE - SECOND / 2..=LEASE).contains(&deadline.since(now())));
+    for left in [time_left(&run), time_left(&*site.guard().await)] {
+        assert!((LEASE - SECOND / 2..=LEASE).contains(&left), "{left:?}");
     }
 
     sleep(8 * SECOND).await;
-    assert!((SECOND / 2..=SECOND + SECOND / 10).contains(&run.valid_until().since(now())));
+    assert!((SECOND / 2..=SECOND + SECOND / 10).contains(&time_left(&run)));
 }
