@@ -89,18 +89,27 @@ def test_fractions_of_a_second_add_up():
 
 
 def test_clients_take_turns():
-    first, second = [], []
-    with FakeMember() as member, client("blocking", first):
-        member.grant()
-        with client("blocking", second):
+    # Each client has an event loop of its own.
+    loops = {}
+
+    async def work(lead):
+        loops[lead.fence] = asyncio.get_running_loop()
+        await lead.sleep(1e9)
+
+    def start():
+        return in_thread(lambda: hustings.while_leader(work))
+
+    with FakeMember() as member, start():
+        first = member.grant()
+        with start():
             # The second client may not wait yet when the first one has been stopped.
             for _ in range(100):
                 member.ask_to_stop()
                 fence = member.grant()
                 member.advance(60)
-                if second:
+                if loops[fence] is not loops[first]:
                     break
-            assert second == [fence] and fence not in first
+            assert loops[fence] is not loops[first]
 
 
 def test_a_job_in_hand_can_be_held_across_a_revocation():

@@ -72,7 +72,8 @@ fn a_run_whose_guard_died_may_have_done_its_work() {
 
     assert!(is_uncertain(&cluster));
     cluster.wait_for_log("a", "its guard process ended");
-    wait_for("the cause", || cluster.status("a").contains("its guard process ended"));
+    let listed = String::from_utf8(job(&cluster, "list", &[]).stdout).unwrap();
+    assert!(listed.contains("its guard process ended"), "{listed}");
 }
 
 #[test]
