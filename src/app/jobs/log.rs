@@ -61,10 +61,11 @@ pub(super) fn loss(session: &Session, job: &str, loss: &Loss) {
         1 => format!("the run due {due}"),
         _ => format!("{count} runs, due {first} to {due}"),
     };
-    let text = format!(
-        "job {job} lost {runs}: {}. `hustings job retry` repeats a lost run",
-        reason.code()
-    );
+    let remedy = match loss.uncertain {
+        true => "It may have done its work, so `hustings job retry` needs --force to repeat it",
+        false => "`hustings job retry` repeats a lost run",
+    };
+    let text = format!("job {job} lost {runs}: {}. {remedy}", reason.code());
     match reason {
         Reason::Paused | Reason::Cancelled => info(session, text),
         _ => warn(session, text),

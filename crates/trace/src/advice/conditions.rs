@@ -164,9 +164,7 @@ fn of_work(it: &Situation<'_>) -> Option<Advice> {
              failures return, repair what the error names.",
         ),
         (WorkStalled, _) => {
-            Advice::new("if a run is in a long blocking call, wait for it, or end it with ")
-                + Command::on_group("job cancel").operand(None, "NAME")
-                + ". Otherwise "
+            Advice::new("if a run is in a blocking call that takes this long, wait. Otherwise ")
                 + restart
                 + " Then find what it was blocked on. With the setting `work_timeout`, the leader \
                    hands over by itself."

@@ -18,17 +18,22 @@ fn digest(failures: u32) -> Job {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_for_a_turn_after_a_crash_is_named_with_its_length() {
-    let group = Recorded::start(3, [digest(0), stopping_in("planner", MS)]).await;
-    group.order(JobOrder::run("digest")).await;
+    let export = Job::scheduled("export", "30 2 * * *", async |lead, _| {
+        Ok(lead.sleep(600 * SECOND).await?)
+    });
+    let group = Recorded::start(3, [digest(0), export, stopping_in("planner", MS)]).await;
     sleep(5 * SECOND).await;
 
-    // Nothing waits after the first crash.
+    // Nothing waits after a crash that has interrupted no run.
     group.crash_leader().await;
     sleep(70 * SECOND).await;
     for review in group.reviews() {
         assert_eq!(review.to_json()["idle_jobs"], json!([]), "{review}");
     }
 
+    group.order(JobOrder::run("digest")).await;
+    group.order(JobOrder::run("export")).await;
+    sleep(5 * SECOND).await;
     group.crash_leader().await;
     sleep(12 * SECOND).await;
     for review in group.reviews() {
