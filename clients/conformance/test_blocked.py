@@ -1,5 +1,7 @@
 """A holder that stops responding keeps leadership only for a run that has time left."""
 
+import json
+
 import pytest
 
 from harness import SHORT_LEASE, TIMEOUT, now, wait_until
@@ -53,6 +55,38 @@ def test_a_run_that_is_due_during_a_block_does_not_shorten_it(lab):
     member.order("run", "report")
 
     assert SILENCE_LIMIT - 5 < seconds_until_replaced(member, report) < SILENCE_LIMIT + 2
+
+
+def test_no_run_starts_during_a_block_and_each_lost_one_is_reported_once(lab):
+    member, holder, _ = start(lab, {"name": "tick", "schedule": "1s", "timeout_ms": 2000})
+    first = await_order(holder)
+    holder.ask("renew", ended=[{"id": first["id"]}])
+
+    wait_until(lambda: member.job("tick").get("waits_for") == "lease", "the job waits")
+    assert holder.is_silent(8)
+    after = await_order(holder)
+
+    def lost():
+        lines = (lab.directory / "a/hustings.journal").read_text().split("\n")[:-1]
+        return sum(it["count"] for it in map(json.loads, lines) if "job_lost" in it)
+
+    skipped = (after["due_ms"] - first["due_ms"]) // 1000 - 1
+    assert after["attempt"] == 1 and skipped > 8
+    wait_until(lambda: lost() == skipped, "the losses are reported")
+
+
+def test_a_cancel_of_a_blocked_run_does_not_wait_for_a_continuous_job(lab):
+    member, holder, process = start(lab, {"name": "relay"}, {"name": "hung", "schedule": "@yearly"})
+    await_order(holder)
+    member.order("run", "hung")
+    await_order(holder)
+    holder.ask("renew")
+    began = now()
+
+    member.order("cancel", "hung")
+
+    assert process.wait(10 + TIMEOUT) < 0
+    assert now() - began > 10
 
 
 def test_a_continuous_job_delays_only_the_kill(lab):

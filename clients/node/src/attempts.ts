@@ -45,8 +45,8 @@ export function runAttempts(jobs: Job[], connection: Link, lease: Lease): Promis
 /** Throws if the work has returned its code instead of running it, as a wrapped generator does. */
 export function checkResult<T>(subject: string, result: T): T {
   if (!types.isGeneratorObject(result)) return result;
-  const remedy = "make it a plain or async function, or iterate over it in the work";
-  throw new TypeError(`${subject} returned a generator, whose code has not run: ${remedy}`);
+  const remedy = "make it a plain or async function, or iterate over it in the work and return something else";
+  throw new TypeError(`${subject} returned a generator, so its code may not have run: ${remedy}`);
 }
 
 async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {

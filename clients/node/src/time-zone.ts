@@ -19,7 +19,7 @@ export function refuseIgnoredZone({ name, schedule }: Job): void {
   if (variable === undefined) return;
 
   const value = process.env[variable] ?? "";
-  const zone = /^:?([a-z]+\/[-+/\w]+)$/i.exec(value.trim())?.[1] ?? "Europe/Berlin";
+  const zone = /^:?([a-z]+\/[-+/\w]+)$/i.exec(value.trim())?.[1] ?? "REGION/CITY";
   const problem = `it would be read in UTC, although the variable ${variable}=${JSON.stringify(value)} is set`;
   const remedy = `Name the zone in the schedule, as in \`${schedule} ${zone}\` or \`${schedule} UTC\``;
   throw new HustingsError("REFUSED", `job "${name}" has the schedule "${schedule}": ${problem}. ${remedy}`);

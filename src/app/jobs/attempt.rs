@@ -1,6 +1,7 @@
 //! One attempt of a job: the handle for whoever runs it, and the scheduler's record of it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use humantime::format_duration;
@@ -38,6 +39,7 @@ pub struct Attempt {
     pub work_timeout: Option<Duration>,
     pub(super) due: Option<WallTime>,
     pub(super) span: AttemptSpan,
+    is_cancelled_by_order: Arc<AtomicBool>,
     ending: Ending,
     endings: UnboundedSender<(usize, Ending)>,
     /// Keeps the attempt's leadership valid, and other schedulers out of this term.
@@ -78,6 +80,8 @@ pub(super) struct Running {
     stop_by: Time,
     /// Why it was cancelled.
     cancellation: Option<Reason>,
+    /// Shared with the `Attempt`. An order can follow a timeout.
+    is_cancelled_by_order: Arc<AtomicBool>,
     /// Its last progress before it timed out.
     silent_since: Option<Time>,
     /// It was in progress when a handover began.
@@ -119,6 +123,12 @@ impl Attempt {
     #[must_use]
     pub fn times_out_at(&self) -> Option<Time> {
         self.lead.session.times_out_at()
+    }
+
+    /// Whether an operator has cancelled it.
+    #[must_use]
+    pub fn is_cancelled_by_order(&self) -> bool {
+        self.is_cancelled_by_order.load(Ordering::Relaxed)
     }
 
     /// Records a client's descriptions of database sessions that may block the attempt, one on each
@@ -198,6 +208,7 @@ impl Running {
         let owner = OwnedSession::of_attempt(&lead.session, job, name, on_handover, &limits)?;
 
         let session = owner.session().clone();
+        let is_cancelled_by_order = Arc::new(AtomicBool::new(false));
         let attempt = Attempt {
             job: start.job,
             number: start.attempt,
@@ -206,6 +217,7 @@ impl Running {
             work_timeout: silence_limit,
             due: start.due,
             span: span.clone(),
+            is_cancelled_by_order: is_cancelled_by_order.clone(),
             ending: Ending::Unseen(None),
             endings,
             owner: Some((owner, claim)),
@@ -218,6 +230,7 @@ impl Running {
             limit,
             stop_by: Time::NEVER,
             cancellation: None,
+            is_cancelled_by_order,
             silent_since: None,
             is_awaited: false,
             stage,
@@ -318,6 +331,7 @@ impl Running {
         if matches!(reason, Reason::TimedOut | Reason::Cancelled) {
             self.session.end_own_time(now);
         }
+        self.is_cancelled_by_order.fetch_or(reason == Reason::Cancelled, Ordering::Relaxed);
 
         if self.cancellation.is_none() {
             self.silent_since = (reason == Reason::TimedOut).then(|| self.session.alive_at());

@@ -142,7 +142,7 @@ impl Schedule {
     fn describe_missing_zone(&self, variable: &str, value: &str) -> String {
         let text = &self.text;
         let zone = value.trim().trim_start_matches(':');
-        let zone = if time_zone(zone).is_ok() { zone } else { "Europe/Berlin" };
+        let zone = if time_zone(zone).is_ok() { zone } else { "REGION/CITY" };
         format!(
             "it names no zone, and the member's variable {variable} is {value:?}. Members may differ \
              in their variables, so name the zone in the schedule, as in `{text} {zone}` or `{text} UTC`"

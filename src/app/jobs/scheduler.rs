@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
 
 pub use handover::defers_stop;
 
@@ -59,6 +60,8 @@ struct Scheduler<'a> {
     waits: Vec<waits::Tracked>,
     has_seen_handover: bool,
     health: Option<HealthWatch>,
+    /// Whether the socket's client is blocked, so that it could not begin a run.
+    is_blocked: watch::Receiver<bool>,
     /// The reason to move leadership, once that is decided.
     failure: Option<WorkFailure>,
 }
@@ -120,6 +123,7 @@ pub async fn schedule(
             () = lead.session.lease.cut_off.cancelled(), if !was_cut_off => {}
             () = lead.session.handle.orders.arrival() => {}
             () = requests::health_changed(&mut scheduler.health) => {}
+            Ok(()) = scheduler.is_blocked.changed() => {}
             () = watchdog::until(wake_at, lead.session.lease.clock()) => {}
         }
     }
@@ -133,6 +137,7 @@ impl<'a> Scheduler<'a> {
         endings: UnboundedSender<(usize, Ending)>,
     ) -> Result<Scheduler<'a>, WorkFailure> {
         let session = &lead.session;
+        session.lease.reserve_cleanup(plan.cleanup);
         let mut store = Store::open(session).ok_or_else(|| {
             WorkFailure::of_error("other jobs run under this leadership: put all jobs in one list")
         })?;
@@ -182,6 +187,7 @@ impl<'a> Scheduler<'a> {
             waits: vec![waits::Tracked::default(); plan.jobs.len()],
             has_seen_handover: false,
             health: plan.health.clone(),
+            is_blocked: session.watch_blocked(),
             failure: None,
         })
     }

@@ -105,6 +105,8 @@ pub(crate) struct LeaseCell {
     drain_until: AtomicU64,
     /// The deadline of a stall that asks for a handover. It is withdrawn if the stall passes.
     stall_deadline: AtomicU64,
+    /// The last part of the drain limit, in which a scheduled command has had its stop signal.
+    cleanup: OnceLock<Duration>,
 }
 
 impl LeaseCell {
@@ -137,6 +139,7 @@ impl LeaseCell {
             revoked_at: AtomicU64::new(u64::MAX),
             drain_until: AtomicU64::new(u64::MAX),
             stall_deadline: AtomicU64::new(u64::MAX),
+            cleanup: OnceLock::new(),
         }
     }
 
@@ -338,7 +341,13 @@ impl LeaseCell {
     pub(super) fn earliest_cut_off(&self, now: Time) -> Time {
         // The driver moves a stall's deadline to the drain before it withdraws it.
         let stall_deadline = Time(self.stall_deadline.load(Ordering::Acquire));
-        stall_deadline.min(self.drained_at(Duration::ZERO)).min(now + self.drain_limit)
+        let end = stall_deadline.min(self.drained_at(Duration::ZERO)).min(now + self.drain_limit);
+        end.before(self.cleanup.get().copied().unwrap_or_default())
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn reserve_cleanup(&self, cleanup: Duration) {
+        let _ = self.cleanup.set(cleanup);
     }
 
     /// When the lease counts as lapsed, unless it is renewed. That leaves the work one margin to

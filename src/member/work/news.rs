@@ -97,6 +97,8 @@ pub enum WorkEvent {
     FellSilent,
     /// A holder that fell silent renews again.
     Resumed,
+    /// The holder of jobs has ceased or begun to respond. No run starts while it is blocked.
+    Blocked(bool),
     /// Until then, a run that has time left may be what keeps the holder from responding. So its
     /// silence is no stall, and its other attempts are not stuck.
     MayBlockUntil(Time),

@@ -1,5 +1,6 @@
 """Each row of the table "When work is stopped" in docs/work.md, for each way of running work."""
 
+import json
 import signal
 import subprocess
 import time
@@ -7,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from harness import Lab
-from processes import is_running
+from processes import http_get, is_running
 from stage import DRAIN_LIMIT, HERE, PATIENCE, Stage
 
 ALL = ("rust", "command", "python", "node")
@@ -100,6 +101,14 @@ def cuts_off_for_disk(stage):
     compiler = ["cc", "-shared", "-fPIC", "-o", "disk.so", HERE.parent / "src/disk.c"]
     subprocess.run(compiler, check=True)
     cuts_off(stage, stall_disk, after=(60 - DRAIN_LIMIT, 70), LD_PRELOAD="./disk.so")
+
+
+def promises_at_most_the_drain_limit(stage):
+    stage.start(HEALTHY, HUSTINGS_TOLERATE_PAUSES="6s")
+    run = stage.run("backup")
+
+    answer = json.loads(http_get(stage.ports[run.node], "/leader", PATIENCE)[1])
+    assert DRAIN_LIMIT - 0.5 < answer["lease_ms"] / 1000 <= DRAIN_LIMIT
 
 
 def ends_with_the_lease(stage):
@@ -282,6 +291,7 @@ TABLE = {
     "drain --now": (ALL, cuts_off, drain, "--now"),
     "drain --force": (ALL, cuts_off, drain, "--force"),
     "remove-member": (ALL, cuts_off, remove),
+    "lease_ms": (ALL, promises_at_most_the_drain_limit),
     "failed check": (("rust",), cuts_off_for_check),
     "stalled disk": (ALL, cuts_off_for_disk),
     "lease ends": (ALL, ends_with_the_lease),

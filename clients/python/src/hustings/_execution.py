@@ -119,8 +119,8 @@ def check_result[T](subject: str, result: T) -> T:
     """Raises if the work has returned its code instead of running it, as behind a decorator."""
     if isinstance(result, (Generator, AsyncGenerator)):
         raise TypeError(
-            f"{subject} returned a generator, whose code has not run: remove its `yield`, or "
-            "iterate over it in the work"
+            f"{subject} returned a generator, so its code may not have run: remove its `yield`, "
+            "or iterate over it in the work and return something else"
         )
     if isinstance(result, Coroutine):
         result.close()

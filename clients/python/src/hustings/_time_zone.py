@@ -23,7 +23,7 @@ def refuse_ignored_zone(job: Job) -> None:
     for variable in ["CRON_TZ"] if is_hourly else ["CRON_TZ", "TZ"]:
         if value := _local_zone(variable):
             name = re.fullmatch(r":?([A-Za-z]+/[-+/\w]+)", value.strip())
-            zone = name[1] if name else "Europe/Berlin"
+            zone = name[1] if name else "REGION/CITY"
             raise RefusedError(
                 f'job "{job.name}" has the schedule "{schedule}": it would be read in UTC, although '
                 f'the variable {variable}="{value}" is set. Name the zone in the schedule, as in '

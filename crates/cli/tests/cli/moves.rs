@@ -93,7 +93,7 @@ impl Scene {
 async fn a_transfer_through_a_follower_waits_and_names_the_run() {
     let scene = Scene::with_one_group().await;
     let mut transfer = Background::start(&["transfer", scene.address(2), "--to-member", "n1"]);
-    transfer.await_progress("Ctrl-C changes nothing");
+    transfer.await_progress("Ctrl-C calls the move off");
     transfer.await_progress("n0 waits for job report (due ");
 
     scene.end_run();

@@ -166,7 +166,7 @@ fn of_work(it: &Situation<'_>) -> Option<Advice> {
         (WorkStalled, _) => {
             Advice::new("if a run is in a blocking call that takes this long, wait. Otherwise ")
                 + restart
-                + " Then find what it was blocked on. With the setting `work_timeout`, the leader \
+                + " Code that blocks then runs on beside its retry. Find what it waited for. With the setting `work_timeout`, the leader \
                    hands over by itself."
         }
         (WorkSilent, _) => {

@@ -134,6 +134,11 @@ pub(super) fn remedy(it: &Situation<'_>) -> Option<Advice> {
             let losses = Losses { jobs: it.jobs.clone(), reasons, ..Losses::default() };
             repeat(&losses, Command::on_group("job list"))
         }
+        JobUndeclared if it.reporters.iter().eq(&it.leader) => Advice::new(format!(
+            "declare all jobs in one list, in every process on {leader}: a waiting one declares {}, \
+             and the one that leads does not.",
+            the_job(job)
+        )),
         JobUndeclared => {
             let transfer = Command::on_group("transfer");
             let declarers = named(&it.reporters).unwrap_or_else(|| "another member".to_owned());

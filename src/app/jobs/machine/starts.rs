@@ -18,7 +18,8 @@ const SHORT_RUN: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(in crate::app::jobs) enum Admission {
     All,
-    /// The lease is not exclusive yet, or the table is unusable. That is downtime, and holds no job.
+    /// The lease is not exclusive yet, the table is unusable, or the socket's client is blocked. That
+    /// is downtime, and holds no job.
     NotReady,
     /// A move (a handover that can wait) awaits a long run. Continuous jobs and short runs start.
     Short,

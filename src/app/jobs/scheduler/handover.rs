@@ -133,15 +133,17 @@ impl Scheduler<'_> {
     /// The attempts that the state of the leadership allows.
     pub(super) fn admission(&mut self, now: Now) -> Admission {
         let lease = &self.lead.session.lease;
+        let is_blocked = *self.is_blocked.borrow();
         if !self.is_stopping() {
-            let is_ready = self.store.is_usable && self.lead.is_exclusive();
+            let is_ready = self.store.is_usable && self.lead.is_exclusive() && !is_blocked;
             return if is_ready { Admission::All } else { Admission::NotReady };
         }
 
         self.drive_handover(now);
         let awaits_run = self.running.values().any(|it| it.is_awaited && it.is_live_run());
         let can_run = self.store.is_usable && self.lead.holds_lease() && !self.attempts.is_closed();
-        if !(awaits_run && can_run && lease.is_stop_planned()) || lease.cut_off.is_cancelled() {
+        let is_cut_off = is_blocked || lease.cut_off.is_cancelled();
+        if !(awaits_run && can_run && lease.is_stop_planned()) || is_cut_off {
             return Admission::Nothing;
         }
         let left = self.drained_at().since(now.monotonic);

@@ -7,6 +7,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use crate::host::sync::OnceLock;
 use crate::member::work::session::Session;
 use crate::raft::types::Time;
@@ -32,11 +34,18 @@ pub(super) struct OwnTime {
     ended_at: OnceLock<Time>,
     /// Until when a run may be what blocks the socket's client, as the nanoseconds of a `Time`.
     blocked_until: AtomicU64,
+    /// Whether the socket's client is blocked now.
+    is_blocked: watch::Sender<bool>,
 }
 
 impl OwnTime {
     pub(super) fn new(limit: Option<Limit>) -> OwnTime {
-        OwnTime { limit, ended_at: OnceLock::new(), blocked_until: AtomicU64::new(0) }
+        OwnTime {
+            limit,
+            ended_at: OnceLock::new(),
+            blocked_until: AtomicU64::new(0),
+            is_blocked: watch::Sender::new(false),
+        }
     }
 }
 
@@ -71,6 +80,15 @@ impl Session {
 
     pub(super) fn allow_block_until(&self, until: Time) {
         self.own_time.blocked_until.store(until.0, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_blocked(&self, is_blocked: bool) {
+        self.own_time.is_blocked.send_replace(is_blocked);
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn watch_blocked(&self) -> watch::Receiver<bool> {
+        self.own_time.is_blocked.subscribe()
     }
 
     /// Whether the work would have been replaced for its silence by `now`, but for such a run.

@@ -87,7 +87,10 @@ impl<'a> Handover<'a> {
             statuses.push(first);
         }
 
-        let groups = statuses.into_iter().filter(leads).map(Progress::new).collect();
+        let waits =
+            matches!(order, Order::Transfer { waits: true, .. } | Order::Drain { waits: true, .. });
+        let led = statuses.into_iter().filter(leads);
+        let groups = led.map(|status| Progress::new(status, waits)).collect();
         let deadline = Instant::now() + limit;
         Handover { client, order, group, limit, deadline, has_waited: false, groups }
     }
@@ -126,7 +129,7 @@ impl<'a> Handover<'a> {
         let has_several_groups = self.groups.iter().any(|it| it.status.groups.len() > 1);
         let interrupt = match self.order {
             Order::Drain { .. } if has_several_groups => "Ctrl-C leaves the member undrained",
-            _ => "Ctrl-C changes nothing",
+            _ => "Ctrl-C calls the move off",
         };
         self.show(&format!(
             "new long runs are held back meanwhile. {interrupt}; --now cuts the runs off at the drain limit"

@@ -26,11 +26,16 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(status: Status) -> Progress {
+    /// `waits`: the order waits for the runs.
+    pub(super) fn new(status: Status, waits: bool) -> Progress {
         let began = Instant::now();
         let awaited = Run::in_progress(&status);
         let term = status.term;
-        Progress { term, status, awaited, began, limited_since: Some(began), shown_at: None }
+
+        // Stalled work looks like work that stops, until the member has answered.
+        let is_stalled = status.work.as_ref().is_some_and(|work| work.state == "stalled");
+        let limited_since = (!waits || !is_stalled || awaited.is_empty()).then_some(began);
+        Progress { term, status, awaited, began, limited_since, shown_at: None }
     }
 
     /// Records the member's answer that the move waits for a run, in this group or another.

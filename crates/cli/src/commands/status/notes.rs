@@ -44,7 +44,7 @@ pub(super) fn of_work(group: &Group) -> Vec<String> {
     for Status { node, work, log_lines_dropped: dropped, .. } in group.statuses.values() {
         if let Some(ago) = work.as_ref().and_then(|work| work.killed_ago_ms).map(format_age) {
             lines.push(format!(
-                "the work was killed on {node} {ago} ago: it did not stop within the drain_limit or the lease"
+                "the work was cut off on {node} {ago} ago: it did not stop within the drain_limit or the lease"
             ));
         }
         if *dropped > 0 {

@@ -118,10 +118,15 @@ impl<'a> RemoteJobs<'a> {
     /// Returns the attempts whose code may still run. `blocked_since`: when a blocked client was last
     /// heard.
     pub(super) fn unfinished(&self, blocked_since: Option<Time>) -> Unfinished {
-        let attempts: Vec<&Attempt> = match blocked_since {
+        let mut attempts: Vec<&Attempt> = match blocked_since {
             Some(_) => self.begun().collect(),
             None => self.sent().map(|(_, attempt)| attempt).collect(),
         };
+
+        // An operator who cancels an attempt has named the culprit, so the kill waits for no other.
+        if attempts.iter().any(|attempt| attempt.is_cancelled_by_order()) {
+            attempts.retain(|attempt| attempt.is_cancelled_by_order());
+        }
 
         let untimed_end = blocked_since.map_or(Time::NEVER, |since| since + OWN_TIME_DEFAULT);
         let ends = attempts.iter().map(|attempt| attempt.times_out_at().unwrap_or(untimed_end));
@@ -144,11 +149,12 @@ impl<'a> RemoteJobs<'a> {
         self.plan.names().nth(attempt.job).unwrap_or_default().to_owned()
     }
 
-    /// Ends the attempts that were stopped before the client fetched them, as when it is blocked for
-    /// their whole timeout. They would otherwise count as stuck.
-    pub(super) fn withdraw_unsent(&mut self) {
+    /// Ends the attempts that were stopped before the client fetched them, and the runs that a
+    /// blocked client cannot fetch. They would show as running, and later as stuck.
+    pub(super) fn withdraw_unsent(&mut self, is_blocked: bool) {
         let is_void = |_: &u64, (attempt, sent): &mut (Attempt, Sent)| {
-            *sent == Sent::Nothing && !attempt.lead.is_valid()
+            let is_blocked_run = is_blocked && attempt.due_ms().is_some();
+            *sent == Sent::Nothing && (is_blocked_run || !attempt.lead.is_valid())
         };
         for (_, (attempt, _)) in self.attempts.extract_if(.., is_void) {
             attempt.end(Ending::NotStarted);
@@ -173,7 +179,7 @@ impl<'a> RemoteJobs<'a> {
             self.scheduler = SchedulerState::FinishReported;
         }
 
-        self.withdraw_unsent();
+        self.withdraw_unsent(false);
         for (id, (attempt, mut sent)) in std::mem::take(&mut self.attempts) {
             let is_valid = attempt.lead.is_valid();
             match sent {

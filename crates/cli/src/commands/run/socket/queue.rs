@@ -51,22 +51,22 @@ impl Place<'_> {
     }
 
     /// Returns the jobs of the first client, once they have differed for [`REPLACEMENT_LIMIT`]. That
-    /// time starts again whenever there are fewer clients with other jobs than before.
+    /// time starts again whenever there are fewer clients with those jobs than before.
     async fn lasting_difference(&self) -> Jobs {
         let mut clients = self.queue.0.subscribe();
         let mut fewest = usize::MAX;
         let mut deadline = Instant::now();
 
         loop {
-            let (first, others) = self.compare(&clients.borrow_and_update());
+            let (first, count) = self.compare(&clients.borrow_and_update());
             if first == self.jobs {
                 fewest = usize::MAX;
                 let _ = clients.changed().await;
                 continue;
             }
 
-            if others < fewest {
-                (fewest, deadline) = (others, Instant::now() + REPLACEMENT_LIMIT);
+            if count < fewest {
+                (fewest, deadline) = (count, Instant::now() + REPLACEMENT_LIMIT);
             }
             if timeout_at(deadline, clients.changed()).await.is_err() {
                 return first;
@@ -74,10 +74,11 @@ impl Place<'_> {
         }
     }
 
-    /// Returns the jobs of the first client, and the number of clients with other jobs than this one.
+    /// Returns the jobs of the first client, and the number of clients that have those.
     fn compare(&self, clients: &[Jobs]) -> (Jobs, usize) {
         let first = clients.first().unwrap_or(&self.jobs).clone();
-        (first, clients.iter().filter(|jobs| **jobs != self.jobs).count())
+        let count = clients.iter().filter(|jobs| **jobs == first).count();
+        (first, count)
     }
 }
 
@@ -91,8 +92,8 @@ fn describe_difference(own: &Jobs, first: &Jobs) -> String {
     let differing: Vec<&str> = own.symmetric_difference(first).map(String::as_str).collect();
     format!(
         "this process and an earlier one on this member differ in the jobs {}. Only one process \
-         leads at a time, so some work would never run. Declare all jobs in one list, in every \
-         process, or give this process a cluster of its own",
+         leads at a time, so some work would never run. Declare all work as jobs in one list, in \
+         every process, or give this process a cluster of its own",
         differing.join(", ")
     )
 }
@@ -126,6 +127,18 @@ mod tests {
             times.push(lasts_after(place).await);
         }
         assert_eq!(times, [None, Some(60), None, Some(60), Some(60)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_refusal_of_one_client_does_not_put_off_that_of_another() {
+        let queue = Queue::default();
+        let [_holder, early, late] = ["a", "b", "c"].map(|names| queue.join(jobs(names)));
+
+        let refuse = async {
+            sleep(59 * SECOND).await;
+            drop(early);
+        };
+        assert_eq!(tokio::join!(lasts_after(&late), refuse).0, Some(60));
     }
 
     #[tokio::test(start_paused = true)]

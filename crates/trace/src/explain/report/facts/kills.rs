@@ -88,7 +88,7 @@ impl Kill<'_> {
         };
         let (process, term) = (self.process(), self.term);
         format!(
-            "{process}{descendants}, because {work} did not end after its leadership of T{term}"
+            "{process}{descendants}, because {work} did not end when it was cancelled in T{term}"
         )
     }
 

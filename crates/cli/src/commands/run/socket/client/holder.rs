@@ -87,6 +87,8 @@ struct Holder<'a> {
     heard_at: Time,
     /// The last renewal said that the event loop is blocked.
     says_blocked: bool,
+    /// Whether the scheduler was last told that the client is blocked.
+    was_blocked: bool,
     has_logged_block: bool,
     has_renewed: bool,
     renewals: Renewals,
@@ -133,6 +135,7 @@ pub(super) async fn hold(
         may_block_until: Time::ZERO,
         heard_at: hustings::clock::now(),
         says_blocked: false,
+        was_blocked: false,
         has_logged_block: false,
         has_renewed: false,
         renewals: Renewals::Timely,

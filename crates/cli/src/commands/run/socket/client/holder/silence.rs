@@ -61,10 +61,15 @@ impl Holder<'_> {
         let is_blocked = self.is_blocked();
         let Some(jobs) = &mut self.jobs else { return };
 
+        // This comes first, so that the scheduler does not start a withdrawn run again.
+        if std::mem::replace(&mut self.was_blocked, is_blocked) != is_blocked {
+            self.lead.report_work(WorkEvent::Blocked(is_blocked));
+        }
+
         // The time that was allowed and has passed stays, since the other attempts count from it.
         let mut until = self.may_block_until.min(now);
         if is_blocked {
-            jobs.withdraw_unsent();
+            jobs.withdraw_unsent(true);
             if self.policy.work_timeout.is_none() {
                 // One tick later, the scheduler has recorded the run as timed out.
                 until = until.max(jobs.runs_time_out_at(self.heard_at) + TICK);
