@@ -39,9 +39,10 @@ async fn nine_planned_stops_use_no_attempt_and_cost_no_other_job_a_run() {
     work.assert_no_frequent_run_is_lost(115);
     assert_eq!(status(&cluster, "nightly").await.failures, 0);
 
+    // The attempt after a second crash waits five minutes.
     crash_leader(&cluster).await;
     crash_leader(&cluster).await;
-    sleep(MINUTE * 2).await;
+    sleep(MINUTE * 7).await;
     let nightly = status(&cluster, "nightly").await;
     assert_eq!(work.done("nightly"), [NIGHT]);
     assert_eq!(nightly.attempt, 12);
