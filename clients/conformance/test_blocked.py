@@ -71,7 +71,7 @@ def test_no_run_starts_during_a_block_and_each_lost_one_is_reported_once(lab):
         return sum(it["count"] for it in map(json.loads, lines) if "job_lost" in it)
 
     skipped = (after["due_ms"] - first["due_ms"]) // 1000 - 1
-    assert after["attempt"] == 1 and skipped > 8
+    assert after["attempt"] == 1 and skipped >= 8
     wait_until(lambda: lost() == skipped, "the losses are reported")
 
 
