@@ -75,7 +75,7 @@ pub struct JobStatus {
     /// | `turn` | another run that the same crash interrupted |
     /// | `member` | another member: to make its last attempt, or to return after it crashed there |
     /// | `stuck_attempt` | the end of an attempt that was cancelled |
-    /// | `lease` | the end of the former leader's lease |
+    /// | `lease` | the end of the former leader's lease, or a renewal by a blocked client |
     /// | `table` | a usable job table with room for it |
     #[serde(default)]
     pub waits_for: Option<String>,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::{Lane, Machine, Now, Phase, entry_of};
 use crate::app::jobs::due_times::HANDOVER_MAX;
+use crate::app::jobs::schedule::Schedule;
 use crate::observe::job_table::{Entry, Loss, Reason, WallTime};
 
 /// A backlog that has reached no new low in this many runs does not shrink.
@@ -39,6 +40,22 @@ impl CatchUp {
         let has_gained = lateness < self.least_lateness;
         self.runs_without_gain = if has_gained { 0 } else { self.runs_without_gain + 1 };
         self.least_lateness = self.least_lateness.min(lateness);
+    }
+}
+
+/// Adapts a job's due times to the clock. Missed ones that a step of the clock opens again were
+/// never held, so the job stops catching up: it would run all of them, however old.
+pub(super) fn align(
+    entry: &mut Entry,
+    catch_up: &mut Option<CatchUp>,
+    schedule: &Schedule,
+    now: WallTime,
+) {
+    let missed = entry.missed;
+    entry.align(schedule, now);
+    if entry.missed < missed {
+        *catch_up = None;
+        entry.held = None;
     }
 }
 

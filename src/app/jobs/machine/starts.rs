@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::backlog::CatchUp;
+use super::backlog::{self, CatchUp};
 use super::{End, Lane, Machine, Now, Phase, Slot, Start, Started, entry_of};
 use crate::app::jobs::isolation::Risk;
 use crate::observe::job_table::{AttemptDetails, Entry, Outcome, Reason};
@@ -101,7 +101,7 @@ impl Machine {
             // The clock may have stepped forward into due times that have run.
             slot.ready(entry, now)?;
             let next = entry.next;
-            entry.align(schedule, now.wall);
+            backlog::align(entry, &mut slot.catch_up, schedule, now.wall);
             self.is_dirty |= entry.next != next;
         }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use humantime::format_duration;
 
-use super::backlog::CatchUp;
+use super::backlog::{self, CatchUp};
 use super::{End, Lane, Machine, Now, Phase, Report, Slot, entry_of};
 use crate::app::jobs::due_times::FAR;
 use crate::app::jobs::plan::{Plan, Spec};
@@ -165,10 +165,10 @@ impl Machine {
         self.table.clock_fault.take_if(|fault| now >= fault.until || now + FAR < fault.found);
         let is_known = self.table.clock_fault.is_some();
 
-        for slot in &self.slots {
+        for slot in &mut self.slots {
             let Some(schedule) = &slot.spec.schedule else { continue };
             let Some(entry) = self.table.jobs.get_mut(&slot.spec.name) else { continue };
-            entry.align(schedule, now);
+            backlog::align(entry, &mut slot.catch_up, schedule, now);
 
             // Either this clock is wrong, or that of the leader that started the run.
             let Some(due) = entry.due.filter(|due| due.since(now) > FAR) else { continue };

@@ -5,6 +5,7 @@
 //! cluster. `capacity.rs` has the long lists of jobs.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -360,8 +361,8 @@ impl World {
     }
 }
 
-fn check_seeds(clocks: Clocks, count: u64) {
-    for seed in 0..count {
+fn check_seeds(clocks: Clocks, seeds: Range<u64>) {
+    for seed in seeds {
         let mut world = World {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             seed,
@@ -382,17 +383,23 @@ fn check_seeds(clocks: Clocks, count: u64) {
 
 #[test]
 fn the_promises_hold_with_right_clocks() {
-    check_seeds(Clocks::Right, 3);
+    check_seeds(Clocks::Right, 0..3);
 }
 
 #[test]
 fn the_promises_hold_with_skewed_clocks() {
-    check_seeds(Clocks::Skewed, 2);
+    check_seeds(Clocks::Skewed, 0..2);
 }
 
 #[test]
 fn the_promises_hold_with_clocks_that_are_far_off() {
-    check_seeds(Clocks::Wrong, 3);
+    check_seeds(Clocks::Wrong, 0..3);
+}
+
+/// In this history, the clock steps back into an outage of six hours just after a handover.
+#[test]
+fn due_times_that_a_step_of_the_clock_reopens_are_not_taken_for_held_ones() {
+    check_seeds(Clocks::Wrong, 85..86);
 }
 
 mod long {
@@ -402,7 +409,7 @@ mod long {
     #[ignore = "slow: .ci/simulate runs it"]
     fn the_promises_hold_for_many_seeds() {
         for clocks in [Clocks::Right, Clocks::Skewed, Clocks::Wrong] {
-            check_seeds(clocks, 100);
+            check_seeds(clocks, 0..100);
         }
     }
 }
